@@ -18,6 +18,7 @@ use crate::Error;
 use crate::cluster::Cluster;
 use crate::leases::Leases;
 use crate::metrics::Metrics;
+use crate::mysql_clients::Clients;
 use crate::pause::PauseRequest;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
@@ -63,6 +64,7 @@ pub(crate) struct Context {
     pub(crate) imports: Mutex<Vec<Doubt>>,
     /// The durable end of MySQL's binlog files, if they are the destination.
     pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
+    pub(crate) mysql_clients: Clients,
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
     /// The snapshot of the first copy, from its last row until it has cleaned up.
     pub(crate) first_copy: watch::Sender<Option<CommitTs>>,
@@ -113,6 +115,7 @@ impl Context {
             members: Mutex::default(),
             imports: Mutex::default(),
             binlog_tail: watch::Sender::default(),
+            mysql_clients: Clients::new(Arc::clone(&clock)),
             pauses,
             first_copy: watch::Sender::default(),
             first_copy_progress: Mutex::default(),
@@ -208,8 +211,16 @@ impl Context {
         Instant::now() < *self.members_valid_until.borrow()
     }
 
+    /// Why MySQL's binlog has halted, if it has.
+    pub(crate) fn halt(&self) -> Option<String> {
+        self.binlog_tail.borrow().halt.clone()
+    }
+
     /// What the drainer is waiting for, as a text for operators.
     pub(crate) fn waits_for(&self) -> String {
+        if let Some(reason) = self.halt() {
+            return format!("an operator: {reason}");
+        }
         let busy_for =
             self.busy_since.lock().map(|since| self.clock.monotonic().saturating_sub(since));
         if let Some(time) = busy_for.filter(|time| *time >= BUSY_AFTER) {
@@ -296,6 +307,7 @@ impl Context {
         let quiet_for = self.clock.monotonic().saturating_sub(*self.last_applied_at.lock());
         quiet_for > self.settings.synced_after
             && self.running_first_copy().is_none()
+            && self.halt().is_none()
             && !self.doubts.get().is_some_and(Doubts::has_tables_aside)
     }
 

@@ -17,8 +17,8 @@
 //! `fetch` and `apply` are in `replication`, and use the filters and routes of `selection`. With a
 //! relay log, `apply` first writes the events to `relay`. `membership` talks to the registry, and
 //! `serving` answers HTTP and gRPC. With `-source`, `upkeep` copies and compares tables. With
-//! `-mysql-addr`, `mysql_server` serves MySQL's binlog. All tasks share one `context`, which has
-//! the `settings`.
+//! `-mysql-addr`, `mysql_server` serves MySQL's binlog to the `mysql_clients`. All tasks share one
+//! `context`, which has the `settings`.
 //!
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a
 //! setting or an operator says so.
@@ -31,6 +31,7 @@ mod fuzz;
 mod leases;
 mod membership;
 mod metrics;
+mod mysql_clients;
 mod mysql_server;
 mod open_text;
 mod pause;

@@ -10,7 +10,7 @@ use binlog_cluster::{Action, NodeState};
 use binlog_disk::DirLock;
 use binlog_types::{NodeId, SystemClock};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -23,8 +23,8 @@ use crate::membership::registrar;
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::replication::apply::Applier;
-use crate::replication::fetch;
 use crate::replication::opening::{OpenSink, open_sink};
+use crate::replication::{fetch, halt};
 use crate::serving::listener;
 use crate::serving::report;
 use crate::settings::checked::Settings;
@@ -243,6 +243,8 @@ impl Drainer {
         }
         tokio::spawn(report::run(Arc::clone(&context)));
         let applier = Applier::new(Arc::clone(&context), sink, relay, checkpoint, start_receiver);
+        let applying = applier.run(fetched_batches, requests.pauses, STOP_SUBMIT_TIMEOUT);
+        let (halts, stream_halt) = oneshot::channel();
         Drainer {
             addr,
             serving: tokio::spawn(listener::run(
@@ -261,12 +263,9 @@ impl Drainer {
                 new_members,
                 start_sender,
                 batches,
+                halts,
             )),
-            applying: tokio::spawn(applier.run(
-                fetched_batches,
-                requests.pauses,
-                STOP_SUBMIT_TIMEOUT,
-            )),
+            applying: tokio::spawn(halt::after(Arc::clone(&context), applying, stream_halt)),
             upkeep: match upkeep {
                 Some(upkeep) => tokio::spawn(upkeep.run()),
                 None => tokio::spawn(std::future::pending()),
@@ -332,8 +331,6 @@ impl Drainer {
                 let _ = self.context.node.request(Action::Pause);
             }
             _ = state_changes.wait_for(is_stopping) => cause = StopCause::Request,
-            // The fetching task also ends, without an error, when the applying task fails. `stop`
-            // then returns the applying task's error.
             end = &mut self.fetching => {
                 fetching_ended = true;
                 failure = task_error("fetch", end);

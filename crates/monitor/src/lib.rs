@@ -13,6 +13,7 @@
 mod disk;
 mod first_copy;
 mod metrics;
+mod mysql_port;
 mod node_page;
 pub mod page;
 mod report;
@@ -22,6 +23,7 @@ mod table_report;
 pub use crate::page::assets;
 pub use disk::{Disk, FreeSpace};
 pub use first_copy::FirstCopyProgress;
+pub use mysql_port::{ClientRefusal, ClientReport, ClientState, MysqlPortReport};
 pub use report::{DrainerReport, GapList, Peer, PumpReport, Report, Role, Source, StoreReport};
 pub use sample::Sample;
 pub use table_report::TableReport;

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use binlog_cluster::{NodeKind, NodeState};
 use binlog_types::{CommitTs, Doubt, NodeId};
-use prometheus::{GaugeVec, Opts, Registry, TextEncoder};
+use prometheus::{GaugeVec, IntCounter, Opts, Registry, TextEncoder};
 
 use crate::first_copy::FirstCopyProgress;
+use crate::mysql_port::{ClientState, MysqlPortReport};
 use crate::{PumpReport, Report, Role};
 
 impl Report {
@@ -49,6 +50,9 @@ impl Report {
         }
         if let Role::Drainer(drainer) = &self.role {
             gauges.add_first_copy(drainer.first_copy)?;
+            if let Some(port) = &drainer.mysql_port {
+                gauges.add_mysql_port(port)?;
+            }
             let help = "The tables of the destination that may differ from the source. GET /status \
                         names them.";
             let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
@@ -113,6 +117,59 @@ impl Gauges<'_> {
             let name = format!("binlog_drainer_first_copy_{name}");
             let family = self.register(&name, help, &["kind", "node_id"])?;
             family.with_label_values(&["drainer", self.report.id.as_str()]).set(value as f64);
+        }
+        Ok(())
+    }
+
+    fn add_mysql_port(&self, port: &MysqlPortReport) -> Result<(), prometheus::Error> {
+        let node = self.report.id.as_str();
+        let clients = self.register(
+            "binlog_drainer_mysql_clients",
+            "The connections to the MySQL port.",
+            &["kind", "node_id", "state"],
+        )?;
+        for state in [ClientState::Idle, ClientState::Querying, ClientState::Following] {
+            let count = port.clients.iter().filter(|client| client.state == state).count();
+            clients.with_label_values(&["drainer", node, state.as_str()]).set(count as f64);
+        }
+        let lags = self.register(
+            "binlog_drainer_mysql_client_lag_seconds",
+            "The age of the event that a connected client is being sent. 0 at the end.",
+            &["kind", "node_id", "server_id"],
+        )?;
+        for client in &port.clients {
+            if let Some((server_id, seconds)) = client.server_id.zip(client.lag_seconds) {
+                let lag = lags.with_label_values(&["drainer", node, &server_id.to_string()]);
+                lag.set(lag.get().max(seconds as f64));
+            }
+        }
+        let oldest_hold = port.clients.iter().filter_map(|client| client.hold).min();
+        for (name, help, value) in [
+            (
+                "binlog_drainer_mysql_hold_age_seconds",
+                "The age of the oldest moment at which a client holds TiKV's GC. 0: none does.",
+                oldest_hold.map_or(0.0, |hold| self.report.age(hold).as_secs_f64()),
+            ),
+            (
+                "binlog_drainer_mysql_read_locks",
+                "The clients that have the global read lock.",
+                port.clients.iter().filter(|client| client.has_read_lock).count() as f64,
+            ),
+        ] {
+            let family = self.register(name, help, &["kind", "node_id"])?;
+            family.with_label_values(&["drainer", node]).set(value);
+        }
+        for (name, help, total) in [
+            ("binlog_drainer_mysql_failed_logins_total", "Failed logins.", port.failed_logins),
+            ("binlog_drainer_mysql_refusals_total", "Commands that got an error.", port.refusals),
+        ] {
+            let options = Opts::new(name, help)
+                .const_label("cluster_id", self.report.cluster.to_string())
+                .const_label("kind", "drainer")
+                .const_label("node_id", node);
+            let counter = IntCounter::with_opts(options)?;
+            counter.inc_by(total);
+            self.registry.register(Box::new(counter))?;
         }
         Ok(())
     }

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use axum::response::Response;
 use binlog_cluster::NodeState;
-use binlog_types::{ByteSize, CommitTs, utc};
+use binlog_types::{ByteSize, CommitTs, Ts, utc};
 use maud::{Markup, html};
 
+use crate::mysql_port::{ClientReport, ClientState, MysqlPortReport};
 use crate::page::{Link, Page, Tone, badge, facts, meter, refreshing};
 use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role, TableReport};
 
@@ -135,6 +136,7 @@ impl Report {
                     }
                 }
             }
+            @if let Some(port) = &drainer.mysql_port { (self.client_table(port)) }
             (gap_table("Accepted gaps", &drainer.gaps))
             h2 { "Pumps" }
             @if drainer.sources.is_empty() { p.dim { "None." } } @else {
@@ -164,6 +166,60 @@ impl Report {
                             td.number { (self.lag(source.position)) }
                             td.dim style="white-space: normal" { (source.activity) }
                         }
+                    }
+                }
+            }
+        }
+    }
+
+    fn client_table(&self, port: &MysqlPortReport) -> Markup {
+        html! {
+            h2 { "MySQL clients" }
+            @if port.clients.is_empty() { p.dim { "None." } } @else {
+                table style="white-space: nowrap" {
+                    tr {
+                        th.number { "Id" }
+                        th { "Client" }
+                        th { "State" }
+                        th { "Sent up to" }
+                        th.number { "Lag" }
+                        th.number { "GC hold" }
+                        th { "Last refusal" }
+                    }
+                    @for client in &port.clients { (self.client_row(client)) }
+                }
+            }
+        }
+    }
+
+    fn client_row(&self, client: &ClientReport) -> Markup {
+        let state_time = duration_text(Duration::from_secs(client.state_seconds));
+        html! {
+            tr {
+                td.number { (client.id) }
+                td {
+                    (client.address)
+                    @if let Some(id) = client.server_id { div.dim { "server id " (id) } }
+                }
+                td {
+                    @match client.state {
+                        ClientState::Left => span.dim { "left " (state_time) " ago" },
+                        state => { (state.as_str()) " for " (state_time) }
+                    }
+                    @if client.has_read_lock { " " (badge(Tone::Warning, "read lock")) }
+                }
+                td { (client.position.as_deref().unwrap_or_default()) }
+                td.number {
+                    @if let Some(lag) = client.lag_seconds.map(Duration::from_secs) {
+                        (duration_text(lag))
+                        @if lag > MAX_LAG { " " (badge(Tone::Warning, "behind")) }
+                    }
+                }
+                td.number { @if let Some(hold) = client.hold { (self.age_text(hold)) } }
+                td style="white-space: normal" {
+                    @if let Some(refusal) = &client.last_refusal {
+                        "Error " (refusal.code) ": " (refusal.message)
+                        div.dim { (time(Ts::compose(refusal.unix_millis, 0).into())) }
                     }
                 }
             }

@@ -7,6 +7,7 @@ use binlog_types::{ClusterId, CommitTs, NodeId, SourceGap, Ts};
 
 use crate::Disk;
 use crate::first_copy::FirstCopyProgress;
+use crate::mysql_port::MysqlPortReport;
 
 /// How many gaps a report lists. A store can have hundreds of thousands.
 const MAX_LISTED_GAPS: usize = 20;
@@ -126,6 +127,8 @@ pub struct DrainerReport {
     pub tables: Vec<crate::TableReport>,
     /// How often it compares all tables.
     pub compare_every: Option<Duration>,
+    /// `None` unless it has a MySQL port.
+    pub mysql_port: Option<MysqlPortReport>,
 }
 
 /// A pump, as a drainer sees it.

@@ -273,6 +273,14 @@ impl Error {
         }
     }
 
+    /// Whether MySQL's binlog cannot express a change, so that a restart would fail at it again.
+    pub fn is_refused_by_binlog(&self) -> bool {
+        match self {
+            Error::MySqlBinlog(error) => error.kind() == std::io::ErrorKind::InvalidInput,
+            _ => matches!(self, Error::Unsupported { .. }),
+        }
+    }
+
     /// Whether a TiDB has found a duplicate only at the COMMIT, so that its table is unknown.
     pub(crate) fn is_duplicate_at_commit(&self) -> bool {
         self.is_duplicate_key()

@@ -60,6 +60,12 @@ impl FileWriter {
         }
     }
 
+    /// Shows the appended events to the clients of MySQL's binlog. Other files have no clients.
+    pub(crate) fn publish(&mut self, complete_through: CommitTs) -> Result<(), Error> {
+        let FileWriter::MySql(writer) = self else { return Ok(()) };
+        writer.publish(complete_through).map_err(Error::MySqlBinlog)
+    }
+
     /// Starts making the events up to `checkpoint` durable, and returns the newest checkpoint that
     /// has become durable. Uploads lag, so for a bucket the result may be an earlier checkpoint, or
     /// `None`.

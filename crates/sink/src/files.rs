@@ -128,13 +128,15 @@ impl FileSink {
         complete_through: CommitTs,
     ) -> Result<u64, Error> {
         let write = move |writer: &mut FileWriter| {
-            events.into_iter().try_for_each(|event| writer.append(&event))?;
-            match writer {
-                FileWriter::MySql(writer) => {
-                    writer.publish(complete_through).map_err(Error::MySqlBinlog)
+            for event in events {
+                let appended = writer.append(&event);
+                if appended.as_ref().is_err_and(Error::is_refused_by_binlog) {
+                    // The clients still get all that came before.
+                    writer.publish(complete_through.min(event.commit_ts().ts().prev().into()))?;
                 }
-                _ => Ok(()),
+                appended?;
             }
+            writer.publish(complete_through)
         };
         self.with_writer(write).await?;
         self.last_ticket += 1;

@@ -48,7 +48,7 @@ pub use moment::read_before_drops;
 pub use new_name::NewName;
 pub use pace::Pace;
 pub use ranges::{Bound, Side};
-pub use reader::{ResultColumn, SnapshotReader, SnapshotRows, TableSize};
+pub use reader::{SnapshotReader, SnapshotRows, TableSize};
 pub use repair::{Repair, RepairError, RepairedRows, SavedRows};
 pub use source_table::SourceTable;
 pub use swap::{

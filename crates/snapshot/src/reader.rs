@@ -8,7 +8,7 @@ mod schema;
 use binlog_catalog::{Row, TableRef};
 use binlog_database::error_class::server_code;
 use binlog_database::names::mysql_table;
-use binlog_database::{DbKind, MySqlDestination, literal, opening};
+use binlog_database::{DbKind, MySqlDestination, opening};
 use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
@@ -44,15 +44,6 @@ pub struct TableSize {
     pub rows: u64,
     /// Bytes of rows and indexes.
     pub bytes: u64,
-}
-
-/// A column in the result of a query.
-#[derive(Debug)]
-pub struct ResultColumn {
-    /// The column's name or alias.
-    pub name: String,
-    /// The SQL type, such as `BIGINT UNSIGNED`.
-    pub type_name: String,
 }
 
 impl SnapshotReader {
@@ -191,7 +182,11 @@ impl SnapshotReader {
         Ok(())
     }
 
-    async fn set_if_known(&mut self, setting: &str) -> Result<(), Error> {
+    /// Applies `name = value` to the session, unless the server has no such variable.
+    ///
+    /// # Errors
+    /// If the server refuses the value.
+    pub async fn set_if_known(&mut self, setting: &str) -> Result<(), Error> {
         const UNKNOWN_VARIABLE: u32 = 1193;
         match self.run(&format!("SET SESSION {setting}")).await {
             Err(error) if error.cause().and_then(server_code) == Some(UNKNOWN_VARIABLE) => Ok(()),
@@ -303,37 +298,20 @@ impl SnapshotReader {
         }
     }
 
-    /// Runs one SELECT that the caller has checked, in a time zone. Returns the name and type of
-    /// each column, and the rows.
+    /// Returns the SQL type of each column of a query, such as `BIGINT UNSIGNED`.
     ///
     /// # Errors
-    /// If the server refuses it.
-    pub async fn select(
-        &mut self,
-        sql: String,
-        time_zone: &str,
-    ) -> Result<(Vec<ResultColumn>, TextRows<'_>), Error> {
+    /// If the server refuses the query.
+    pub async fn result_types(&mut self, sql: &str) -> Result<Vec<String>, Error> {
         use sqlx::{Column as _, Executor as _, SqlSafeStr as _, Statement as _, TypeInfo as _};
-        self.run(&format!("SET SESSION time_zone = {}", literal::text(time_zone))).await?;
-        // Preparing gives the columns, and fails if `sql` has more than one statement.
-        let prepared = self
-            .connection
-            .prepare(AssertSqlSafe(sql.clone()).into_sql_str())
-            .await
-            .map_err(with_statement(&sql))?;
-        let columns = prepared
-            .columns()
-            .iter()
-            .map(|column| ResultColumn {
-                name: column.name().to_owned(),
-                type_name: column.type_info().name().to_owned(),
-            })
-            .collect();
-        self.connection.clear_cached_statements().await.map_err(with_statement(&sql))?;
-        Ok((columns, self.stream(sql)))
+        let prepared = self.connection.prepare(AssertSqlSafe(sql).into_sql_str()).await;
+        let prepared = prepared.map_err(with_statement(sql))?;
+        self.connection.clear_cached_statements().await.map_err(with_statement(sql))?;
+        Ok(prepared.columns().iter().map(|column| column.type_info().name().to_owned()).collect())
     }
 
-    pub(crate) fn stream(&mut self, statement: String) -> TextRows<'_> {
+    /// Runs a query, and streams its rows.
+    pub fn stream(&mut self, statement: String) -> TextRows<'_> {
         TextRows::new(&mut self.connection, statement)
     }
 
@@ -356,7 +334,10 @@ impl SnapshotReader {
     }
 
     /// Runs a query whose result is one number.
-    pub(crate) async fn fetch_number(&mut self, sql: &str) -> Result<u64, Error> {
+    ///
+    /// # Errors
+    /// If the server refuses it, or gives no number.
+    pub async fn fetch_number(&mut self, sql: &str) -> Result<u64, Error> {
         let number = first_text(self.fetch(sql).await?).and_then(|text| text.parse().ok());
         number.ok_or_else(|| with_statement(sql)(sqlx::Error::RowNotFound))
     }

@@ -8,14 +8,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_formats::mysql_binlog::event::{self, Header, kind};
+use binlog_formats::mysql_binlog::history::ClientHistory;
 use binlog_formats::mysql_binlog::{FileReader, GtidSet, Position, file_name, file_numbers};
 use binlog_sink::mysql_binlog::Tail;
 use bytes::Buf as _;
 use tokio::io::AsyncReadExt as _;
-use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
 
+use super::server::Server;
 use super::wire::{CommandError, Packets, Wire};
+use crate::mysql_clients::Client;
 
 /// The command `COM_BINLOG_DUMP`.
 pub(super) const BY_POSITION: u8 = 0x12;
@@ -24,16 +27,18 @@ pub(super) const BY_GTID: u8 = 0x1e;
 /// One step reads at most this many events, so that the client gets heartbeats while events are
 /// skipped.
 const MAX_STEP_EVENTS: usize = 100_000;
+const MIN_HEARTBEAT: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 pub(super) struct Request {
     /// Whether to wait for new events at the end.
     waits_at_end: bool,
+    server_id: u32,
     /// The file to start in. Empty: the first file that the client needs.
     file: String,
     offset: u64,
-    /// The GTIDs that the client has already executed. `None` in a request by position.
-    gtids: Option<GtidSet>,
+    /// What the client has already executed. `None` in a request by position.
+    history: Option<ClientHistory>,
 }
 
 impl Request {
@@ -44,7 +49,7 @@ impl Request {
         let flags = packet.try_get_u16_le().ok()?;
         let server_id = packet.try_get_u32_le().ok()?;
         let mut file = packet;
-        let mut gtids = None;
+        let mut history = None;
         if by_gtid {
             let len = packet.try_get_u32_le().ok()? as usize;
             file = packet.split_off(..len)?;
@@ -53,14 +58,15 @@ impl Request {
             let encoded = packet.get(4..).unwrap_or_default();
             let set =
                 if encoded.is_empty() { GtidSet::default() } else { GtidSet::decode(encoded)? };
-            gtids = Some(set);
+            history = Some(ClientHistory { gtids: set, own_uuid: None });
         }
         let file = String::from_utf8_lossy(file).trim_end_matches('\0').to_owned();
         Some(Request {
             waits_at_end: flags & NON_BLOCK == 0 && server_id != 0,
+            server_id,
             file,
             offset,
-            gtids,
+            history,
         })
     }
 
@@ -68,9 +74,9 @@ impl Request {
         let mut files = file_numbers(dir)?;
         files.retain(|file| *file <= end.file);
         if self.file.is_empty()
-            && let Some(gtids) = &self.gtids
+            && let Some(history) = &self.history
         {
-            return start_by_gtids(dir, files, gtids, end);
+            return start_by_gtids(dir, files, &history.gtids, end);
         }
         let oldest = files.first().copied().unwrap_or(end.file);
         let name = if self.file.is_empty() { file_name(oldest) } else { self.file.clone() };
@@ -114,6 +120,8 @@ struct Dump {
     is_skipping: bool,
     /// Whether the client expects a checksum in the next event.
     has_checksum: bool,
+    /// The commit time of the last group that was read. 0: none yet.
+    commit_seconds: u32,
 }
 
 fn add_event(out: &mut Packets, write: impl FnOnce(&mut Vec<u8>)) {
@@ -175,21 +183,10 @@ impl Dump {
         Ok(last.is_some_and(|last| last.header.kind == kind::ROTATE))
     }
 
-    /// Adds the next events, and returns the position after them.
-    fn step(&mut self, out: &mut Packets, tail: &Tail) -> io::Result<Position> {
-        let is_ahead = |uuid: &_| {
-            self.request
-                .gtids
-                .as_ref()
-                .is_some_and(|gtids| gtids.next(*uuid).number > tail.end.gtids.next(*uuid).number)
-        };
-        // A client may have more GTIDs of the current UUID, from a faster drainer. But an earlier
-        // UUID gets no more GTIDs here, so a client with more has a different history.
-        if let Some(uuid) = tail.end.gtids.uuids().filter(|uuid| *uuid != tail.uuid).find(is_ahead)
-        {
-            return Err(io::Error::other(format!(
-                "the client has more GTIDs of {uuid} than this drainer, which has left out changes"
-            )));
+    /// Adds the next events before `limit`, and returns the position after them.
+    fn step(&mut self, out: &mut Packets, tail: &Tail, limit: Position) -> io::Result<Position> {
+        if let Some(history) = &self.request.history {
+            history.check(&tail.end.gtids, tail.uuid).map_err(io::Error::other)?;
         }
         let mut reader = match self.reader.take() {
             Some(reader) => reader,
@@ -201,7 +198,7 @@ impl Dump {
         reader.set_limit(tail.end.position)?;
         for _ in 0..MAX_STEP_EVENTS {
             let position = reader.position();
-            if out.is_full() || position == tail.end.position {
+            if out.is_full() || position >= limit {
                 break;
             }
             let Some(event) = reader.next_event()? else {
@@ -215,8 +212,9 @@ impl Dump {
             if matches!(event.header.kind, kind::GTID | kind::ROTATE) {
                 self.is_skipping = event
                     .gtid()
-                    .zip(self.request.gtids.as_ref())
-                    .is_some_and(|(gtid, gtids)| gtids.contains(gtid));
+                    .zip(self.request.history.as_ref())
+                    .is_some_and(|(gtid, history)| history.gtids.contains(gtid));
+                self.commit_seconds = event.header.seconds;
             }
             if !self.is_skipping {
                 // A heartbeat moves the client's position past the skipped events.
@@ -232,53 +230,79 @@ impl Dump {
     }
 }
 
-/// The options that the client has set in user variables before its request.
-pub(super) struct ClientOptions {
-    pub(super) has_checksum: bool,
-    pub(super) heartbeat: Option<Duration>,
+fn refuse(why: impl Into<String>) -> CommandError {
+    CommandError::Reply(1236, why.into())
 }
 
-/// Runs until the client leaves, or has all events that it wants.
+/// Answers the request in `packet`. Runs until the client leaves, has all events that it wants, or
+/// reaches a halt. Sends nothing beyond the position of the global read lock.
+///
+/// A client sets its options in user variables. Each has a new name and an old one.
 pub(super) async fn run(
+    server: &Server,
+    client: &Client,
     wire: &mut Wire,
-    dir: &Path,
-    mut tails: watch::Receiver<Tail>,
-    request: Request,
-    options: ClientOptions,
+    packet: &[u8],
+    user_variable: impl Fn(&str) -> Option<String>,
 ) -> Result<(), CommandError> {
+    let option = move |new: &str, old: &str| user_variable(new).or_else(|| user_variable(old));
+    let mut request = Request::parse(packet)
+        .ok_or_else(|| refuse("the request is malformed, or has tagged GTIDs"))?;
+    let checksum = option("source_binlog_checksum", "master_binlog_checksum")
+        .ok_or_else(|| refuse("events have checksums: set @source_binlog_checksum"))?;
+    let heartbeat = option("source_heartbeat_period", "master_heartbeat_period")
+        .and_then(|nanos| nanos.parse::<f64>().ok())
+        .filter(|nanos| *nanos > 0.0)
+        .map(|nanos| Duration::from_nanos(nanos as u64).max(MIN_HEARTBEAT));
+    let uuid = option("replica_uuid", "slave_uuid");
+    if let Some(history) = &mut request.history {
+        history.own_uuid = uuid.as_ref().and_then(|uuid| uuid.parse().ok());
+    }
+    server.context.mysql_clients.begin_dump(client, request.server_id, uuid.as_deref());
     let mut dump = Dump {
-        dir: dir.to_owned(),
+        dir: server.dir.clone(),
         request,
         reader: None,
         is_skipping: false,
-        has_checksum: options.has_checksum,
+        has_checksum: checksum.eq_ignore_ascii_case("CRC32"),
+        commit_seconds: 0,
     };
-    let mut heartbeat_at = Instant::now() + options.heartbeat.unwrap_or_default();
+    let mut served = server.served_tail();
+    let mut heartbeat_at = Instant::now() + heartbeat.unwrap_or_default();
     loop {
-        let tail = tails.borrow().clone();
-        let mut out = std::mem::take(&mut wire.out);
-        let result;
+        let limit = served.borrow().end.position;
+        let mut tail = server.context.binlog_tail.borrow().clone();
         let end = tail.end.position;
         let server_id = tail.server_id;
+        let halt = tail.halt.take();
+        let had_halted = halt.is_some();
+        let mut out = std::mem::take(&mut wire.out);
+        let result;
         // Reading blocks. So another thread takes the state and the buffer, and hands them back.
-        let step = tokio::task::spawn_blocking(move || (dump.step(&mut out, &tail), dump, out));
+        let step = spawn_blocking(move || (dump.step(&mut out, &tail, limit), dump, out));
         (result, dump, wire.out) = step.await.map_err(io::Error::other)?;
-        let position = result.map_err(|error| CommandError::Reply(1236, error.to_string()))?;
-        if let Some(period) = options.heartbeat
+        let position = result.map_err(|error| refuse(error.to_string()))?;
+        if let Some(period) = heartbeat
             && Instant::now() >= heartbeat_at
-            && (position == end || dump.is_skipping)
+            && (position >= limit || dump.is_skipping)
         {
             add_heartbeat(&mut wire.out, server_id, position);
             heartbeat_at = Instant::now() + period;
         }
+        client.set_sent(position, dump.commit_seconds);
         wire.flush().await?;
-        if position == end && !dump.request.waits_at_end {
+        if let Some(reason) = halt.filter(|_| position == end) {
+            return Err(refuse(reason));
+        }
+        if position >= limit && !dump.request.waits_at_end {
             wire.out.eof();
             return Ok(());
         }
+        let has_news =
+            |tail: &Tail| tail.end.position > position || (tail.halt.is_some() && !had_halted);
         tokio::select! {
-            _ = tails.wait_for(|tail| tail.end.position > position) => {}
-            () = sleep_until(heartbeat_at), if options.heartbeat.is_some() => {}
+            _ = served.wait_for(has_news) => {}
+            () = sleep_until(heartbeat_at), if heartbeat.is_some() => {}
             // During a dump, a client sends nothing but its request to quit.
             _ = wire.stream.read_u8() => {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());

@@ -2,63 +2,89 @@
 //! snapshot.
 //!
 //! [`run`] accepts the connections, which share a `server`. `wire` frames their packets, and
-//! `login` authenticates the client. Then a `session` answers each command:
+//! `login` authenticates the client. Then a `connection` reads each command:
 //!
 //! - `dump` streams the binlog files.
-//! - `statement` parses SQL. A SELECT of a table goes to the source, at the session's `snapshot`.
-//! - The drainer answers other queries itself, from `variables` and `catalog`. `relation` filters
-//!   and sends these results.
+//! - `binlog_query` parses SQL, and the `session` answers it: from the source, the `catalog`, the
+//!   `binary_logs` or the `processes`. It writes the result to a `reply`.
+//! - `prepared` keeps prepared statements, whose rows a client can fetch from a `cursor`.
 //!
 //! `locate` converts positions for the HTTP endpoint `/locate`.
 
+mod binary_logs;
+mod binary_values;
 mod catalog;
+mod certificate;
+mod connection;
+mod cursor;
 mod dump;
+#[cfg(test)]
+mod fuzz;
 mod locate;
 mod login;
-mod relation;
+mod moments;
+mod prepared;
+mod processes;
+mod reply;
 mod server;
 mod session;
-mod snapshot;
-mod statement;
-mod variables;
+mod tidb;
 mod wire;
 
 use std::collections::VecDeque;
 use std::io;
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_cli::tls::{Connection, Handshake};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, oneshot};
+use binlog_cli::tls::{self, Handshake};
+use binlog_query::charset::Charset;
+use tokio::io::Interest;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use self::connection::Connection;
 pub(crate) use self::locate::locate;
+use self::login::Tls;
 use self::server::Server;
-use self::session::Session;
-use self::wire::{Packets, Wire};
+use self::wire::{CommandError, Wire};
 use crate::context::Context;
 use crate::error::{Error, refuse};
+use crate::mysql_clients::Client;
 use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
 
-const MAX_SESSIONS: usize = 100;
 /// The most connections that are still logging in. One more closes the oldest, so that silent
 /// connections cannot lock out other clients.
 const MAX_LOGINS: usize = 200;
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Some clients keep the id of a connection in a signed integer.
+const MAX_ID: u32 = i32::MAX.cast_unsigned();
+
+/// What [`run`] needs.
+pub(crate) struct Port {
+    server: Arc<Server>,
+    tls: Tls,
+}
 
 /// Creates the server's shared state. Checks the TLS files and the source.
-pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
+pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Port>, Error> {
     let (Output::Files(files), Some(settings)) =
         (&context.settings.destination, context.settings.binlog.clone())
     else {
         return refuse("-mysql-addr needs -dest-db-type mysql-binlog");
     };
     let source = Source::of(context);
-    let tls = Handshake::new(&settings.tls)?;
+    let configured = Handshake::new(&settings.tls)?;
+    let tls = if settings.tls.is_on() {
+        Tls::Required(configured)
+    } else if settings.offers_own_certificate {
+        Tls::Offered(certificate::open(&context.settings.data_dir)?)
+    } else {
+        Tls::Off
+    };
     if let Some(source) = &source {
         match source.reader().await {
             Err(Failure::Transient(why)) => {
@@ -67,24 +93,20 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
             reader => reader?.close().await,
         }
     }
-    Ok(Arc::new(Server {
-        context: Arc::clone(context),
-        settings,
-        dir: files.dir.clone(),
-        tls,
-        source,
-    }))
+    let server = Server::new(Arc::clone(context), settings, files.dir.clone(), source);
+    Ok(Arc::new(Port { server: Arc::new(server), tls }))
 }
 
 /// Accepts clients forever. Dropping the future closes all sessions.
-pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
+pub(crate) async fn run(port: Arc<Port>, listener: TcpListener) {
     let mut tasks = JoinSet::new();
     let mut logins = VecDeque::<oneshot::Sender<()>>::new();
-    let mut id = 0_u32;
-    let sessions = Arc::new(Semaphore::new(MAX_SESSIONS));
-    tasks.spawn(Arc::clone(&server).release_holds());
+    // A client that reconnects kills its old connection by id. After a restart of the drainer, that
+    // id should not be another client's.
+    let mut id = (port.server.context.clock.unix_millis() % u64::from(MAX_ID)) as u32;
+    tasks.spawn(Arc::clone(&port.server).release_holds());
     loop {
-        let (stream, client) = match listener.accept().await {
+        let (stream, address) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a client");
@@ -99,70 +121,73 @@ pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
         logins.retain(|login| !login.is_closed());
         logins.push_front(login_slot);
         logins.truncate(MAX_LOGINS);
-        id = id.wrapping_add(1);
-        let server = Arc::clone(&server);
-        let sessions = Arc::clone(&sessions);
+        id = id % MAX_ID + 1;
+        let client = Arc::new(Client::new(id, address, Arc::clone(&port.server.context.clock)));
+        let port = Arc::clone(&port);
         tasks.spawn(async move {
-            if let Err(error) = serve(&server, &sessions, stream, id, evicted).await {
-                tracing::debug!(%client, %error, "the connection of a client has ended");
+            if let Err(error) = Box::pin(serve(&port, &client, stream, evicted)).await {
+                tracing::debug!(client = %address, %error, "the connection of a client has ended");
             }
         });
     }
 }
 
 async fn serve(
-    server: &Server,
-    sessions: &Semaphore,
+    port: &Port,
+    client: &Arc<Client>,
     stream: TcpStream,
-    id: u32,
     evicted: oneshot::Receiver<()>,
 ) -> io::Result<()> {
+    let Port { server, tls } = port;
+    let clients = &server.context.mysql_clients;
     stream.set_nodelay(true)?;
-    let client = stream.peer_addr()?;
-    let wire = Wire { stream: Connection::Plain(stream), out: Packets::default() };
-    let login = login::login(wire, id, &server.settings, &server.tls);
-    let (mut wire, database) = tokio::select! {
-        result = timeout(LOGIN_TIMEOUT, login) => result??,
+    let duplicate = || stream.as_fd().try_clone_to_owned().map(std::net::TcpStream::from);
+    // Otherwise a host that has vanished keeps its place for as long as nothing is sent to it.
+    TcpSocket::from_std_stream(duplicate()?).set_keepalive(true)?;
+    let watched = TcpStream::from_std(duplicate()?)?;
+    let handshake = async {
+        let wire = Wire::new(tls::Connection::Plain(stream));
+        let mut greeted = login::greet(wire, client.id, tls).await?;
+        client.note_tls(&greeted.wire.stream);
+        let login = greeted.log_in(&server.settings, tls).await;
+        Ok::<_, CommandError>((greeted.wire, login))
+    };
+    let handshake = tokio::select! {
+        result = timeout(login::TIMEOUT, handshake) => result?,
         _ = evicted => return Err(io::Error::other("too many clients are logging in")),
     };
-    let Ok(_session) = sessions.try_acquire() else {
-        return Err(wire.send_fatal_error(1040, "Too many connections").await);
+    let (mut wire, login) = match handshake {
+        Ok(handshake) => handshake,
+        Err(error) => {
+            clients.note_failed_login(client, &error.for_client()?);
+            return Ok(());
+        }
     };
-    tracing::info!(%client, id, "a client has logged in");
-    Box::pin(Session::new(server, id, &database).run(&mut wire)).await
+    let session = async {
+        let login = login?;
+        let _admission = clients.admit(client)?;
+        let connection = Connection::open(server, client, &mut wire, login).await?;
+        tracing::info!(client = %client.address, id = client.id, "a client has logged in");
+        tokio::select! {
+            biased;
+            result = connection.run() => result?,
+            result = wait_for_hangup(&watched) => result?,
+        }
+        Ok::<_, CommandError>(wire.close().await?)
+    };
+    let Err(error) = session.await else { return Ok(()) };
+    let error = error.for_client()?;
+    clients.note_failed_login(client, &error);
+    wire.out.error(&error, Charset::UTF8MB4);
+    wire.close().await
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn packet(data: &[u8]) {
-        let _ = (login::Response::parse(data), dump::Request::parse(data));
-        let text = String::from_utf8_lossy(data);
-        let _ = statement::tokenize(&text).map(|words| {
-            variables::Variables::new().set(binlog_catalog::internals::Cursor::new(&words))
-        });
-        if let Ok(sql) = statement::tests::passed_on(&text) {
-            let words = statement::tokenize(&sql).unwrap();
-            assert_eq!(
-                words.iter().filter(|word| word.is_word("select") || word.is_word("from")).count(),
-                2,
-                "{sql}"
-            );
+/// Notices that a client has left while its statement runs, when nothing reads its socket.
+async fn wait_for_hangup(socket: &TcpStream) -> io::Result<()> {
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        if socket.ready(Interest::READABLE).await?.is_read_closed() {
+            return Ok(());
         }
-    }
-
-    #[test]
-    fn no_packet_makes_the_server_panic_or_hides_a_second_query() {
-        let one = 1_u64.to_le_bytes();
-        let seeds = [
-            [&[8, 2, 8, 0][..], &[0; 28], b"repl\0\x02abshop\0caching_sha2_password\0"].concat(),
-            [&[dump::BY_GTID][..], &[0; 22], &one, &[7; 16], &one, &one, &one].concat(),
-            b"SELECT /*!40001 a, */ `b``` FROM d.t WHERE c IN ('x\\' FROM', \"e\", 1e-3) -- \
-             select\n/* from */"
-                .to_vec(),
-            b"@a = @@global.binlog_checksum, time_zone = 'UTC', NAMES utf8".to_vec(),
-        ];
-        crate::fuzz::drive::drive(&[("mysql_packet", packet)], &seeds);
     }
 }

@@ -1,45 +1,148 @@
-//! The state that all sessions share, including their hold on TiKV's GC.
+//! The state that all sessions share, and the making of moments.
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use binlog_cli::tls::Handshake;
-use binlog_types::CommitTs;
+use binlog_sink::mysql_binlog::Tail;
+use binlog_types::SchemaVersion;
+use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::time::{Instant, timeout};
 
+use super::catalog::Catalog;
+use super::moments::expiring::Expiring;
+use super::moments::moment::Moment;
+use super::moments::positions::Positions;
+use super::moments::read_lock::ReadLock;
 use crate::context::Context;
 use crate::settings::mysql_binlog::BinlogSettings;
 use crate::source::Source;
 use crate::source::failure::Failure;
-use crate::source::gc::GcHold;
+
+/// How many statements the drainer evaluates itself at one time. Others wait.
+const MAX_EVALUATIONS: usize = 4;
+const PD_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Server {
     pub(super) context: Arc<Context>,
     pub(super) settings: BinlogSettings,
     pub(super) dir: PathBuf,
-    pub(super) tls: Handshake,
     pub(super) source: Option<Source>,
+    /// For the statements that need no table of the source.
+    pub(super) system_catalog: Arc<Catalog>,
+    pub(super) positions: Positions,
+    pub(super) read_lock: ReadLock,
+    pub(super) evaluations: Arc<Semaphore>,
+    last_catalog: Mutex<Option<(SchemaVersion, Arc<Catalog>)>>,
 }
 
 impl Server {
+    pub(super) fn new(
+        context: Arc<Context>,
+        settings: BinlogSettings,
+        dir: PathBuf,
+        source: Option<Source>,
+    ) -> Self {
+        Server {
+            system_catalog: Arc::default(),
+            positions: Positions::new(Arc::clone(&context), dir.clone()),
+            read_lock: ReadLock::new(context.binlog_tail.subscribe()),
+            evaluations: Arc::new(Semaphore::new(MAX_EVALUATIONS)),
+            last_catalog: Mutex::default(),
+            context,
+            settings,
+            dir,
+            source,
+        }
+    }
+
+    /// Lets the served tail and TiKV's GC advance as far as the sessions allow. Runs forever.
+    pub(super) async fn release_holds(self: Arc<Self>) {
+        let release_gc = async {
+            if let Some(source) = &self.source {
+                source.gc.release_unused().await;
+            }
+        };
+        futures::future::join(self.read_lock.tail.follow_files(), release_gc).await;
+    }
+
+    /// The end of the files for clients. It stands still during a read lock.
+    pub(super) fn served_tail(&self) -> watch::Receiver<Tail> {
+        self.read_lock.tail.subscribe()
+    }
+
     pub(super) fn source(&self) -> Result<&Source, Failure> {
         self.source.as_ref().ok_or_else(|| {
             Failure::Permanent("to show tables, the drainer needs -source".to_owned())
         })
     }
 
-    /// Holds TiKV's GC at a moment, until the result is dropped.
-    pub(super) async fn hold_gc(&self, at: CommitTs) -> Result<GcHold, Failure> {
-        let hold = self.source()?.keep_versions(at).await?;
-        if hold.at() > at {
-            return Err(Failure::snapshot_collected());
-        }
-        Ok(hold)
+    /// Why the binlog has ended, if it stands before a doubt or a gap.
+    pub(super) fn halt(&self) -> Option<String> {
+        self.context.binlog_tail.borrow().halt.clone()
     }
 
-    /// Lets TiKV's GC advance as snapshots end. Runs forever, unless there is no `-source`.
-    pub(super) async fn release_holds(self: Arc<Self>) {
-        if let Some(source) = &self.source {
-            source.gc.release_unused().await;
+    /// Returns a moment that has all commits so far. Needs PD, but not TiDB.
+    pub(super) async fn present(&self) -> Result<Arc<Moment>, Failure> {
+        let earlier_point = self.context.binlog_tail.borrow().end.clone();
+        let now = timeout(PD_TIMEOUT, Box::pin(self.context.cluster.oracle.now())).await;
+        let now = now.map_err(|_| Failure::Transient("PD does not tell the time".to_owned()))??;
+        Ok(Arc::new(Moment::new(now.into(), earlier_point, self.new_deadline())))
+    }
+
+    /// Returns the latest moment that has a position, or will get one.
+    pub(super) async fn latest(&self) -> Result<Arc<Moment>, Failure> {
+        match self.halt() {
+            Some(reason) => self.end_of_files(reason),
+            None => self.present().await,
         }
+    }
+
+    /// Returns the last moment that the files have. `reason` says why the present is of no use.
+    pub(super) fn end_of_files(&self, reason: String) -> Result<Arc<Moment>, Failure> {
+        let Some(point) = self.context.binlog_tail.borrow().moment.clone() else {
+            return Err(Failure::Transient(reason));
+        };
+        let at = point.commit_ts;
+        Ok(Arc::new(Moment {
+            staleness: Some(format!("the answer lacks the commits after {at}: {reason}")),
+            point: point.clone().into(),
+            ..Moment::new(at, point, self.new_deadline())
+        }))
+    }
+
+    fn new_deadline(&self) -> Instant {
+        Instant::now() + self.settings.max_snapshot_age
+    }
+
+    /// Holds TiKV's GC at a moment, until that is dropped or expires.
+    pub(super) async fn hold_gc(&self, moment: &Moment) -> Result<(), Failure> {
+        let hold = || async {
+            let hold = self.source()?.keep_versions(moment.at).await?;
+            if hold.at() > moment.at {
+                let reason = moment.staleness.iter().map(|reason| format!(", and {reason}"));
+                let collected = Failure::snapshot_collected();
+                return Err(Failure::Outdated(format!("{collected}{}", String::from_iter(reason))));
+            }
+            Ok(Expiring::new(hold, moment.deadline))
+        };
+        moment.hold.get_or_try_init(hold).await.map(drop)
+    }
+
+    /// Returns the tables of a moment. Reads their definitions only if the schema has changed.
+    pub(super) async fn catalog(&self, moment: &Moment) -> Result<Arc<Catalog>, Failure> {
+        let read = || async {
+            self.hold_gc(moment).await?;
+            let source = self.source()?;
+            let version = source.schema_version(moment.at).await?;
+            let mut last = self.last_catalog.lock().await;
+            if let Some((_, catalog)) = last.as_ref().filter(|(known, _)| *known == version) {
+                return Ok(Arc::clone(catalog));
+            }
+            let catalog = Arc::new(Catalog::new(&self.context, &source.schema(moment.at).await?)?);
+            *last = Some((version, Arc::clone(&catalog)));
+            Ok(catalog)
+        };
+        moment.catalog.get_or_try_init(read).await.cloned()
     }
 }

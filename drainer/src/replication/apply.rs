@@ -17,6 +17,7 @@ use crate::Error;
 use crate::context::Context;
 use crate::pause::{PauseOutcome, PauseQueue, PauseRequest};
 use crate::relay::{self, Blocking, Ready};
+use crate::replication::doubt_guard;
 use crate::settings::destination::Output;
 
 /// The shortest time between two checkpoints, except after a DDL.
@@ -225,7 +226,10 @@ impl Applier {
         self.is_mid_transaction = last_batch.has_events_above;
         if let Some(doubt) = self.doubt_to_stop_at(doubts, &events, complete_through).await? {
             events.retain(|event| event.commit_ts() < doubt.since);
-            self.submit_events(events, CommitTs::ZERO, SchemaVersion(0), batches).await?;
+            // Clients learn of this position, but it never becomes the checkpoint.
+            let last = events.last().map_or(CommitTs::ZERO, Event::commit_ts);
+            self.submit_events(events, last.min(complete_through), SchemaVersion(0), batches)
+                .await?;
             return Err(Error::InDoubt(doubt));
         }
         // The relay log drops a skipped DDL, so the sink never sees it. Make the sink reread the
@@ -267,9 +271,7 @@ impl Applier {
         doubts.extend(
             self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned(),
         );
-        let checked =
-            crate::replication::doubt_guard::check(&mut self.queue.sink, doubts, events, accepted)
-                .await;
+        let checked = doubt_guard::check(&mut self.queue.sink, doubts, events, accepted).await;
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 

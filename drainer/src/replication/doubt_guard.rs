@@ -5,6 +5,10 @@ use binlog_catalog::Event;
 use binlog_sink::{Doubts, Sink};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
+/// Marks a saved doubt that the checkpoint had already passed, such as that of a short import. The
+/// next start would not meet it again in the stream. Files get no other doubt with this cause.
+const NOTICED_LATE: DoubtCause = DoubtCause::Other;
+
 /// Returns the first doubt before which the stream must stop. `found` has the doubts that came with
 /// `events`.
 ///
@@ -23,6 +27,7 @@ pub(crate) async fn check(
             found.extend(of_ddl.list());
         }
     }
+    found.extend(sink.doubts().list().into_iter().filter(|doubt| doubt.cause == NOTICED_LATE));
     for doubt in &found {
         match doubt.cause {
             DoubtCause::Skip => sink.add_break(doubt.since, "skip".to_owned()).await?,
@@ -35,5 +40,12 @@ pub(crate) async fn check(
     found.retain(|doubt| {
         doubt.since > accepted_through && !matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap)
     });
-    Ok(found.into_iter().min_by_key(|doubt| doubt.since))
+    let Some(first) = found.into_iter().min_by_key(|doubt| doubt.since) else { return Ok(None) };
+    if sink.checkpoint().await?.is_some_and(|saved| first.since <= saved.commit_ts) {
+        let mut late = first.clone();
+        late.cause = NOTICED_LATE;
+        sink.doubts().add(late);
+        sink.doubts().save().await?;
+    }
+    Ok(Some(first))
 }

@@ -11,29 +11,44 @@ use binlog_pull::{ConnectOptions, EventBatch, EventStream, Member, StreamOptions
 use binlog_sink::Checkpoint;
 use binlog_sink::mysql_binlog::Numbering;
 use binlog_types::{CommitTs, SchemaVersion};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::Error;
 use crate::context::{Context, NewMembers};
 use crate::reader_state::ReaderStateFile;
+use crate::replication::halt;
 use crate::settings::destination::Output;
 
 /// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying
-/// task that there are no more batches.
+/// task that there are no more batches. An error that halts MySQL's binlog goes to `halts`,
+/// because the batches before it must reach the clients first.
 pub(crate) async fn run(
     context: Arc<Context>,
     checkpoint: Option<Checkpoint>,
     mut new_members: mpsc::Receiver<NewMembers>,
     start_sender: mpsc::Sender<CommitTs>,
     batches: mpsc::Sender<EventBatch>,
+    halts: oneshot::Sender<Error>,
 ) -> Result<(), Error> {
     let stop = context.stop.clone();
+    let fetching = async {
+        match fetch(&context, checkpoint, &mut new_members, start_sender, batches).await {
+            Err(error) if halt::is_caused_by(&context, &error) => drop(halts.send(error)),
+            Err(error) => return Err(error),
+            // The applying task has ended its work, and decides when the drainer stops.
+            Ok(()) => drop(halts),
+        }
+        // A new pump waits until each running drainer knows it.
+        loop {
+            accept_members(new_members.recv().await)?;
+        }
+    };
     tokio::select! {
         // Check `stop` first. It also ends the pump discovery task, and `fetch` would report that
         // as a failure.
         biased;
         () = stop.cancelled() => Ok(()),
-        result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => {
+        result = fetching => {
             match result {
                 // The stop can also come while `fetch` runs.
                 Err(Error::TaskPanicked(_)) if stop.is_cancelled() => Ok(()),
@@ -48,7 +63,7 @@ async fn fetch(
     checkpoint: Option<Checkpoint>,
     new_members: &mut mpsc::Receiver<NewMembers>,
     start_sender: mpsc::Sender<CommitTs>,
-    batches: &mpsc::Sender<EventBatch>,
+    batches: mpsc::Sender<EventBatch>,
 ) -> Result<(), Error> {
     // None: the registry has not been read yet.
     let mut members: Option<Vec<Member>> = None;

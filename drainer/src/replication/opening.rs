@@ -5,7 +5,7 @@ use std::sync::Arc;
 use binlog_cluster::{NodeKind, NodeState};
 use binlog_sink::mysql_binlog::{Definitions, Identity, Options};
 use binlog_sink::{Checkpoint, Sink, SinkOptions};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, Ts};
 
 use crate::Error;
 use crate::context::Context;
@@ -102,10 +102,25 @@ async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
         numbering: binlog.numbering,
         definitions: Definitions::new(cluster.compares_bytes),
         recycle_bin: settings.recycle_bin.clone(),
+        first_file: first_file(context, now).await?,
+        virtual_columns: binlog.virtual_columns,
+        full_images: binlog.full_images,
         max_file_bytes: binlog.file_size.0,
         accepts_doubts_through: binlog.accepts_doubts_through,
         tail: context.binlog_tail.clone(),
     }))
+}
+
+/// Chooses the number of the first file, in case the directory is new. If this drainer has run
+/// before, clients may have positions in its earlier files, and must not find these names again.
+async fn first_file(context: &Context, now: Ts) -> Result<u64, Error> {
+    // Some clients compare names as texts, so the count of digits must not change soon.
+    const NUMBERS: std::ops::Range<u64> = 100_000_000..900_000_000;
+    let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
+    Ok(match entry.map_err(Error::cluster("read this drainer's entry in the registry"))? {
+        Some(_) => NUMBERS.start + now.physical() % (NUMBERS.end - NUMBERS.start),
+        None => 1,
+    })
 }
 
 async fn open_relay(

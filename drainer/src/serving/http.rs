@@ -99,8 +99,15 @@ struct Status {
     tables_in_doubt: Vec<TableInDoubt>,
     /// The tables that the drainer has copied or compared, or is going to.
     tables: Vec<binlog_monitor::TableReport>,
+    /// Whether the destination is MySQL's binlog.
+    writes_mysql_binlog: bool,
+    /// Why that binlog has halted. Null unless it has.
+    halt: Option<String>,
     /// Null unless the first copy is running.
     first_copy: Option<binlog_monitor::FirstCopyProgress>,
+    /// Only with `-mysql-addr`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mysql_port: Option<binlog_monitor::MysqlPortReport>,
 }
 
 #[derive(Debug, Serialize)]
@@ -139,7 +146,10 @@ async fn status(State(context): State<ArcContext>) -> Response {
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
         tables: context.tables.reports(Detail::Summary),
+        writes_mysql_binlog: context.settings.binlog.is_some(),
+        halt: context.halt().as_deref().map(without_values),
         first_copy: context.running_first_copy(),
+        mysql_port: report::mysql_port(&context),
         tables_in_doubt: context
             .tables_in_doubt()
             .into_iter()

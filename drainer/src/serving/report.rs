@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_database::Destination;
-use binlog_monitor::{Disk, DrainerReport, FreeSpace, Report, Role, Source};
+use binlog_monitor::{Disk, DrainerReport, FreeSpace, MysqlPortReport, Report, Role, Source};
 use binlog_pull::MemberStatus;
 use binlog_types::ClusterId;
 
@@ -49,8 +49,9 @@ fn written_paths(settings: &Settings) -> Vec<PathBuf> {
 /// The drainer's state now. This waits for neither the destination nor the network.
 pub(crate) fn current(context: &Context) -> Report {
     let members = context.stream_status().map(|status| status.members()).unwrap_or_default();
-    let problems =
-        members.iter().filter_map(unreachable_warning).chain(context.disks.problem()).collect();
+    let halt = context.halt().map(|reason| format!("{}.", without_values(&reason)));
+    let unreachable = members.iter().filter_map(unreachable_warning);
+    let problems = halt.into_iter().chain(unreachable).chain(context.disks.problem()).collect();
     let sources = members.into_iter().map(|member| Source {
         id: member.id,
         host: member.host,
@@ -76,8 +77,16 @@ pub(crate) fn current(context: &Context) -> Report {
             tables: context.tables.reports(Detail::Summary),
             first_copy: context.running_first_copy(),
             compare_every: context.settings.source.as_ref().and_then(|source| source.compare_every),
+            mysql_port: mysql_port(context),
         }),
     }
+}
+
+/// The clients of the MySQL port. `None` without `-mysql-addr`.
+pub(crate) fn mysql_port(context: &Context) -> Option<MysqlPortReport> {
+    let listens = context.settings.binlog.as_ref().is_some_and(|binlog| binlog.addr.is_some());
+    let end = context.binlog_tail.borrow().end.position;
+    listens.then(|| context.mysql_clients.report(end))
 }
 
 /// All metrics in Prometheus' text format.

@@ -7,6 +7,7 @@ use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_database::MySqlDestination;
 use binlog_formats::files::WriterOptions;
+use binlog_sink::mysql_binlog::VirtualColumns;
 use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
 use binlog_types::{
     ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention,
@@ -104,6 +105,10 @@ impl Settings {
             expects_repairs: self.source.is_some(),
             sets_tables_aside: self.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
         }
+    }
+
+    pub(crate) fn virtual_columns(&self) -> VirtualColumns {
+        self.binlog.as_ref().map(|binlog| binlog.virtual_columns).unwrap_or_default()
     }
 
     pub(crate) fn copies_first(&self) -> bool {

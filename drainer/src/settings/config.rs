@@ -80,8 +80,25 @@ binlog_cli::settings! {
             /// The version of the GTID numbering. Give a second drainer that of the first, from its
             /// log. 0: that of the directory, or the newest in a new one.
             mysql_numbering: u32 = integer("VERSION").default("0"),
+            /// Leave virtual columns and their indexes out of definitions, snapshots and rows. TiDB
+            /// logs no values for them, and only a MySQL replica computes them. Changes the UUID.
+            mysql_hide_virtual_columns: bool = switch(),
+            /// Give every row image all columns, as Debezium needs. A replica may then not find a
+            /// row of a keyless table, and stop.
+            mysql_full_images: bool = switch(),
+            /// Without `[syncer.to.security]`, offer TLS with a self-signed certificate. Turn it
+            /// off for clients that fail at TLS 1.2.
+            mysql_own_certificate: bool = switch().default("true"),
+            /// End a client's snapshot, lock or query at this age, so that it holds back neither
+            /// TiKV's GC nor other clients any longer.
+            mysql_max_snapshot_age: String = text("DURATION").default("12h"),
+            /// If the binlog does not reach the present within 5 seconds, tell clients its end,
+            /// with a warning. Otherwise they wait, or get an error.
+            mysql_stale_positions: bool = switch(),
             /// Pass the tables in doubt up to this commit_ts. Copy it from the error message.
             accept_doubts_through: u64 = integer("TSO").default("0"),
+            /// Do not exit at a doubt or a gap. Serve what came before it, and then the reason.
+            mysql_keep_serving: bool = switch(),
         }
         NODE => {
             /// The directory for this drainer's own files.

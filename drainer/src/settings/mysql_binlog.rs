@@ -1,18 +1,22 @@
 //! Validates the settings of `-dest-db-type mysql-binlog`.
 
 use std::fmt;
+use std::time::Duration;
 
 use binlog_cli::HostPort;
-use binlog_sink::mysql_binlog::Numbering;
+use binlog_sink::mysql_binlog::{Numbering, VirtualColumns};
 use binlog_types::{ByteSize, CommitTs, TlsConfig};
 
 use crate::error::{Error, refuse};
 use crate::settings::config::{Config, Syncer, TableName};
 use crate::settings::destination::decrypt;
+use crate::settings::source::parse_duration;
 
 const DB_TYPE: &str = "mysql-binlog";
 /// MySQL's own limits for `max_binlog_size`.
 const FILE_SIZES: std::ops::RangeInclusive<u64> = 4096..=1 << 30;
+const SNAPSHOT_AGES: std::ops::RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(30 * 86_400);
 
 #[derive(Clone)]
 pub(crate) struct BinlogSettings {
@@ -21,9 +25,16 @@ pub(crate) struct BinlogSettings {
     pub(crate) user: String,
     pub(crate) password: String,
     pub(crate) tls: TlsConfig,
+    pub(crate) offers_own_certificate: bool,
+    pub(crate) max_snapshot_age: Duration,
+    pub(crate) allows_stale_positions: bool,
+    pub(crate) virtual_columns: VirtualColumns,
+    pub(crate) full_images: bool,
     pub(crate) file_size: ByteSize,
     pub(crate) numbering: Option<Numbering>,
     pub(crate) accepts_doubts_through: CommitTs,
+    /// Whether the drainer keeps running after the binlog has halted.
+    pub(crate) keeps_serving: bool,
     /// Describes the settings that decide which transactions and DDLs the files contain.
     pub(crate) selection_text: String,
 }
@@ -76,15 +87,32 @@ impl BinlogSettings {
         if numbering.is_none() && config.mysql_numbering != 0 {
             return refuse(format!("-mysql-numbering must be from 0 to {}", Numbering::NEWEST));
         }
+        let max_snapshot_age =
+            parse_duration("mysql-max-snapshot-age", &config.mysql_max_snapshot_age)?;
+        if !SNAPSHOT_AGES.contains(&max_snapshot_age) {
+            return refuse("-mysql-max-snapshot-age must be from 1s to 720h");
+        }
+        let mut selection_text = selection_text(&config.syncer);
+        let mut virtual_columns = VirtualColumns::Shown;
+        if config.mysql_hide_virtual_columns {
+            virtual_columns = VirtualColumns::Hidden;
+            selection_text.push_str(", without virtual columns");
+        }
         Ok(Some(BinlogSettings {
             addr,
             user: to.user.clone(),
             password,
             tls: to.security.clone(),
+            offers_own_certificate: config.mysql_own_certificate,
+            max_snapshot_age,
+            allows_stale_positions: config.mysql_stale_positions,
+            virtual_columns,
+            full_images: config.mysql_full_images,
             file_size: config.mysql_file_size,
             numbering,
             accepts_doubts_through: CommitTs::new(config.accept_doubts_through),
-            selection_text: selection_text(&config.syncer),
+            keeps_serving: config.mysql_keep_serving,
+            selection_text,
         }))
     }
 }

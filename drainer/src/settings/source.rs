@@ -125,7 +125,7 @@ impl SourceSettings {
 }
 
 /// Refuses zero, and a number without a unit, which `parse_retention` would read as days.
-fn parse_duration(flag: &str, text: &str) -> Result<Duration, Error> {
+pub(super) fn parse_duration(flag: &str, text: &str) -> Result<Duration, Error> {
     match parse_retention(text) {
         Ok(time) if !time.is_zero() && text.trim().parse::<u64>().is_err() => Ok(time),
         _ => refuse(format!("invalid {flag} {text:?}: write a duration such as 24h")),

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use binlog_catalog::TableRef;
 use binlog_catalog::meta::JobStep;
-use binlog_cluster::PdClient;
+use binlog_cluster::{PdClient, TikvClient};
 use binlog_snapshot::SnapshotReader;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, SchemaVersion};
 
 use self::failure::Failure;
 use self::gc::{GcHold, GcHolds};
@@ -28,6 +28,7 @@ pub(crate) struct Source {
     pub(crate) settings: SourceSettings,
     pub(crate) gc: GcHolds,
     pd: PdClient,
+    tikv: TikvClient,
 }
 
 impl Source {
@@ -36,7 +37,8 @@ impl Source {
         let settings = context.settings.source.clone()?;
         let pd = context.cluster.pd.clone()?;
         let gc = GcHolds::new(pd.clone(), format!("drainer-{}", context.node.id()));
-        Some(Source { context: Arc::clone(context), settings, gc, pd })
+        let tikv = TikvClient::new(pd.clone());
+        Some(Source { context: Arc::clone(context), settings, gc, pd, tikv })
     }
 
     pub(crate) async fn now(&self) -> Result<CommitTs, Failure> {
@@ -44,7 +46,11 @@ impl Source {
     }
 
     pub(crate) async fn schema(&self, at: CommitTs) -> Result<Schema, Failure> {
-        Box::pin(Schema::read(&self.pd, &self.context.settings, at)).await
+        Box::pin(Schema::read(&self.tikv, &self.context.settings, at)).await
+    }
+
+    pub(crate) async fn schema_version(&self, at: CommitTs) -> Result<SchemaVersion, Failure> {
+        Box::pin(Schema::version(&self.tikv, at)).await
     }
 
     /// Connects to the source, and checks that it is the pumps' cluster.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use binlog_catalog::{Database, TableKind, TableRef, meta};
-use binlog_cluster::{PdClient, SchemaSnapshot, TikvClient};
+use binlog_cluster::{SchemaSnapshot, TikvClient};
 use binlog_proto::store::ObjectKind;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, SchemaVersion};
 
 use super::failure::Failure;
 use crate::selection::table_name::Name;
@@ -27,7 +27,7 @@ pub(crate) fn stores_rows(object: &&TableRef) -> bool {
 
 impl Schema {
     pub(crate) async fn read(
-        pd: &PdClient,
+        tikv: &TikvClient,
         settings: &Settings,
         at: CommitTs,
     ) -> Result<Self, Failure> {
@@ -37,11 +37,8 @@ impl Schema {
         let is_wanted = |name: &str| {
             filter.needs_database(name) && !name.eq_ignore_ascii_case(&settings.checkpoint_schema)
         };
-        let tikv = TikvClient::new(pd.clone());
-        let snapshot = SchemaSnapshot::read_databases(&tikv, at.ts(), is_wanted).await;
-        let snapshot = snapshot.map_err(|error| {
-            Failure::Transient(format!("cannot read the schema from TiKV: {error}"))
-        })?;
+        let snapshot = SchemaSnapshot::read_databases(tikv, at.ts(), is_wanted).await;
+        let snapshot = snapshot.map_err(unavailable)?;
         let unreadable =
             |error| Failure::Permanent(format!("cannot read the schema from TiKV: {error}"));
         let mut schema = Schema { at, ..Schema::default() };
@@ -66,6 +63,12 @@ impl Schema {
         Ok(schema)
     }
 
+    /// Returns the version of the schema at `at`. Reads no tables.
+    pub(crate) async fn version(tikv: &TikvClient, at: CommitTs) -> Result<SchemaVersion, Failure> {
+        let snapshot = SchemaSnapshot::read_databases(tikv, at.ts(), |_| false).await;
+        Ok(snapshot.map_err(unavailable)?.version)
+    }
+
     pub(crate) fn tables(&self) -> Vec<&TableRef> {
         self.objects.values().filter(stores_rows).collect()
     }
@@ -77,6 +80,10 @@ impl Schema {
     pub(crate) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
         self.objects.get(&name.key()).filter(stores_rows).ok_or_else(|| unknown_table(name))
     }
+}
+
+fn unavailable(error: impl std::fmt::Display) -> Failure {
+    Failure::Transient(format!("cannot read the schema from TiKV: {error}"))
 }
 
 pub(crate) fn unknown_table(name: impl std::fmt::Display) -> Failure {

@@ -184,11 +184,20 @@ pub(super) enum GroupFormat {
     Statement = 1,
 }
 
-/// Appends the body of a GTID event. `earlier_groups` is the number of groups in the file so far.
+/// The place of a group in the order that a replica with several workers must keep.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LogicalTime {
+    /// The replica begins the group once it has committed all groups up to this number.
+    pub(super) last_committed: u64,
+    /// The number of the group in its file, from 1.
+    pub(super) sequence_number: u64,
+}
+
+/// Appends the body of a GTID event.
 pub(super) fn put_gtid(
     out: &mut Vec<u8>,
     gtid: Gtid,
-    earlier_groups: u64,
+    time: LogicalTime,
     commit_ts: CommitTs,
     format: GroupFormat,
 ) {
@@ -198,10 +207,8 @@ pub(super) fn put_gtid(
     out.put_u128(gtid.uuid.as_u128());
     out.put_u64_le(gtid.number);
     out.push(LOGICAL_CLOCK);
-    // `last_committed` and `sequence_number`. Each group depends on the previous one, so a replica
-    // applies the groups serially.
-    out.put_u64_le(earlier_groups);
-    out.put_u64_le(earlier_groups + 1);
+    out.put_u64_le(time.last_committed);
+    out.put_u64_le(time.sequence_number);
     // The commit time in microseconds.
     out.put_uint_le(commit_ts.ts().physical() * 1000, 7);
     out.push(UNKNOWN_LENGTH);

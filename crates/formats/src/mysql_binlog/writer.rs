@@ -12,7 +12,8 @@ use std::time::Duration;
 use binlog_types::CommitTs;
 
 use super::event::{
-    self, CHECKSUM_LEN, GroupFormat, HEADER_LEN, Header, MAGIC, MAX_EVENT_LEN, Query, kind,
+    self, CHECKSUM_LEN, GroupFormat, HEADER_LEN, Header, LogicalTime, MAGIC, MAX_EVENT_LEN, Query,
+    kind,
 };
 use super::gtid::{Gtid, GtidSet, Uuid};
 use super::reader::{FileReader, Point, Position, file_name, file_numbers};
@@ -28,6 +29,9 @@ pub struct Writer {
     file: AppendFile,
     end: Point,
     groups_in_file: u64,
+    /// The number of the last group in the file that all later ones wait for: a statement, the last
+    /// group before a restart, or the first group.
+    barrier: u64,
     /// The last groups that were in the files at the start. A replay up to them is skipped.
     existing: LastRecords,
     /// The group that is being written. It is `None` between groups, and while a replayed group is
@@ -87,12 +91,17 @@ fn create_file(
 }
 
 impl Writer {
+    /// Creates the file with this number, unless the directory has files.
+    pub fn create_first_file(options: &WriterOptions, server_id: u32, file: u64) -> io::Result<()> {
+        if file_numbers(&options.dir)?.is_empty() {
+            create_file(options, server_id, file, &GtidSet::default())?;
+        }
+        Ok(())
+    }
+
     /// Opens the last file for appending, and truncates it after its last complete group. Fails if
     /// that would remove anything before `synced`.
     pub fn open(options: WriterOptions, server_id: u32, synced: Position) -> io::Result<Self> {
-        if synced == Position::default() && file_numbers(&options.dir)?.is_empty() {
-            create_file(&options, server_id, 1, &GtidSet::default())?;
-        }
         let mut files = file_numbers(&options.dir)?;
         let mut existing = LastRecords::default();
         let last = files.pop().map(|file| scan(&options.dir, file, &mut existing)).transpose()?;
@@ -120,6 +129,7 @@ impl Writer {
             file: AppendFile::open(&path)?,
             end,
             groups_in_file,
+            barrier: groups_in_file,
             existing,
             group: None,
             body: Vec::new(),
@@ -140,7 +150,7 @@ impl Writer {
         query: Query<'_>,
         changes_rows: bool,
     ) -> io::Result<()> {
-        self.begin_group(uuid, commit_ts, GroupFormat::Statement)?;
+        self.begin_group(uuid, commit_ts, GroupFormat::Statement, 0)?;
         if !changes_rows {
             self.add_with(kind::QUERY, |body| query.put(body, Some(commit_ts)))?;
             return self.end_group();
@@ -151,9 +161,15 @@ impl Writer {
         self.commit()
     }
 
-    /// Begins a transaction.
-    pub fn begin(&mut self, uuid: Uuid, commit_ts: CommitTs) -> io::Result<()> {
-        self.begin_group(uuid, commit_ts, GroupFormat::Rows)?;
+    /// Begins a transaction. A replica may apply it in parallel with the last `independent_of`
+    /// transactions, but not across a statement, a restart or the start of a file.
+    pub fn begin(
+        &mut self,
+        uuid: Uuid,
+        commit_ts: CommitTs,
+        independent_of: u64,
+    ) -> io::Result<()> {
+        self.begin_group(uuid, commit_ts, GroupFormat::Rows, independent_of)?;
         self.add_with(kind::QUERY, |body| {
             Query { sql: "BEGIN", ..Query::default() }.put(body, None)
         })
@@ -203,17 +219,24 @@ impl Writer {
         uuid: Uuid,
         commit_ts: CommitTs,
         format: GroupFormat,
+        independent_of: u64,
     ) -> io::Result<()> {
         if self.existing.skip_if_written(commit_ts) {
             return Ok(());
         }
         self.rotate_if_full(commit_ts.ts().prev().into())?;
         let gtid = self.end.gtids.next(uuid);
-        let earlier_groups = self.groups_in_file;
+        let time = LogicalTime {
+            last_committed: self.groups_in_file.saturating_sub(independent_of).max(self.barrier),
+            sequence_number: self.groups_in_file + 1,
+        };
+        // A replica takes a `last_committed` of 0 for unknown, and applies such a group alone. So
+        // only the first group of a file gets it.
+        if matches!(format, GroupFormat::Statement) || self.groups_in_file == 0 {
+            self.barrier = time.sequence_number;
+        }
         self.group = Some((gtid, commit_ts));
-        self.add_with(kind::GTID, |body| {
-            event::put_gtid(body, gtid, earlier_groups, commit_ts, format)
-        })
+        self.add_with(kind::GTID, |body| event::put_gtid(body, gtid, time, commit_ts, format))
     }
 
     fn end_group(&mut self) -> io::Result<()> {
@@ -243,6 +266,7 @@ impl Writer {
         self.file = create_file(&self.options, self.server_id, next.file, &self.end.gtids)?;
         self.end.position = Position { offset: self.file.end(), ..next };
         self.groups_in_file = 0;
+        self.barrier = 0;
         Ok(())
     }
 
@@ -285,6 +309,7 @@ mod tests {
             zone: jiff::tz::TimeZone::UTC,
             clock: SystemClock::handle(),
         };
+        Writer::create_first_file(&options, 7, 1)?;
         let mut writer = Writer::open(options, 7, synced)?;
         for commit_ts in (1..=3).map(CommitTs::new) {
             writer.statement(
@@ -293,7 +318,7 @@ mod tests {
                 Query { sql: "DROP TABLE d.t", ..Query::default() },
                 false,
             )?;
-            writer.begin(Uuid::max(), commit_ts)?;
+            writer.begin(Uuid::max(), commit_ts, 0)?;
             writer.commit()?;
         }
         writer.sync(CommitTs::MAX).map(|()| writer)
@@ -317,6 +342,39 @@ mod tests {
             assert_eq!(write(dir.path(), u64::MAX, start).unwrap().end, end);
             assert_eq!(std::fs::read(&path).unwrap(), whole);
         }
+    }
+
+    #[test]
+    fn no_transaction_passes_a_restart_a_statement_or_the_start_of_a_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let add = |writer: &mut Writer, independent_of: &[u64]| {
+            for independent_of in independent_of {
+                let commit_ts = writer.end.commit_ts.ts().next().into();
+                writer.begin(Uuid::max(), commit_ts, *independent_of).unwrap();
+                writer.commit().unwrap();
+            }
+        };
+        write(dir.path(), u64::MAX, Position::default()).unwrap();
+        let mut writer = write(dir.path(), u64::MAX, Position::default()).unwrap();
+        add(&mut writer, &[99, 99, 1, 0]);
+        writer.statement(Uuid::max(), CommitTs::new(50), Query::default(), true).unwrap();
+        add(&mut writer, &[99, 99]);
+        writer.options.max_file_bytes = writer.end.position.offset;
+        add(&mut writer, &[99, 99, 99]);
+        writer.sync(CommitTs::MAX).unwrap();
+
+        let last_committed = |file| {
+            const AFTER_GTID: usize = 26;
+            let start = Position::start_of(file);
+            let mut reader = FileReader::open(dir.path(), start, writer.end.position).unwrap();
+            let mut numbers = Vec::new();
+            while let Some(event) = reader.next_event().unwrap() {
+                numbers.extend(event.gtid().map(|_| event.body()[AFTER_GTID]));
+            }
+            numbers
+        };
+        assert_eq!(last_committed(1), [0, 1, 2, 3, 4, 5, 6, 6, 7, 9, 10, 11, 11]);
+        assert_eq!(last_committed(2), [0, 1, 1]);
     }
 
     #[test]

@@ -108,7 +108,7 @@ pub(super) fn ddl_time(ddl: &Ddl, column: &Column) -> Option<Value> {
     Some(Value::Time { kind, packed: time.pack(), fsp: column.ty.fsp() })
 }
 
-fn default_text(
+pub(super) fn default_text(
     dialect: &Dialect,
     column: &Column,
     label: &str,

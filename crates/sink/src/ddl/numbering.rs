@@ -18,8 +18,11 @@ impl Numbering {
     pub const FIRST: Self = Numbering(1);
     /// Adds conversion steps to some changes of a column's type, so that the values match TiDB's.
     pub(crate) const MORE_CONVERSIONS: Self = Numbering(2);
+    /// Lets the GTIDs of a client show whom it has followed: an empty transaction takes the first
+    /// GTID, and the UUIDs before and after a skip or a gap begin alike.
+    pub(crate) const MARKED_HISTORY: Self = Numbering(3);
     /// The numbering of new directories.
-    pub const NEWEST: Self = Self::MORE_CONVERSIONS;
+    pub const NEWEST: Self = Self::MARKED_HISTORY;
 
     /// Returns the numbering with this number, or `None` if this release does not know it.
     pub fn new(number: u32) -> Option<Self> {

@@ -1,14 +1,19 @@
 //! Writes events as MySQL's binlog. docs/design/mysql-binlog.md explains the numbering.
 //!
 //! This file turns each transaction, and each statement of a DDL, into a *group*: the events of one
-//! GTID. `rows` encodes the row events. `state` saves the checkpoint and everything that determines
-//! the GTIDs. `binlog_formats::mysql_binlog` writes the files, and readers follow them through a
-//! [`Tail`].
+//! GTID. `rows` encodes the row events, with the definitions in `tables` and the rows that `images`
+//! completes. `dependencies` tells which transactions a replica may apply in parallel. `state`
+//! saves the checkpoint and everything that determines the GTIDs. `binlog_formats::mysql_binlog`
+//! writes the files, and readers follow them through a [`Tail`].
 //!
 //! **Invariant:** readers learn only of groups that are durable.
 
+mod dependencies;
+mod images;
 mod rows;
 mod state;
+mod tables;
+mod virtual_columns;
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,13 +24,16 @@ use binlog_catalog::ddl::split_statements;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_formats::files::WriterOptions;
 use binlog_formats::mysql_binlog::event::Query;
-use binlog_formats::mysql_binlog::{Point, Uuid, Writer};
+use binlog_formats::mysql_binlog::{Point, Position, Uuid, Writer};
 use binlog_types::{CommitTs, RecordId, SchemaVersion, Zone};
 use tokio::sync::watch;
 
+use self::dependencies::Dependencies;
 use self::rows::RowEncoder;
 pub use self::state::Identity;
 use self::state::{DdlState, State};
+use self::tables::MappedTables;
+pub use self::virtual_columns::VirtualColumns;
 pub use crate::ddl::numbering::Numbering;
 use crate::ddl::plan;
 use crate::ddl::recycle_bin::{BinContents, RecycleBin};
@@ -45,8 +53,15 @@ pub struct Options {
     pub numbering: Option<Numbering>,
     /// The dialect of the DDL statements and column types.
     pub definitions: Definitions,
+    /// Whether the tables have their virtual columns. This changes the GTIDs, so `identity` must
+    /// name it.
+    pub virtual_columns: VirtualColumns,
+    /// Whether a row gets a value for each column even if a replica then cannot find it.
+    pub full_images: bool,
     /// Which dropped tables the replicas keep.
     pub recycle_bin: RecycleBin,
+    /// The number of the first file in a new directory.
+    pub first_file: u64,
     /// The next file begins when one has this size.
     pub max_file_bytes: u64,
     /// Up to this commit_ts, characters that a column cannot hold are replaced. Later ones are an
@@ -70,6 +85,8 @@ pub struct Tail {
     /// The latest point at which a client can take a snapshot: the groups before it are exactly the
     /// transactions up to its commit_ts.
     pub moment: Option<Point>,
+    /// Why no group can follow until an operator decides, for example at a table in doubt.
+    pub halt: Option<String>,
 }
 
 #[derive(Debug)]
@@ -85,6 +102,8 @@ pub(crate) struct BinlogWriter {
     ddl_states: VecDeque<(CommitTs, DdlState)>,
     /// The transaction whose group is begun, but not committed.
     open_transaction: Option<RecordId>,
+    tables: MappedTables,
+    dependencies: Dependencies,
     rows: RowEncoder,
     warnings: WarnOnce,
 }
@@ -101,11 +120,18 @@ impl BinlogWriter {
         let (_, first_uuid) = uuids[0];
         let (first_32_bits, ..) = first_uuid.as_fields();
         let server_id = (first_32_bits >> 2) | (1 << 30);
-        let files = Writer::open(
+        if state.synced == Position::default() {
+            Writer::create_first_file(&files, server_id, options.first_file)?;
+        }
+        let mut files = Writer::open(
             WriterOptions { max_file_bytes: options.max_file_bytes, ..files },
             server_id,
             state.synced,
         )?;
+        if numbering >= Numbering::MARKED_HISTORY && files.end().gtids.is_empty() {
+            files.begin(first_uuid, state.start(), 0)?;
+            files.commit()?;
+        }
         options.tail.send_modify(|tail| {
             tail.server_id = server_id;
             tail.numbering = Some(numbering);
@@ -113,6 +139,9 @@ impl BinlogWriter {
         let checkpoint = state.checkpoint;
         let start = state.start();
         let mut writer = BinlogWriter {
+            tables: MappedTables::new(options.definitions.0.clone(), options.virtual_columns),
+            dependencies: Dependencies::new(),
+            rows: RowEncoder::new(options.full_images),
             files,
             dir,
             options,
@@ -120,7 +149,6 @@ impl BinlogWriter {
             uuids,
             ddl_states: VecDeque::new(),
             open_transaction: None,
-            rows: RowEncoder::default(),
             warnings: WarnOnce::default(),
         };
         tracing::info!(
@@ -191,12 +219,17 @@ impl BinlogWriter {
         let record = RecordId { commit_ts, start_ts };
         if self.open_transaction != Some(record) && !transaction.changes.is_empty() {
             self.commit()?;
-            self.files.begin(self.uuid_at(commit_ts), commit_ts)?;
+            let independent_of = self.dependencies.add(&mut self.tables, transaction);
+            self.files.begin(self.uuid_at(commit_ts), commit_ts, independent_of)?;
             self.open_transaction = Some(record);
         }
         let replace_unstorable_chars = commit_ts <= self.options.accepts_doubts_through;
-        let dialect = &self.options.definitions.0;
-        self.rows.write(&mut self.files, dialect, transaction, replace_unstorable_chars)?;
+        self.rows.write(
+            &mut self.files,
+            &mut self.tables,
+            transaction,
+            replace_unstorable_chars,
+        )?;
         let is_last_chunk = chunk.through.is_none();
         if is_last_chunk { self.commit() } else { Ok(()) }
     }
@@ -249,12 +282,13 @@ impl BinlogWriter {
     }
 
     /// Removes the changes that would stop a replica: views, whose text is in TiDB's dialect, and
-    /// early index drops that were already written. Also evicts the changed tables from the cache
-    /// of table maps.
+    /// early index drops that were already written. Also hides virtual columns, and evicts the
+    /// changed tables from the cache.
     fn adapt_for_replicas(&mut self, ddl: &mut Ddl, state: &mut DdlState) {
         ddl.changes.retain_mut(|change| {
+            self.options.virtual_columns.apply_to_change(change);
             for table in change.tables() {
-                self.rows.forget(table);
+                self.tables.forget(table);
                 if table.table.kind == TableKind::View
                     && !matches!(change, SchemaChange::DropDatabase { .. })
                 {

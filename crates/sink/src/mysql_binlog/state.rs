@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 
 use binlog_disk::checksum;
-use binlog_formats::mysql_binlog::{Position, Uuid, file_numbers};
+use binlog_formats::mysql_binlog::{Position, Uuid, file_numbers, history};
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -142,11 +142,14 @@ impl State {
             format!("{} {start} {} {settings}", self.numbering(), *captures == Some(true)),
         );
         let mut hash = Sha256::new();
-        let mut uuids = Vec::new();
+        let mut uuids = Vec::<(CommitTs, Uuid)>::new();
         for (since, text) in std::iter::once(&first).chain(&self.breaks) {
             hash.update(format!("{since} {text}\n"));
             let digest = hash.clone().finalize();
-            let uuid = Uuid::from_bytes(std::array::from_fn(|index| digest[index]));
+            let mut uuid = Uuid::from_bytes(std::array::from_fn(|index| digest[index]));
+            if self.numbering() >= Numbering::MARKED_HISTORY {
+                uuid = history::mark(uuid, uuids.first().map_or(uuid, |(_, first)| *first));
+            }
             uuids.push((*since, uuid));
         }
         uuids
@@ -194,6 +197,20 @@ mod tests {
         let later =
             String::from_utf8(frozen(2)).unwrap().replace("\"numbering\":2", "\"numbering\":99");
         assert!(State::parse(later.as_bytes()).unwrap_err().contains("a later version"));
+    }
+
+    #[test]
+    fn the_uuids_of_numbering_3_are_frozen() {
+        let state = State {
+            numbering: Numbering::new(3),
+            identity: identity(),
+            breaks: [(CommitTs::new(9), "skip".to_owned())].into(),
+            ..State::default()
+        };
+        assert_eq!(
+            Vec::from_iter(state.uuids().iter().map(|(_, uuid)| uuid.to_string())),
+            ["b9d2e00c-00b5-86ec-8876-6029765faaae", "b9d2e00c-00b5-86ec-a8f8-fe9d866b7fb3"]
+        );
     }
 
     #[test]

@@ -177,7 +177,7 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
     }
     for (sql, why) in [
         ("DELETE FROM d.t", "read-only"),
-        ("/*! SET tidb_snapshot = '' */", "variables of TiDB"),
+        ("/*! SET tidb_snapshot = '' */", "does not support the variable tidb_snapshot"),
         ("SHOW DATABASES", "needs -source"),
     ] {
         expect_error(server.sql(sql), why);
@@ -272,8 +272,12 @@ async fn a_dump_has_the_selected_tables_and_their_gtids() -> Result<()> {
     tokio::time::sleep(std::time::Duration::from_secs(3)).await;
     ensure!(source.holds_gc(), "a COMMIT has ended the moment that the client was told");
     session.wait()?;
-    for table in ["shop.nopk", "types.ints", "mysql.user"] {
-        expect_error(server.sql(&format!("SELECT * FROM {table}")), "doesn't exist");
+    for (table, why) in [
+        ("shop.nopk", "doesn't exist"),
+        ("types.ints", "Unknown database"),
+        ("mysql.user", "doesn't exist"),
+    ] {
+        expect_error(server.sql(&format!("SELECT * FROM {table}")), why);
     }
     ensure!(binlog_testkit::wait_until(std::time::Duration::from_secs(60), || !source.holds_gc()));
     Ok(())

@@ -1,0 +1,43 @@
+//! The certificate with which the port offers TLS if none is configured, as MySQL does.
+
+use std::path::Path;
+
+use binlog_cli::tls::Handshake;
+use binlog_types::TlsConfig;
+use rcgen::{CertificateParams, DnType, KeyPair};
+
+use crate::error::Error;
+
+const CERTIFICATE_FILE: &str = "mysql-cert.pem";
+const KEY_FILE: &str = "mysql-key.pem";
+
+/// Uses the certificate in `dir`, and makes one if there is none.
+pub(super) fn open(dir: &Path) -> Result<Handshake, Error> {
+    let certificate = dir.join(CERTIFICATE_FILE);
+    let key = dir.join(KEY_FILE);
+    let name = certificate.display().to_string();
+    if !certificate.exists() {
+        create(&certificate, &key)
+            .map_err(|why| Error::Config(format!("cannot make {name}: {why}")))?;
+        tracing::info!(certificate = name, "made a self-signed certificate for the MySQL port");
+    }
+    let files = TlsConfig {
+        ssl_ca: name.clone(),
+        ssl_cert: name.clone(),
+        ssl_key: key.display().to_string(),
+        cert_allowed_cn: Vec::new(),
+    };
+    Handshake::new(&files)
+        .map_err(|why| Error::Config(format!("{why}. Delete {name} to get a new certificate")))
+}
+
+fn create(certificate_file: &Path, key_file: &Path) -> Result<(), Box<dyn std::error::Error>> {
+    let key = KeyPair::generate()?;
+    // By default, it is valid until the year 4096.
+    let mut fields = CertificateParams::default();
+    fields.distinguished_name.push(DnType::CommonName, "TiDB Binlog drainer");
+    let certificate = fields.self_signed(&key)?;
+    // The certificate is last, so that the start after a crash makes both again.
+    binlog_disk::replace_file(key_file, key.serialize_pem().as_bytes())?;
+    Ok(binlog_disk::replace_shared_file(certificate_file, certificate.pem().as_bytes())?)
+}
