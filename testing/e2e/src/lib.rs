@@ -3,11 +3,14 @@
 //!
 //! This crate is internal: its items may change in any release.
 
+pub mod guarded_reads;
 mod manual;
 mod programs;
 mod pull;
+pub mod raw_client;
 mod shell;
 mod source;
+pub mod sql_oracle;
 mod system;
 
 pub use manual::{Manual, installed_programs};

@@ -31,6 +31,7 @@ mod memory;
 mod missing_pump;
 mod monitoring;
 mod mysql_binlog;
+mod mysql_port;
 mod object_storage;
 mod original_pumps;
 mod output_formats;
