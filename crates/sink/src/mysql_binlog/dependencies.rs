@@ -7,6 +7,7 @@
 //! removes one.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, Hasher};
 
 use binlog_catalog::{ChangeKind, Chunk, RowChange, Transaction};
 
@@ -15,6 +16,22 @@ use super::tables::{MappedTable, MappedTables, by_table};
 /// The most keys and tables that are remembered. The keys then take about 1 MiB.
 const CAPACITY: usize = 50_000;
 
+/// A map whose keys are hashes already.
+type ByHash<T> = HashMap<u64, T, BuildHasherDefault<KeptHash>>;
+
+#[derive(Default)]
+struct KeptHash(u64);
+
+impl Hasher for KeptHash {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = bytes.first_chunk().map_or(0, |bytes| u64::from_ne_bytes(*bytes));
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 /// Counts the transactions from 1, and remembers the last one that wrote each key and table.
 #[derive(Debug)]
 pub(super) struct Dependencies {
@@ -22,9 +39,9 @@ pub(super) struct Dependencies {
     current: u64,
     /// The transactions up to this one are forgotten, so all later ones depend on it.
     forgotten_through: u64,
-    keys: HashMap<u64, u64>,
+    keys: ByHash<u64>,
     /// By the hash of the name.
-    tables: HashMap<u64, TableWrites>,
+    tables: ByHash<TableWrites>,
     /// A reusable buffer for the keys of a run of rows.
     new_keys: Vec<u64>,
 }
@@ -45,8 +62,8 @@ impl Dependencies {
             capacity: CAPACITY,
             current: 0,
             forgotten_through: 0,
-            keys: HashMap::new(),
-            tables: HashMap::new(),
+            keys: ByHash::default(),
+            tables: ByHash::default(),
             new_keys: Vec::new(),
         }
     }
