@@ -78,6 +78,9 @@ pub(crate) struct Options {
     /// instead of generated rows.
     #[arg(long, value_name = "DIR")]
     pub(crate) fixture: Option<PathBuf>,
+    /// Another build of the drainer. mysql-binlog compares how fast both write.
+    #[arg(long, value_name = "PATH")]
+    pub(crate) baseline_drainer: Option<PathBuf>,
     /// Rows in a statement of the drainer, reparo and the raw loader.
     #[arg(long, default_value_t = 500)]
     pub(crate) batch: usize,

@@ -129,7 +129,7 @@ const BENCHMARKS: &[Benchmark] = &[
                 of --num rows, then with all" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
         about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a \
-                MySQL serve them to mysqlbinlog" },
+                MySQL serve them to mysqlbinlog and to a replica" },
     Benchmark { name: "keyless", run: growth::keyless, baseline: None,
         about: "one batch updates a tenth of a keyless table in MariaDB and SQLite; with a tenth \
                 of --num rows, then with all" },

@@ -1,5 +1,8 @@
-//! Measures how fast the drainer writes MySQL's binlog, and how fast and how soon `mysqlbinlog`
-//! gets it.
+//! Measures how fast the drainer writes MySQL's binlog, how fast and how soon `mysqlbinlog` gets
+//! it, and how fast a replica applies it.
+
+mod program;
+mod replica;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,7 +11,9 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use binlog_drainer::Drainer;
 use binlog_testkit::{Mysql, free_port, mysql_client};
+use binlog_types::CommitTs;
 
+use self::program::{Backlog, FILE};
 use super::binlogs::Work;
 use super::destination::Destination;
 use super::site::{PHASE_LIMIT, Site};
@@ -17,7 +22,7 @@ use crate::options::Options;
 use crate::process::{Meter, Usage};
 use crate::report::Report;
 
-const FILE: &str = "tidb-bin.000001";
+const WRITING_ROUNDS: usize = 9;
 const FOLLOWERS: usize = 10;
 const TIMED_TRANSACTIONS: usize = 1000;
 
@@ -41,12 +46,15 @@ async fn wait(is_done: impl Fn() -> bool) -> anyhow::Result<()> {
     Ok(())
 }
 
+struct Drained {
+    usage: Usage,
+    end: CommitTs,
+    drainer: Drainer,
+    site: Site,
+}
+
 /// Measures a drainer that finds all binlogs in the pump, until its files are durable.
-async fn write(
-    work: Work,
-    dir: &Path,
-    port: Option<u16>,
-) -> anyhow::Result<(Usage, Drainer, Site)> {
+async fn write(work: Work, dir: &Path, port: Option<u16>) -> anyhow::Result<Drained> {
     let site = Site::start().await?;
     let (ends, phases) = site.split_phases(work).await?;
     for phase in phases {
@@ -57,7 +65,7 @@ async fn write(
     let meter = Meter::start(None)?;
     wait(|| drainer.applied_through() >= ends.end).await?;
     Destination::BinlogFiles(dir.to_owned()).sync_files()?;
-    Ok((meter.usage()?, drainer, site))
+    Ok(Drained { usage: meter.usage()?, end: ends.end, drainer, site })
 }
 
 /// The command that copies the first file into a directory.
@@ -75,6 +83,31 @@ fn size(dir: &Path) -> u64 {
     dir.join(FILE).metadata().map_or(0, |file| file.len())
 }
 
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
+}
+
+/// Adds the speed and the CPU time of the program `drainer`, in relation to another build.
+fn with_baseline(
+    report: Report,
+    backlog: &Backlog<'_>,
+    drainer: &Path,
+    baseline: &Path,
+) -> anyhow::Result<Report> {
+    let mut speeds = Vec::new();
+    let mut cpu_times = Vec::new();
+    for _ in 0..WRITING_ROUNDS {
+        let ours = backlog.write_with(drainer)?.usage;
+        let theirs = backlog.write_with(baseline)?.usage;
+        speeds.push(theirs.elapsed.div_duration_f64(ours.elapsed));
+        cpu_times.push(ours.cpu / theirs.cpu);
+    }
+    Ok(report
+        .with("writing/baseline drainer", median(speeds))
+        .with("cpu/baseline drainer", median(cpu_times)))
+}
+
 /// The median of five, in MB/s.
 fn serving_speed(port: u16, original: &Path, into: &Path) -> anyhow::Result<f64> {
     let mut times = Vec::new();
@@ -84,11 +117,10 @@ fn serving_speed(port: u16, original: &Path, into: &Path) -> anyhow::Result<f64>
             fetch(port, into)?.status()?.success() && size(into) == size(original),
             "the copy is incomplete"
         );
-        times.push(begun.elapsed());
+        times.push(begun.elapsed().as_secs_f64());
         std::fs::remove_dir_all(into)?;
     }
-    times.sort();
-    Ok(size(original) as f64 / 1e6 / times[2].as_secs_f64())
+    Ok(size(original) as f64 / 1e6 / median(times))
 }
 
 fn speed_of_mysql(original: &Path, dir: &Path) -> anyhow::Result<f64> {
@@ -135,9 +167,9 @@ pub(crate) fn write_and_serve(options: &Options, dir: &Path) -> anyhow::Result<R
     let files = dir.join("binlog");
     let port = free_port();
     tokio::runtime::Runtime::new()?.block_on(async {
-        let own = write(work()?, &dir.join("own"), None).await?.0;
+        let own = write(work()?, &dir.join("own"), None).await?.usage;
         let rows = work()?.size();
-        let (usage, drainer, site) = write(work()?, &files, Some(port)).await?;
+        let Drained { usage, end, drainer, site } = write(work()?, &files, Some(port)).await?;
         let meter = Meter::start(None)?;
         let alone = meter.usage()?.peak;
         let followers = (0..FOLLOWERS)
@@ -148,8 +180,23 @@ pub(crate) fn write_and_serve(options: &Options, dir: &Path) -> anyhow::Result<R
         let added = meter.usage()?.peak.saturating_sub(alone);
         std::fs::remove_dir_all(dir.join("followers"))?;
         let speed = serving_speed(port, &files, &dir.join("copy"))?;
-        drop((drainer, site));
-        Ok(Report::new("mysql-binlog", rows.bulk_rows + rows.small_rows, size(&files), &usage)
+        let gtids = replica::gtids_of(port)?;
+        drop(drainer);
+
+        let operations = rows.bulk_rows + rows.small_rows;
+        let mut report = Report::new("mysql-binlog", operations, size(&files), &usage);
+        let backlog = Backlog { site: &site, end, dir };
+        let program = std::env::current_exe()?.with_file_name("drainer");
+        if let Some(baseline) = &options.baseline_drainer {
+            report = with_baseline(report, &backlog, &program, baseline)?;
+        }
+        let served = backlog.write_with(&program)?;
+        let catch_ups = replica::measure(served.port, &gtids)?;
+        let catch_up = median(catch_ups.from_drainer);
+        drop((served, site));
+        Ok(report
+            .with("replica rows/s", operations as f64 / catch_up)
+            .with("replica/from MySQL", median(catch_ups.from_mysql) / catch_up)
             .with(
                 "writing/our binlog files",
                 own.elapsed.as_secs_f64() / usage.elapsed.as_secs_f64(),

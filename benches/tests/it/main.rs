@@ -107,6 +107,7 @@ fn mysql_and_the_drainer_serve_the_same_file() {
     // The benchmark fails if a client does not get all of it.
     let reports = run(dir.path(), &["--benchmarks=mysql-binlog", "--num=1000"]);
     assert!(figure(&reports[0], "operations") >= 1000.0, "{reports:?}");
+    assert!(figure(&reports[0], "replica/from MySQL") > 0.0, "{reports:?}");
 }
 
 #[test]
