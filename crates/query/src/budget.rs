@@ -1,8 +1,8 @@
 //! The time and the memory that one statement may use.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crate::context::Context;
@@ -25,6 +25,8 @@ pub(crate) struct Budget {
     steps: AtomicUsize,
     memory: AtomicUsize,
     depth: AtomicUsize,
+    /// Says where a limit has first cut a value.
+    pub(crate) warning: OnceLock<SqlError>,
 }
 
 impl Budget {
@@ -46,6 +48,7 @@ impl Budget {
             steps: 0.into(),
             memory: 0.into(),
             depth: 0.into(),
+            warning: OnceLock::new(),
         })
     }
 

@@ -46,6 +46,8 @@ pub(crate) struct Term {
     /// The cursors on which the value depends.
     pub(crate) cursors: Arc<BTreeSet<Cursor>>,
     pub(crate) shape: Shape,
+    /// Whether it has a constant text whose bytes are others in TiDB, which gets it as UTF-8.
+    pub(crate) is_recoded: bool,
     evaluate: Arc<Evaluate>,
 }
 
@@ -70,6 +72,7 @@ impl Term {
             coercibility: Coercibility::Literal,
             cursors: Arc::new(cursors),
             shape: Shape::Other,
+            is_recoded: false,
             evaluate: Arc::new(evaluate),
         }
     }
@@ -77,7 +80,13 @@ impl Term {
     pub(crate) fn constant(value: impl Into<Value>, ty: Type) -> Self {
         let value = Arc::new(value.into());
         let shape = Shape::Constant(Arc::clone(&value));
-        Term { shape, ..Term::new(ty, BTreeSet::new(), move |_| Ok(Value::clone(&value))) }
+        let is_recoded =
+            matches!(&*value, Value::Text(text) if !text.is_ascii()) && ty.is_recoded();
+        Term {
+            shape,
+            is_recoded,
+            ..Term::new(ty, BTreeSet::new(), move |_| Ok(Value::clone(&value)))
+        }
     }
 
     pub(crate) fn column(cursor: Cursor, column: usize, ty: Type) -> Self {
@@ -98,7 +107,8 @@ impl Term {
     ) -> Self {
         let ty = ty.with_if(flag::NOT_NULL, args.iter().all(Term::is_never_null));
         let args = args.to_vec();
-        Term::new(ty, cursors_of(&args), move |scene| function(&args, scene))
+        let is_recoded = args.iter().any(|arg| arg.is_recoded) && ty.is_recoded();
+        Term { is_recoded, ..Term::new(ty, cursors_of(&args), move |scene| function(&args, scene)) }
     }
 
     /// A function that is NULL if one of its arguments is.

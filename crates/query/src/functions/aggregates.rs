@@ -1,10 +1,13 @@
 //! Aggregate functions.
 
 use std::cmp::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::call::Call;
 use super::{choice, numbers, strings};
-use crate::budget::check_length;
+use crate::budget::{Budget, check_length};
 use crate::error::{SqlError, SqlResult};
 use crate::plan::Reduce;
 use crate::result::{Type, Value, flag, tp};
@@ -23,7 +26,7 @@ pub(crate) struct Reducer {
     pub(crate) reduce: Reduce,
 }
 
-pub(crate) fn bind(call: Call<'_>, separator: &str) -> SqlResult<Reducer> {
+pub(crate) fn bind(call: Call<'_>, separator: &str, budget: &Arc<Budget>) -> SqlResult<Reducer> {
     match (call.name, call.args) {
         ("count", _) => Ok(Reducer {
             ty: Type::BIGINT.with(flag::NOT_NULL),
@@ -36,7 +39,9 @@ pub(crate) fn bind(call: Call<'_>, separator: &str) -> SqlResult<Reducer> {
         ("bit_and", [_]) => bits(call, u64::MAX, |a, b| a & b),
         ("bit_or", [_]) => bits(call, 0, |a, b| a | b),
         ("bit_xor", [_]) => bits(call, 0, |a, b| a ^ b),
-        ("group_concat", _) => group_concat(call.with_known_types()?, separator.to_owned()),
+        ("group_concat", _) => {
+            group_concat(call.with_known_types()?, separator.to_owned(), Arc::clone(budget))
+        }
         (name, _) => Err(SqlError::unsupported(format!(
             "the function {} in this query",
             name.to_uppercase()
@@ -90,19 +95,24 @@ fn bits(call: Call<'_>, neutral: u64, operation: fn(u64, u64) -> u64) -> SqlResu
     })
 }
 
-fn group_concat(call: Call<'_>, separator: String) -> SqlResult<Reducer> {
+fn group_concat(call: Call<'_>, separator: String, budget: Arc<Budget>) -> SqlResult<Reducer> {
     let input = strings::concat(call)?;
     let limit: u32 = call.context.setting("group_concat_max_len")?.parse().unwrap_or(u32::MAX);
     let code = if limit <= 512 { tp::VAR_STRING } else { tp::LONG_BLOB };
     let ty = Type { code, ..Type::string(limit, input.ty.collation) };
+    let rows = AtomicUsize::new(0);
     let reduce = move |values: Vec<Value>| {
         let mut bytes = Vec::new();
         for (index, value) in values.iter().enumerate() {
             bytes.extend_from_slice(if index > 0 { separator.as_bytes() } else { &[] });
             bytes.extend_from_slice(&value.bytes().unwrap_or_default());
+            let row = rows.fetch_add(1, Relaxed) + 1;
+            let is_cut = bytes.len() > limit as usize;
             bytes.truncate(limit as usize);
             check_length(bytes.len())?;
-            if bytes.len() == limit as usize {
+            if is_cut {
+                let message = format!("Row {row} was cut by GROUP_CONCAT()");
+                budget.warning.get_or_init(|| SqlError::new(1260, message));
                 break;
             }
         }

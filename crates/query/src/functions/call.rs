@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use jiff::tz::TimeZone;
 
-use crate::charset::{Charset, Collation};
+use crate::charset::Charset;
 use crate::context::{Context, time_zone};
 use crate::error::{SqlError, SqlResult};
 use crate::result::{Type, Value, collation, tp};
@@ -25,6 +25,7 @@ pub(super) struct Function {
     arguments: RangeInclusive<usize>,
     bind: Bind,
     needs_types: bool,
+    numbers: &'static [usize],
 }
 
 impl Function {
@@ -33,7 +34,7 @@ impl Function {
         arguments: RangeInclusive<usize>,
         bind: Bind,
     ) -> Self {
-        Function { names, arguments, bind, needs_types: true }
+        Function { names, arguments, bind, needs_types: true, numbers: &[] }
     }
 
     /// For a function whose type does not depend on those of its arguments.
@@ -41,7 +42,25 @@ impl Function {
         Function { needs_types: false, ..self }
     }
 
+    /// Names the arguments in which `0x10` is 16, and not a string.
+    pub(super) const fn with_numbers(self, numbers: &'static [usize]) -> Self {
+        Function { numbers, ..self }
+    }
+
     pub(super) fn bind(&self, call: Call<'_>) -> SqlResult<Term> {
+        let args =
+            Vec::from_iter(call.args.iter().enumerate().map(
+                |(index, arg)| {
+                    match arg.as_constant() {
+                        Some(bytes) if arg.ty.is_hex_literal() && self.numbers.contains(&index) => {
+                            Term::constant(bytes.clone().into_number(arg.ty), arg.ty.numeric())
+                                .never_null()
+                        }
+                        _ => arg.clone(),
+                    }
+                },
+            ));
+        let call = call.on(&args);
         (self.bind)(if self.needs_types { call.with_known_types()? } else { call })
     }
 
@@ -139,7 +158,24 @@ impl<'a> Call<'a> {
             ty: Type::varchar(0, self.collation),
             coercibility: Coercibility::Literal,
         });
-        strings.try_fold(first, prevailing).ok_or_else(|| self.illegal_mix())
+        let common = strings.try_fold(first, prevailing).ok_or_else(|| self.illegal_mix())?;
+        self.check_encoding(common.ty)?;
+        Ok(common)
+    }
+
+    /// Fails if a text must become a binary string of the type `ty`, and would get the wrong bytes.
+    pub(super) fn check_encoding(self, ty: Type) -> SqlResult<()> {
+        if ty.class() == Class::String
+            && !ty.is_text()
+            && self.args.iter().any(|arg| arg.is_recoded)
+        {
+            let SqlError { code, message } = self.illegal_mix();
+            return Err(SqlError::new(
+                code,
+                message + ": write the text as _binary'...' or x'...'",
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn text_rules(self) -> SqlResult<TextRules> {
@@ -195,8 +231,8 @@ fn prevailing(a: Common, b: Common) -> Option<Common> {
         _ if a.ty.has_bin_collation() => Some(a),
         _ if b.ty.has_bin_collation() => Some(b),
         _ => {
-            let bin = Collation::named(&format!("{}_bin", a.ty.charset().name()))?;
-            Some(Common { ty: Type::varchar(0, bin.id), coercibility: Coercibility::Mixed })
+            let bin = a.ty.bin_collation()?;
+            Some(Common { ty: Type::varchar(0, bin), coercibility: Coercibility::Mixed })
         }
     }
 }

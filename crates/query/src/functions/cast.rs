@@ -8,6 +8,7 @@ use crate::charset::{Charset, Collation};
 use crate::error::{SqlError, SqlResult};
 use crate::result::{Type, Value, collation, tp};
 use crate::scalar::decimal::Decimal;
+use crate::scalar::temporal::check_form;
 use crate::scalar::types::{Class, MAX_PRECISION, MAX_SCALE};
 use crate::term::{Coercibility, Term};
 use crate::tree::CastType;
@@ -23,7 +24,9 @@ pub(crate) fn cast(call: Call<'_>, to: &CastType) -> SqlResult<Term> {
         CastType::Unsigned => to_number(Type::UNSIGNED),
         CastType::Double => to_number(Type::DOUBLE),
         CastType::Decimal { precision, scale } => to_decimal(call, *precision, *scale),
-        CastType::Char { length, charset } => to_text(call, *length, charset.as_deref()),
+        CastType::Char { length, charset, is_bin } => {
+            to_text(call, *length, charset.as_deref(), *is_bin)
+        }
         CastType::Binary { length } => to_bytes(call, *length),
         CastType::Date => to_temporal(call, tp::DATE, 0),
         CastType::Time { decimals } => to_temporal(call, tp::DURATION, *decimals),
@@ -37,7 +40,11 @@ pub(super) fn to_temporal(call: Call<'_>, code: u8, decimals: u32) -> SqlResult<
         return Err(call.unsupported());
     }
     let ty = Type::temporal(code, fraction_digits(decimals.into())?);
-    call.strict(ty, move |values| values[0].clone().convert(ty)).map(Term::nullable)
+    let term = call.strict(ty, move |values| {
+        check_form(&values[0])?;
+        values[0].clone().convert(ty)
+    });
+    term.map(Term::nullable)
 }
 
 fn to_decimal(call: Call<'_>, precision: u32, scale: u32) -> SqlResult<Term> {
@@ -55,14 +62,23 @@ fn to_decimal(call: Call<'_>, precision: u32, scale: u32) -> SqlResult<Term> {
     }))
 }
 
-fn to_text(call: Call<'_>, length: Option<u32>, charset: Option<&str>) -> SqlResult<Term> {
+fn to_text(
+    call: Call<'_>,
+    length: Option<u32>,
+    charset: Option<&str>,
+    is_bin: bool,
+) -> SqlResult<Term> {
     let unknown = |name| SqlError::new(1115, format!("Unknown character set: '{name}'"));
-    let collation = match charset {
+    let mut collation = match charset {
         Some(name) => Charset::named(name).ok_or_else(|| unknown(name))?.default_collation().id,
         None => call.collation,
     };
     if collation == collation::BINARY {
         return to_bytes(call, length);
+    }
+    if is_bin {
+        collation =
+            Type::varchar(0, collation).bin_collation().ok_or_else(|| call.unsupported())?;
     }
     let ty = Type::string(length.unwrap_or(call.with_known_types()?.args[0].ty.length), collation);
     let charset = ty.charset();

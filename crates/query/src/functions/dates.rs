@@ -11,7 +11,8 @@ use crate::error::SqlResult;
 use crate::result::{Type, Value, tp};
 use crate::scalar::decimal::Decimal;
 use crate::scalar::temporal::{
-    DAY, HOUR, MINUTE, SECOND, date_time, duration, from_micros, print, print_time, time, to_micros,
+    DAY, HOUR, MINUTE, SECOND, check_form, date_time, duration, from_micros, print, print_time,
+    time, to_micros,
 };
 use crate::scalar::types::Class;
 use crate::term::Term;
@@ -29,27 +30,51 @@ pub(super) const FUNCTIONS: &[Function] = &[
         extract(call.on(&call.args[1..]), constant_text(call, 0)?, |signed| signed)
     }),
     Function::new("time_to_sec", 1..=1, |call| {
-        call.partial(Type::integer(10), |values| Some(time(&values[0])? / SECOND))
+        of_times(call, Type::integer(10), |values| Some(time(&values[0])? / SECOND))
     }),
     Function::new("sec_to_time", 1..=1, |call| {
         let ty = Type::temporal(tp::DURATION, call.args[0].ty.decimals);
-        call.partial(ty, move |values| Some(print_time(seconds(&values[0]), ty.decimals)))
-    }),
+        of_times(call, ty, move |values| Some(print_time(seconds(&values[0]), ty.decimals)))
+    })
+    .with_numbers(&[0]),
     Function::new("timediff", 2..=2, time_difference),
     Function::new("datediff", 2..=2, |call| {
+        expect_dates(call)?;
         let day = |value: &Value| Some(to_micros(date_time(value)?).div_euclid(DAY));
-        call.partial(Type::integer(9), move |values| Some(day(&values[0])? - day(&values[1])?))
+        of_times(call, Type::integer(9), move |values| Some(day(&values[0])? - day(&values[1])?))
     }),
     Function::new("timestampdiff", 3..=3, difference_in_units),
-    Function::new("date_add date_sub", 3..=3, add_interval),
+    Function::new("date_add date_sub", 3..=3, add_interval).with_numbers(&[1]),
     Function::new("timestampadd", 3..=3, |call| {
         add_interval(call.on(&Vec::from_iter(call.args.iter().rev().cloned())))
-    }),
+    })
+    .with_numbers(&[1]),
     Function::new("unix_timestamp", 1..=1, to_unix_time),
-    Function::new("from_unixtime", 1..=2, from_unix_time),
+    Function::new("from_unixtime", 1..=2, from_unix_time).with_numbers(&[0]),
     Function::new("convert_tz", 3..=3, convert_zone),
     Function::new("date_format", 2..=2, format),
 ];
+
+/// Like [`Call::partial`], but fails where NULL may only mean that we cannot read an argument.
+fn of_times<T: Into<Value>>(
+    call: Call<'_>,
+    ty: Type,
+    function: impl Fn(&[Value]) -> Option<T> + Send + Sync + 'static,
+) -> SqlResult<Term> {
+    let term = call.strict(ty, move |values| match function(values) {
+        Some(value) => Ok(value.into()),
+        None => values.iter().try_for_each(check_form).map(|()| Value::Null),
+    });
+    term.map(Term::nullable)
+}
+
+/// Refuses a TIME, to which MySQL would add the current date.
+fn expect_dates(call: Call<'_>) -> SqlResult<()> {
+    if call.args.iter().any(|arg| arg.ty.class() == Class::Time) {
+        return Err(call.unsupported());
+    }
+    Ok(())
+}
 
 fn constant_text(call: Call<'_>, index: usize) -> SqlResult<&str> {
     match call.constant(index) {
@@ -80,10 +105,8 @@ enum Unit {
 }
 
 fn unit(call: Call<'_>, index: usize) -> SqlResult<Unit> {
+    expect_dates(call)?;
     Ok(match constant_text(call, index)? {
-        _ if call.args.iter().any(|arg| arg.ty.class() == Class::Time) => {
-            return Err(call.unsupported());
-        }
         "MICROSECOND" => Unit::Micros(1),
         "SECOND" => Unit::Micros(SECOND),
         "MINUTE" => Unit::Micros(MINUTE),
@@ -99,8 +122,11 @@ fn unit(call: Call<'_>, index: usize) -> SqlResult<Unit> {
 
 fn extract(call: Call<'_>, part: &str, finish: fn(i64) -> i64) -> SqlResult<Term> {
     let reading = |length, read: fn(&Value) -> Option<i64>| {
-        call.partial(Type::integer(length), move |values| read(&values[0]).map(finish))
+        of_times(call, Type::integer(length), move |values| read(&values[0]).map(finish))
     };
+    if !matches!(part, "HOUR" | "MINUTE" | "SECOND") {
+        expect_dates(call)?;
+    }
     match part {
         "YEAR" => reading(5, |value| Some(date_time(value)?.year().into())),
         "MONTH" => reading(3, |value| Some(date_time(value)?.month().into())),
@@ -117,7 +143,7 @@ fn time_difference(call: Call<'_>) -> SqlResult<Term> {
         return Err(call.unsupported());
     }
     let ty = Type::temporal(tp::DURATION, decimals(call, 0).max(decimals(call, 1)));
-    call.partial(ty, move |values| {
+    of_times(call, ty, move |values| {
         let micros = match (duration(&values[0]), duration(&values[1])) {
             (None, None) => to_micros(date_time(&values[0])?) - to_micros(date_time(&values[1])?),
             (end, start) => end? - start?,
@@ -132,7 +158,7 @@ fn difference_in_units(call: Call<'_>) -> SqlResult<Term> {
         let month = |at: DateTime| i64::from(at.year()) * 12 + i64::from(at.month());
         month(end) - month(start) - i64::from((end.day(), end.time()) < (start.day(), start.time()))
     };
-    call.partial(Type::BIGINT, move |values| {
+    of_times(call, Type::BIGINT, move |values| {
         let (start, end) = (date_time(&values[1])?, date_time(&values[2])?);
         Some(match unit {
             Unit::Micros(micros) => (to_micros(end) - to_micros(start)) / micros,
@@ -158,7 +184,7 @@ fn add_interval(call: Call<'_>) -> SqlResult<Term> {
         }
         _ => Type { code: tp::STRING, ..Type::string(29, call.collation) },
     };
-    call.partial(ty, move |values| {
+    of_times(call, ty, move |values| {
         let start = date_time(&values[0])?;
         let times =
             |size: i64| i64::try_from(values[1].to_integer() * i128::from(sign * size)).ok();
@@ -191,12 +217,14 @@ fn moment(at: DateTime, zone: &TimeZone) -> Option<Timestamp> {
 }
 
 fn to_unix_time(call: Call<'_>) -> SqlResult<Term> {
+    expect_dates(call)?;
     let zone = call.zone()?;
     let ty = match decimals(call, 0) {
         0 => Type::BIGINT,
         decimals => Type::decimal(11, decimals),
     };
     call.strict(ty, move |values| {
+        check_form(&values[0])?;
         let moment = date_time(&values[0]).and_then(|at| moment(at, &zone)).unwrap_or_default();
         Value::exact(Decimal { units: moment.as_microsecond().into(), scale: 6 }, ty)
     })
@@ -208,15 +236,16 @@ fn from_unix_time(call: Call<'_>) -> SqlResult<Term> {
     }
     let zone = call.zone()?;
     let ty = Type::temporal(tp::DATETIME, call.args[0].ty.decimals);
-    call.partial(ty, move |values| {
+    of_times(call, ty, move |values| {
         let micros = Some(seconds(&values[0])).filter(|micros| UNIX_TIMES.contains(micros))?;
         print(zone.to_datetime(Timestamp::from_microsecond(micros).ok()?), ty)
     })
 }
 
 fn convert_zone(call: Call<'_>) -> SqlResult<Term> {
+    expect_dates(call)?;
     let ty = Type::temporal(tp::DATETIME, decimals(call, 0));
-    call.partial(ty, move |values| {
+    of_times(call, ty, move |values| {
         let zone = |index: usize| time_zone(&values[index].text()?).ok();
         let (at, from, to) = (date_time(&values[0])?, zone(1)?, zone(2)?);
         print(moment(at, &from).map_or(at, |moment| to.to_datetime(moment)), ty)
@@ -262,7 +291,7 @@ fn format(call: Call<'_>) -> SqlResult<Term> {
     if call.args[0].ty.class() == Class::Time || length > u16::MAX.into() {
         return Err(call.unsupported());
     }
-    call.partial(Type::string(length, call.collation), move |values| {
+    of_times(call, Type::string(length, call.collation), move |values| {
         let text = jiff::fmt::strtime::format(&pattern, date_time(&values[0])?);
         text.ok().filter(|text| !text.is_empty())
     })

@@ -26,8 +26,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
             Ok(number.to_double().partial_cmp(&0.0).map(|sign| sign as i64).into())
         }))
     }),
-    Function::new("round", 1..=2, |call| round(call, Rounding::Nearest)),
-    Function::new("truncate", 2..=2, |call| round(call, Rounding::TowardZero)),
+    Function::new("round", 1..=2, |call| round(call, Rounding::Nearest)).with_numbers(&[1]),
+    Function::new("truncate", 2..=2, |call| round(call, Rounding::TowardZero)).with_numbers(&[1]),
     Function::new("floor", 1..=1, |call| round(call, Rounding::Floor)),
     Function::new("ceil ceiling", 1..=1, |call| round(call, Rounding::Ceiling)),
     Function::new("pow power", 2..=2, |call| {
@@ -66,7 +66,10 @@ fn widened(ty: Type) -> Type {
 
 fn result_type(call: Call<'_>, op: BinaryOp) -> SqlResult<Type> {
     let [a, b] = [0, 1].map(|index| call.args[index].ty.numeric());
-    let is_unsigned = a.has(flag::UNSIGNED) || b.has(flag::UNSIGNED) && op != Modulo;
+    let must_be_signed =
+        op == Subtract && call.context.setting("sql_mode")?.contains("NO_UNSIGNED_SUBTRACTION");
+    let is_unsigned =
+        !must_be_signed && (a.has(flag::UNSIGNED) || b.has(flag::UNSIGNED) && op != Modulo);
     let integer = |digits: u32| {
         let length = digits.min(MAX_PRECISION) + u32::from(!is_unsigned);
         Type::integer(length).with_if(flag::UNSIGNED, is_unsigned)

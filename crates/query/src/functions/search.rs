@@ -18,7 +18,7 @@ const MAX_PATTERN_BYTES: usize = 4 << 10;
 const MAX_MATCHED_BYTES: usize = 64 << 10;
 
 pub(super) const FUNCTIONS: &[Function] = &[
-    Function::new("locate", 2..=3, locate),
+    Function::new("locate", 2..=3, locate).with_numbers(&[2]),
     Function::new("instr", 2..=2, |call| {
         locate(call.on(&[call.args[1].clone(), call.args[0].clone()]))
     }),
@@ -66,6 +66,7 @@ pub(crate) fn like(call: Call<'_>, escape: Option<char>) -> SqlResult<Term> {
 }
 
 fn locate(call: Call<'_>) -> SqlResult<Term> {
+    call.check_encoding(call.args[1].ty)?;
     let rules = call.on(&call.args[1..2]).text_rules()?;
     search(call, Type::integer(11), move |values, budget| {
         let (wanted, text) = (rules.identities(&values[0])?, rules.identities(&values[1])?);

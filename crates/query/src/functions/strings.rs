@@ -34,25 +34,29 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     Function::new("left", 2..=2, |call| {
         shorten(call, bound(call, 1), |args| args.text(0).chars().take(args.count(1)).collect())
-    }),
+    })
+    .with_numbers(&[1]),
     Function::new("right", 2..=2, |call| {
         shorten(call, bound(call, 1), |args| {
             let text = args.text(0);
             text.chars().skip(text.chars().count().saturating_sub(args.count(1))).collect()
         })
-    }),
-    Function::new("substring substr mid", 2..=3, substring),
-    Function::new("substring_index", 3..=3, substring_index),
+    })
+    .with_numbers(&[1]),
+    Function::new("substring substr mid", 2..=3, substring).with_numbers(&[1, 2]),
+    Function::new("substring_index", 3..=3, substring_index).with_numbers(&[2]),
     Function::new("trim ltrim rtrim", 1..=2, trim),
     Function::new("replace", 3..=3, replace),
     Function::new("repeat", 2..=2, |call| {
         let length = call.args[0].ty.length.saturating_mul(bound(call, 1));
         edit(call, length, |args| repeated(&args.text(0), args.count(1)).map(Some))
-    }),
+    })
+    .with_numbers(&[1]),
     Function::new("space", 1..=1, |call| {
         edit(call, bound(call, 0), |args| repeated(" ", args.count(0)).map(Some))
-    }),
-    Function::new("lpad rpad", 3..=3, pad),
+    })
+    .with_numbers(&[0]),
+    Function::new("lpad rpad", 3..=3, pad).with_numbers(&[1]),
     Function::new("char", 1..=MANY, from_codes),
     Function::new("quote", 1..=1, quote),
     Function::new("hex", 1..=1, hex),
@@ -87,7 +91,9 @@ fn build(
     let rules = TextRules::of(ty);
     let term = Term::lazy(ty, call.args, move |args, scene| {
         let mut lease = scene.budget().lease();
-        let values = &values_of(args, scene, &mut lease)?;
+        let values = values_of(args, scene, &mut lease)?.into_iter().zip(args);
+        let values = values.map(|(value, arg)| rules.operand(value, arg.ty));
+        let values = &values.collect::<SqlResult<Vec<_>>>()?;
         let Some(text) = function(&Args { values, rules })? else { return Ok(Value::Null) };
         check_length(text.len())?;
         Ok(rules.value(text))

@@ -23,19 +23,40 @@ use crate::scalar::types::MAX_SCALE;
 use crate::tree::{Expr, Item, Query, Select, TableExpr, TableName};
 use crate::typing::{Binder, Bound};
 
-/// Returns the result of a query. Error 1235 means that only TiDB could evaluate it.
+/// The result of a query.
+#[derive(Debug)]
+pub struct Answer {
+    /// The columns and rows.
+    pub relation: Relation,
+    /// Says that a value is cut. The client must get it.
+    pub warning: Option<SqlError>,
+}
+
+impl Answer {
+    fn uncut(self) -> SqlResult<Relation> {
+        self.warning.map_or(Ok(self.relation), Err)
+    }
+}
+
+/// Like [`answer`], but a warning is an error.
 pub fn select(query: &Query, context: &Context<'_>) -> SqlResult<Relation> {
+    answer(query, context)?.uncut()
+}
+
+/// Returns the result of a query. Error 1235 means that only TiDB could evaluate it.
+pub fn answer(query: &Query, context: &Context<'_>) -> SqlResult<Answer> {
     let mut binder = Binder::new(context)?;
     let bound = binder.statement(query)?;
     result(binder, &bound)
 }
 
-fn result(binder: Binder<'_>, bound: &Bound) -> SqlResult<Relation> {
+fn result(binder: Binder<'_>, bound: &Bound) -> SqlResult<Answer> {
     if let Some(lack) = binder.lack {
         return Err(lack);
     }
     let rows = run::run(binder.plan, bound.block, &binder.budget)?;
-    Ok(Relation { columns: bound.columns(), rows })
+    let relation = Relation { columns: bound.columns(), rows };
+    Ok(Answer { relation, warning: binder.budget.warning.get().cloned() })
 }
 
 /// Returns the value of an expression, for SET.
@@ -45,7 +66,7 @@ pub fn value(expr: &Expr, context: &Context<'_>) -> SqlResult<Constant> {
     let bound = binder.statement(&Select { items, ..Select::default() }.into())?;
     // A variable gets all digits of a quotient.
     binder.plan.blocks[bound.block].outputs[0].ty.decimals = MAX_SCALE;
-    let Relation { columns, rows } = result(binder, &bound)?;
+    let Relation { columns, rows } = result(binder, &bound)?.uncut()?;
     Ok(Constant { value: rows.into_iter().flatten().next().unwrap_or_default(), ty: columns[0].ty })
 }
 

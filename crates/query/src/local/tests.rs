@@ -173,3 +173,71 @@ fn the_deepest_trees_fit_the_stack() {
         check(&queries.take_while(|sql| parse::query(sql).is_ok()).last().unwrap(), "1");
     }
 }
+
+#[test]
+fn a_cut_group_concat_warns() {
+    let sql = "SELECT GROUP_CONCAT(name) FROM n3";
+    let cut = SqlError::new(1260, "Row 3 was cut by GROUP_CONCAT()");
+    let query = parse::query(sql).unwrap();
+    for (limit, text, warning) in [("8", "t0,t1,t2", None), ("5", "t0,t1", Some(cut))] {
+        in_session(&[("group_concat_max_len", limit)], |context| {
+            let answer = answer(&query, &context).unwrap();
+            assert_eq!(answer.relation.rows, [[Value::from(text)]]);
+            assert_eq!(answer.warning, warning);
+            assert_eq!(value(&Expr::Subquery(query.clone().into()), &context).err(), warning);
+        });
+    }
+}
+
+#[test]
+fn a_time_that_only_mysql_reads_is_refused() {
+    for value in [
+        "CAST('2020-01-01 10:00:00+02:00' AS DATETIME)",
+        "UNIX_TIMESTAMP('2020-01-01T10:00:00Z')",
+        "YEAR('2020-00-00')",
+        "YEAR(TIME '10:11:12')",
+        "DATEDIFF(CURTIME(), NOW())",
+        "NOW() > TIME '10:11:12'",
+    ] {
+        check(&format!("SELECT {value}"), "error 1235");
+    }
+    check("SELECT DATE('2020-02-30'), YEAR('never')", "-,-");
+}
+
+#[test]
+fn products_cannot_pile_up_zeros() {
+    check(&format!("SELECT 0.{0} * 0.{0} IS NULL", "0".repeat(1000)), "error 1235");
+}
+
+#[test]
+fn the_row_id_is_left_to_tidb() {
+    let columns = |sql| in_session(&[], |it| typing::columns(&parse::query(sql).unwrap(), &it));
+    let outputs = columns("SELECT *, a._TIDB_rowid FROM n1 a ORDER BY _tidb_rowid").unwrap();
+    assert_eq!(
+        Vec::from_iter(outputs.iter().map(|it| &it.name)),
+        ["id", "db", "name", "_TIDB_rowid"]
+    );
+    assert_eq!(outputs[3].column.as_ref().unwrap().ty.code, tp::LONGLONG);
+    check("SELECT b._tidb_rowid FROM n1 a", "error 1054");
+    check("SELECT _tidb_rowid FROM (SELECT * FROM n1) a", "error 1054");
+    check("SELECT _tidb_rowid FROM information_schema.n1", "error 1054");
+}
+
+#[test]
+fn a_text_that_tidb_gets_in_other_bytes_does_not_meet_a_binary_string() {
+    let error = |collation, condition| {
+        let sql =
+            format!("SELECT 1 FROM (SELECT name, BINARY name raw FROM n1) t WHERE {condition}");
+        let query = parse::query(&sql).unwrap();
+        let settings = [("collation_connection", collation)];
+        in_session(&settings, |it| typing::columns(&query, &it)).err().map(|error| error.code)
+    };
+    for condition in
+        ["raw = 'é'", "raw IN ('a', 'é')", "raw LIKE CONCAT('é', '%')", "INSTR(raw, 'é')"]
+    {
+        assert_eq!(error("latin1_swedish_ci", condition), Some(1267), "{condition}");
+        assert_eq!(error("gbk_bin", condition), Some(1267), "{condition}");
+        assert_eq!(error("utf8mb4_bin", condition), None, "{condition}");
+    }
+    assert_eq!(error("latin1_swedish_ci", "name = 'é' AND raw IN ('a', x'e9')"), None);
+}

@@ -172,11 +172,10 @@ impl Reader<'_> {
                 self.take("precision");
                 CastType::Double
             }
-            ("char" | "character", [] | [_]) if self.take_any(&["character set", "charset"]) => {
-                self.string_type(length)?
+            ("char" | "character", [] | [_]) => self.char_type(length)?,
+            ("nchar", [] | [_]) => {
+                CastType::Char { length, charset: Some("utf8mb3".to_owned()), is_bin: false }
             }
-            ("char" | "character", [] | [_]) => CastType::Char { length, charset: None },
-            ("nchar", [] | [_]) => CastType::Char { length, charset: Some("utf8mb3".to_owned()) },
             ("binary", [] | [_]) => CastType::Binary { length },
             ("date", []) => CastType::Date,
             ("time" | "datetime", [decimals @ (7..)]) => return Err(too_precise(*decimals, 6)),
@@ -188,15 +187,31 @@ impl Reader<'_> {
         })
     }
 
+    /// Reads what follows `CHAR(length)`. BINARY may stand before or behind the character set.
+    fn char_type(&mut self, length: Option<u32>) -> SqlResult<CastType> {
+        let begins_with_binary = self.take("binary");
+        let mut to = if self.take_any(&["character set", "char set", "charset"]) {
+            self.string_type(length)?
+        } else {
+            CastType::Char { length, charset: None, is_bin: false }
+        };
+        if let CastType::Char { is_bin, .. } = &mut to {
+            *is_bin = begins_with_binary || self.take("binary");
+        }
+        Ok(to)
+    }
+
     /// Reads the name of a character set, and returns the type of its strings.
     fn string_type(&mut self, length: Option<u32>) -> SqlResult<CastType> {
         let name = self.charset_name()?;
         match Charset::named(&name) {
             None => Err(SqlError::new(1115, format!("Unknown character set: '{name}'"))),
             Some(Charset::BINARY) => Ok(CastType::Binary { length }),
-            Some(charset) => {
-                Ok(CastType::Char { length, charset: Some(charset.name().to_owned()) })
-            }
+            Some(charset) => Ok(CastType::Char {
+                length,
+                charset: Some(charset.name().to_owned()),
+                is_bin: false,
+            }),
         }
     }
 }

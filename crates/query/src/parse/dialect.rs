@@ -14,6 +14,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Word};
 
 use super::limits::MAX_DEPTH;
+use super::table_lists::nested_commas;
 use super::tokens::{Kind, NOT_IN, Tokens};
 use super::words;
 use crate::tree::{BinaryOp, Literal};
@@ -76,8 +77,16 @@ pub(super) fn tokens_of(span: Span) -> Range<usize> {
 
 impl MySql {
     pub(super) fn parser(&self) -> Parser<'_> {
-        let tokens = (0..self.tokens.list.len())
-            .map(|at| TokenWithSpan::new(self.token(at), span(at..at + 1)));
+        // sqlparser gets these commas as STRAIGHT_JOIN, and the client's STRAIGHT_JOIN as JOIN.
+        let commas = nested_commas(&self.tokens);
+        let tokens = (0..self.tokens.list.len()).map(|at| {
+            let token = if commas.contains(&at) {
+                Token::make_keyword("straight_join")
+            } else {
+                self.token(at)
+            };
+            TokenWithSpan::new(token, span(at..at + 1))
+        });
         Parser::new(self)
             .with_recursion_limit(MAX_DEPTH)
             .with_tokens_with_locations(tokens.collect())
@@ -89,6 +98,7 @@ impl MySql {
         };
         let spelling = self.tokens.spelling(at);
         let is_any = |list| self.tokens.is_any(at, list);
+        let follows = |list| at > 0 && self.tokens.is_any(at - 1, list);
         match self.tokens.kind(at) {
             Kind::Symbol("(") => Token::LParen,
             Kind::Symbol(")") => Token::RParen,
@@ -96,7 +106,10 @@ impl MySql {
             Kind::Symbol(".") => Token::Period,
             Kind::Symbol("*") => Token::Mul,
             // sqlparser drops the keyword NULL behind REGEXP.
-            Kind::Word(_) if at > 0 && self.tokens.is_any(at - 1, "regexp rlike") => OPAQUE,
+            Kind::Word(_) if follows("regexp rlike") => OPAQUE,
+            _ if is_any("straight_join") && !follows("select") && !follows(words::MODIFIERS) => {
+                Token::make_keyword("join")
+            }
             // BETWEEN needs AND as a keyword.
             Kind::Word(_) if is_any("and collate") => Token::make_keyword(spelling),
             _ if self.infix(spelling).is_some() => Token::CustomBinaryOperator(spelling.to_owned()),

@@ -13,6 +13,8 @@ pub(super) const MAX_SELECTS: usize = 256;
 /// The most nodes and tables of a tree, with each CTE counted as often as it is used.
 const MAX_NODES: usize = 2 * MAX_TOKENS;
 const MAX_TABLES: usize = 256;
+/// A name is copied for each column of its table, and compared with each.
+const MAX_NAME_BYTES: usize = 1024;
 /// Enough for the limits above in a build without optimisation. Untouched pages take no memory.
 pub(super) const STACK_BYTES: usize = 32 << 20;
 
@@ -21,6 +23,11 @@ pub(super) fn check_count(count: usize, limit: usize, what: &str) -> SqlResult<(
         return Err(SqlError::unsupported(format!("statements with more than {limit} {what}")));
     }
     Ok(())
+}
+
+pub(super) fn checked_name(name: &str) -> SqlResult<String> {
+    check_count(name.len(), MAX_NAME_BYTES, "bytes in a name")?;
+    Ok(name.to_owned())
 }
 
 pub(super) fn too_deep() -> SqlError {

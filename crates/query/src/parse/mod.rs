@@ -16,6 +16,7 @@ mod reader;
 mod set;
 mod show;
 mod statement;
+mod table_lists;
 mod tables;
 #[cfg(test)]
 mod tests;

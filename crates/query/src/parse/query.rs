@@ -8,6 +8,7 @@ use std::ops::Range;
 use sqlparser::ast;
 use sqlparser::parser::Parser;
 
+use super::calls::call;
 use super::dialect::tokens_of;
 use super::reader::{CteName, Reader, not_mysql};
 use super::tokens::Kind;
@@ -178,7 +179,10 @@ impl Reader<'_> {
             items: self.convert_items(projection, tokens_of(select_token.0.span).end)?,
             from: self.convert_from(from)?,
             filter: self.convert_optional(selection.as_ref())?,
-            group_by: group_by.iter().map(|expr| self.convert(expr)).collect::<SqlResult<_>>()?,
+            group_by: group_by
+                .iter()
+                .map(|expr| self.convert_key(expr))
+                .collect::<SqlResult<_>>()?,
             having: self.convert_optional(having.as_ref())?,
         })
     }
@@ -255,7 +259,18 @@ impl Reader<'_> {
         else {
             return Err(not_mysql("ORDER BY"));
         };
-        Ok(Order { expr: self.convert(expr)?, descending: matches!(sort, Some(Desc)) })
+        Ok(Order { expr: self.convert_key(expr)?, descending: matches!(sort, Some(Desc)) })
+    }
+
+    /// Converts an element of GROUP BY or ORDER BY. A parameter is a value, never a position.
+    fn convert_key(&mut self, key: &ast::Expr) -> SqlResult<Expr> {
+        let expr = self.convert(key)?;
+        if let (ast::Expr::Value(value), Expr::Literal(_)) = (key, &expr)
+            && tokens_of(value.span).any(|at| matches!(self.tokens.kind(at), Kind::Parameter(_)))
+        {
+            return Ok(call("coalesce", vec![expr]));
+        }
+        Ok(expr)
     }
 
     fn convert_limit(&mut self, limit: &ast::LimitClause) -> SqlResult<Limit> {

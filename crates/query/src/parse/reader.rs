@@ -177,7 +177,7 @@ impl<'a> Reader<'a> {
     pub(super) fn name(&mut self) -> SqlResult<String> {
         let name = self.tokens.name(self.at).ok_or_else(|| self.error())?;
         self.at += 1;
-        Ok(name.to_owned())
+        limits::checked_name(name)
     }
 
     pub(super) fn name_or_string(&mut self) -> SqlResult<String> {
@@ -241,6 +241,6 @@ impl<'a> Reader<'a> {
         if name.quote_style.is_none() && self.tokens.name(at).is_none() {
             return Err(self.tokens.syntax_error(at));
         }
-        Ok(name.value.clone())
+        limits::checked_name(&name.value)
     }
 }

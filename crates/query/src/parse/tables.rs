@@ -7,6 +7,13 @@ use super::reader::{Reader, not_mysql};
 use crate::error::{SqlError, SqlResult};
 use crate::tree::{Join, JoinCondition, JoinKind, TableExpr, TableName};
 
+/// `left, right`.
+fn product(left: Option<TableExpr>, right: TableExpr) -> TableExpr {
+    let Some(left) = left else { return right };
+    let join = Join { left, kind: JoinKind::Inner, right, condition: JoinCondition::None };
+    TableExpr::Join(Box::new(join))
+}
+
 impl Reader<'_> {
     pub(super) fn convert_from(
         &mut self,
@@ -18,9 +25,7 @@ impl Reader<'_> {
         }
         let mut left = self.convert_joins(first)?;
         for other in others {
-            let right = self.convert_joins(other)?;
-            let join = Join { left, kind: JoinKind::Inner, right, condition: JoinCondition::None };
-            left = TableExpr::Join(Box::new(join));
+            left = product(Some(left), self.convert_joins(other)?);
         }
         Ok(Some(left))
     }
@@ -39,14 +44,19 @@ impl Reader<'_> {
         use ast::JoinOperator as Op;
         let ast::TableWithJoins { relation, joins } = tables;
         let mut left = self.convert_table(relation)?;
+        let mut before_comma = None;
         for join in joins {
             let ast::Join { relation, global: false, join_operator } = join else {
                 return Err(not_mysql("JOIN"));
             };
             let (kind, constraint) = match join_operator {
-                Op::Join(on) | Op::Inner(on) | Op::CrossJoin(on) | Op::StraightJoin(on) => {
-                    (JoinKind::Inner, on)
+                // The dialect's word for a comma, which binds less tightly than any JOIN.
+                Op::StraightJoin(ast::JoinConstraint::None) => {
+                    before_comma = Some(product(before_comma, left));
+                    left = self.convert_table(relation)?;
+                    continue;
                 }
+                Op::Join(on) | Op::Inner(on) | Op::CrossJoin(on) => (JoinKind::Inner, on),
                 Op::Left(on) | Op::LeftOuter(on) => (JoinKind::Left, on),
                 Op::Right(on) | Op::RightOuter(on) => (JoinKind::Right, on),
                 _ => return Err(not_mysql("JOIN")),
@@ -67,7 +77,7 @@ impl Reader<'_> {
             };
             left = TableExpr::Join(Box::new(Join { left, kind, right, condition }));
         }
-        Ok(left)
+        Ok(product(before_comma, left))
     }
 
     fn convert_table(&mut self, table: &ast::TableFactor) -> SqlResult<TableExpr> {

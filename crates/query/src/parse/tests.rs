@@ -263,3 +263,37 @@ fn statements_beyond_the_limits_get_an_error() {
         assert_eq!(query(&format!("SELECT {rest}")).unwrap_err().code, 1064, "{rest}");
     }
 }
+
+#[test]
+fn a_comma_in_parentheses_binds_less_tightly_than_a_join() {
+    let from = |tables: &str| query(&format!("SELECT STRAIGHT_JOIN * FROM {tables}"));
+    for tables in [
+        "a, b x, c",
+        "a, b RIGHT JOIN c USING (x, y), d",
+        "a STRAIGHT_JOIN b ON (x, y) = (1, 2), (c, d)",
+        "a USE INDEX FOR JOIN (i, j), b USE INDEX FOR ORDER BY (i, j), c PARTITION (p, q)",
+        "(SELECT 1, TRIM(x FROM (1, 2)) FROM a, b GROUP BY 1, (2, 3)) t, c",
+        "((SELECT 1) LIMIT 1, 2) t, (WITH a AS (SELECT 1), b AS (SELECT 2) SELECT 3) u",
+    ] {
+        assert_eq!(from(&format!("({tables})")), Ok(from(tables).unwrap()), "{tables}");
+    }
+    for tables in ["(a, b ON x)", "(a, )", "(a LEFT, b)", "(a NATURAL, b)"] {
+        assert_eq!(from(tables).unwrap_err().code, 1064, "{tables}");
+    }
+}
+
+#[test]
+fn a_parameter_is_no_position() {
+    let prepared = Prepared::new(b"SELECT a GROUP BY ? ORDER BY ?", Mode::default()).unwrap();
+    let bound = prepared.bind(&[Literal::Integer(1), Literal::Integer(2)]).unwrap();
+    assert_eq!(bound, parsed("SELECT a GROUP BY COALESCE(1) ORDER BY COALESCE(2)"));
+}
+
+#[test]
+fn names_are_limited() {
+    for start in ["SELECT", "SELECT * FROM t AS"] {
+        let with_name = |bytes| query(&format!("{start} {}", "a".repeat(bytes)));
+        assert!(with_name(1024).is_ok());
+        assert_eq!(with_name(1025).unwrap_err().code, 1235);
+    }
+}

@@ -61,7 +61,10 @@ impl Comparison {
         };
         Ok(Some(match self {
             _ if value.is_null() => return Ok(None),
-            Comparison::Text(rules) => rules.key(&value)?,
+            Comparison::Text(rules) => rules.key(&rules.operand(value, ty)?)?,
+            Comparison::Date if ty.class() == Class::Time => {
+                return Err(SqlError::unsupported("comparing a TIME with a date"));
+            }
             Comparison::Date => {
                 of_micros(temporal::date_time(&value).map(temporal::to_micros), "DATETIME")?
             }

@@ -40,7 +40,9 @@ impl Decimal {
     /// Parses digits with an optional sign and point.
     pub(crate) fn parse(text: &str) -> SqlResult<Self> {
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-        let units = fitting([whole, fraction].concat().parse().ok())?;
+        // Leading zeros take no room in `units`, but each product would add them up.
+        let is_short = fraction.len() <= 2 * MAX_DIGITS as usize;
+        let units = fitting([whole, fraction].concat().parse().ok().filter(|_| is_short))?;
         Ok(Decimal { units, scale: fraction.len() as u32 })
     }
 

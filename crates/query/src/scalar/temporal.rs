@@ -6,6 +6,7 @@ use jiff::SignedDuration;
 use jiff::civil::{self, DateTime};
 use regex::{Captures, Regex};
 
+use crate::error::{SqlError, SqlResult};
 use crate::result::{Type, Value, tp};
 
 pub(crate) const SECOND: i64 = 1_000_000;
@@ -60,6 +61,21 @@ pub(crate) fn date_time(value: &Value) -> Option<DateTime> {
     let date = civil::Date::new(year as i16, number(&parts, 2) as i8, number(&parts, 3) as i8);
     let time = clock(&parts, 4).filter(|_| number(&parts, 4) < 24)?;
     from_micros(to_micros(date.ok()?.into()) + time)
+}
+
+/// Fails for a text that is no date to us, but may be one to MySQL: with a zone or other
+/// characters at its end, or with a zero for the month or the day.
+pub(crate) fn check_form(value: &Value) -> SqlResult<()> {
+    let Value::Text(text) = value else { return Ok(()) };
+    let is_known = match DATE_FORMS.iter().find_map(|form| form.captures(text)) {
+        _ if TIME_FORMS.iter().any(|form| form.is_match(text)) => true,
+        Some(parts) => {
+            let date = [1, 2, 3].map(|group| number(&parts, group));
+            date == [0; 3] || !date[1..].contains(&0)
+        }
+        None => !text.trim_start().starts_with(|first: char| first.is_ascii_digit()),
+    };
+    if is_known { Ok(()) } else { Err(SqlError::unsupported(format!("the time '{text:.64}'"))) }
 }
 
 /// Reads a TIME without a date.

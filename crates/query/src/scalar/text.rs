@@ -46,6 +46,14 @@ impl TextRules {
         !matches!(self.folding, Folding::Bytes | Folding::None)
     }
 
+    /// Beside a binary string, a text of the type `ty` counts as its bytes in that character set.
+    pub(crate) fn operand(self, value: Value, ty: Type) -> SqlResult<Value> {
+        match value {
+            Value::Text(_) if self.folding == Folding::Bytes => value.encoded(ty).map(Value::Bytes),
+            _ => Ok(value),
+        }
+    }
+
     /// Returns the characters of a value. In a binary string, each byte is one, so that the same
     /// code serves both kinds of string.
     pub(crate) fn characters(self, value: &Value) -> Cow<'_, str> {

@@ -108,8 +108,18 @@ impl Type {
         self.collation_name().ends_with("_bin")
     }
 
+    /// The id of the `_bin` collation of the same character set.
+    pub(crate) fn bin_collation(self) -> Option<u16> {
+        Some(Collation::named(&format!("{}_bin", self.charset().name()))?.id)
+    }
+
     pub(crate) fn charset(self) -> Charset {
         Collation::by_id(self.collation).map_or(Charset::BINARY, |collation| collation.charset)
+    }
+
+    /// Whether this is a text in another encoding than UTF-8.
+    pub(crate) fn is_recoded(self) -> bool {
+        self.is_text() && !self.charset().keeps_utf8()
     }
 
     pub(crate) fn max_bytes(self) -> u32 {

@@ -92,6 +92,10 @@ impl Writer<'_> {
             ("DATE_ADD" | "DATE_SUB", [date, count, unit]) => {
                 format!("{name}({date}, INTERVAL {count} {unit})")
             }
+            ("LEFT" | "RIGHT", [text, count]) => format!("{name}({text}, {})", capped(count)),
+            ("SUBSTRING", [text, from, count]) => {
+                format!("{name}({text}, {from}, {})", capped(count))
+            }
             ("EXTRACT", [unit, date]) => format!("EXTRACT({unit} FROM {date})"),
             ("TRIM", [text, part]) => format!("TRIM(BOTH {part} FROM {text})"),
             ("LTRIM", [text, part]) => format!("TRIM(LEADING {part} FROM {text})"),
@@ -108,6 +112,12 @@ impl Writer<'_> {
         let separator = clause(" SEPARATOR ", separator.as_slice(), |text| Ok(string(text)))?;
         Ok(format!("{}({distinct}{args}{order_by}{separator})", name.to_ascii_uppercase()))
     }
+}
+
+/// Lowers a constant count of characters to one that no string reaches. In TiDB, the greatest
+/// ones overflow, and give an empty string.
+fn capped(count: &str) -> String {
+    count.parse::<u64>().map_or_else(|_| count.to_owned(), |it| it.min(u32::MAX.into()).to_string())
 }
 
 /// Doubles quotes and backslashes, so the string ends at the same place in every `sql_mode`.
@@ -164,13 +174,23 @@ fn cast(value: &str, to: &CastType) -> String {
         None => name.to_owned(),
     };
     let to: &str = match to {
-        CastType::Char { length: None, charset: Some(charset) } => {
+        CastType::Char { length, charset, is_bin: true } => {
+            let charset = charset.as_deref().unwrap_or("utf8mb4");
+            let collation = charset_name(&format!("{charset}_bin"));
+            let to = CastType::Char {
+                length: *length,
+                charset: Some(charset.to_owned()),
+                is_bin: false,
+            };
+            return format!("({} COLLATE {collation})", cast(value, &to));
+        }
+        CastType::Char { length: None, charset: Some(charset), .. } => {
             return format!("CONVERT({value} USING {})", charset_name(charset));
         }
-        CastType::Char { length: Some(length), charset: Some(charset) } => {
+        CastType::Char { length: Some(length), charset: Some(charset), .. } => {
             &format!("CHAR({length}) CHARACTER SET {}", charset_name(charset))
         }
-        CastType::Char { length, charset: None } => &sized("CHAR", length),
+        CastType::Char { length, charset: None, .. } => &sized("CHAR", length),
         CastType::Binary { length } => &sized("BINARY", length),
         CastType::Decimal { precision, scale } => &format!("DECIMAL({precision}, {scale})"),
         CastType::Time { decimals } => &format!("TIME({decimals})"),

@@ -4,8 +4,8 @@ use binlog_catalog::sql::backtick;
 
 use crate::error::{SqlError, SqlResult};
 use crate::tree::{
-    Body, Cte, Expr, Item, Join, JoinCondition, JoinKind, Limit, Node, Order, Query, Select,
-    TableExpr, TableName,
+    Body, Cte, Expr, Item, Join, JoinCondition, JoinKind, Limit, Node, Order, Query, ROW_ID,
+    Select, TableExpr, TableName,
 };
 
 /// The longest name by which a query can refer to a column.
@@ -35,7 +35,26 @@ pub fn write(
             uses.push(TableUse { name: &name.name, alias, source: source_of(name)? });
         }
     }
-    Writer { source_of, uses }.query(query)
+    let has_row_id = query.exprs().any(is_row_id);
+    let hides_columns = uses.iter().any(|used| used.source.columns.is_some());
+    if has_row_id && hides_columns && Node::Query(query).descendants().any(takes_all_columns) {
+        return Err(SqlError::unsupported(format!("{ROW_ID} beside * or NATURAL in this query")));
+    }
+    Writer { source_of, uses, has_row_id }.query(query)
+}
+
+fn takes_all_columns(node: Node<'_>) -> bool {
+    match node {
+        Node::Body(Body::Select(select)) => {
+            select.items.iter().any(|item| matches!(item, Item::Wildcard(_)))
+        }
+        Node::Table(TableExpr::Join(join)) => join.condition == JoinCondition::Natural,
+        _ => false,
+    }
+}
+
+fn is_row_id(expr: &Expr) -> bool {
+    matches!(expr, Expr::Column { name, .. } if name.eq_ignore_ascii_case(ROW_ID))
 }
 
 struct TableUse<'a> {
@@ -48,6 +67,8 @@ struct TableUse<'a> {
 pub(super) struct Writer<'a> {
     source_of: &'a dyn Fn(&TableName) -> SqlResult<SourceTable>,
     uses: Vec<TableUse<'a>>,
+    /// Whether the derived tables that hide columns must pass on [`ROW_ID`].
+    has_row_id: bool,
 }
 
 /// Returns `start` and the elements with commas between them, or nothing for an empty list.
@@ -142,8 +163,9 @@ impl Writer<'_> {
                 let source = (self.source_of)(name)?;
                 let sql = format!("{}.{}", backtick(&source.database), backtick(&source.name));
                 let mut sql = sql + &names(" PARTITION", partitions);
-                if let Some(columns) = &source.columns {
-                    let select = clause("SELECT ", columns, |name| Ok(backtick(name)))?;
+                if let Some(mut columns) = source.columns {
+                    columns.extend(self.has_row_id.then(|| ROW_ID.to_owned()));
+                    let select = clause("SELECT ", &columns, |name| Ok(backtick(name)))?;
                     sql = format!("({select} FROM {sql})");
                 }
                 (sql, alias.as_ref().unwrap_or(&name.name))

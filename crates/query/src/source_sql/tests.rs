@@ -250,3 +250,18 @@ fn the_deepest_queries_need_half_of_a_usual_stack() {
     };
     std::thread::Builder::new().stack_size(1 << 20).spawn(all).unwrap().join().unwrap();
 }
+
+#[test]
+fn the_row_id_passes_the_table_that_hides_columns() {
+    let sql = written("SELECT _tidb_rowid FROM narrow.items").unwrap().replace('`', "");
+    assert_eq!(sql, "SELECT _tidb_rowid FROM (SELECT a, b, _tidb_rowid FROM n.i) AS items");
+    assert_eq!(written("SELECT *, _tidb_rowid FROM narrow.items").unwrap_err().code, 1235);
+}
+
+#[test]
+fn a_count_of_characters_cannot_overflow_in_tidb() {
+    for start in ["LEFT(`a`", "RIGHT(`a`", "SUBSTRING(`a`, 2"] {
+        let sql = |count: u64| format!("SELECT {start}, {count}) AS `x`");
+        assert_eq!(written(&sql(u64::MAX)), Ok(sql(u32::MAX.into())));
+    }
+}

@@ -2,6 +2,9 @@
 
 use crate::error::{SqlError, SqlResult};
 
+/// The column that TiDB gives a table without a clustered key. `*` leaves it out.
+pub const ROW_ID: &str = "_tidb_rowid";
+
 /// `[WITH ...] body [ORDER BY ...] [LIMIT ...]`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Query {
@@ -329,6 +332,8 @@ pub enum CastType {
     Char {
         length: Option<u32>,
         charset: Option<String>,
+        /// `CHAR BINARY` has the `_bin` collation of its character set.
+        is_bin: bool,
     },
     Binary {
         length: Option<u32>,

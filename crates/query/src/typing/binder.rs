@@ -10,9 +10,9 @@ use crate::context::Context;
 use crate::error::{SqlError, SqlResult};
 use crate::functions::call::Call;
 use crate::plan::{Block, Plan, Table, TableId};
-use crate::result::Column;
+use crate::result::{Column, Type, tp};
 use crate::term::{BlockId, Cursor, Term};
-use crate::tree::TableName;
+use crate::tree::{ROW_ID, TableName};
 
 pub(crate) struct Binder<'a> {
     pub(crate) plan: Plan,
@@ -108,6 +108,18 @@ impl<'a> Binder<'a> {
         Ok(Bound { block: self.plan.blocks.len() - 1, outputs })
     }
 
+    /// Only TiDB knows which tables have this column, so it is left to refuse the others.
+    fn row_id(&mut self, table: Option<&TableName>) -> Option<Field> {
+        let scopes = std::iter::once(&self.scope).chain(&self.enclosing);
+        let is_stored = |field: &&Field| !field.database.is_empty() && !field.is_of_view;
+        let mut fields = scopes.flat_map(|scope| &scope.fields).filter(is_stored);
+        fields.find(|field| field.is_in(table))?;
+        self.note_lack(ROW_ID);
+        let mut term = Term::unknown(SqlError::unsupported(ROW_ID));
+        term.ty = Type::new(tp::LONGLONG, 20);
+        Some(Field::new(Column::new(ROW_ID, term.ty), term))
+    }
+
     /// Finds a column in the innermost scope that has it.
     pub(super) fn field(&mut self, table: Option<&TableName>, name: &str) -> SqlResult<Field> {
         let clause = self.scope.clause;
@@ -119,6 +131,11 @@ impl<'a> Binder<'a> {
                 return Ok(field.clone());
             }
             passed.push(scope);
+        }
+        if name.eq_ignore_ascii_case(ROW_ID)
+            && let Some(field) = self.row_id(table)
+        {
+            return Ok(field);
         }
         Err(clause.unknown(match table {
             Some(TableName { database: Some(database), name: table }) => {

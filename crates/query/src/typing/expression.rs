@@ -187,7 +187,7 @@ impl Binder<'_> {
         }
         let separator = aggregate.separator.as_deref().unwrap_or(",");
         let Reducer { ty, input, reduce } =
-            aggregates::bind(self.call(aggregate.name, &args), separator)?;
+            aggregates::bind(self.call(aggregate.name, &args), separator, &self.budget)?;
         let distinct = args.iter().filter(|_| aggregate.distinct).map(Keyed::new).collect();
         let total = Term::column(self.scope.totals, self.scope.aggregates.len(), ty);
         let total = total.coercible(input.coercibility);

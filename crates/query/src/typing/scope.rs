@@ -28,6 +28,10 @@ impl Field {
         Field { column, term, database: String::new(), is_of_view: false, is_shadowed: false }
     }
 
+    fn is_expression(&self) -> bool {
+        self.column.table.is_empty() && self.column.original_name.is_empty()
+    }
+
     pub(super) fn is_named(&self, name: &str) -> bool {
         let own = &self.column.name;
         own.eq_ignore_ascii_case(name)
@@ -90,20 +94,24 @@ impl Clause {
         }
     }
 
-    /// Finds the one field with this name.
+    /// Finds the one field with this name. In a select list, the first expression ends the search.
     pub(super) fn find<'a>(
         self,
         fields: &'a [Field],
         table: Option<&TableName>,
         name: &str,
     ) -> SqlResult<Option<&'a Field>> {
-        let mut found = fields.iter().filter(|field| field.is_named(name) && field.is_in(table));
-        let Some(first) = found.next() else { return Ok(None) };
-        if found.any(|other| !other.term.is_same_column(&first.term)) {
-            let message = format!("Column '{name}' in {} is ambiguous", self.name());
-            return Err(SqlError::new(1052, message));
+        let mut first = None;
+        for field in fields.iter().filter(|field| field.is_named(name) && field.is_in(table)) {
+            if field.is_expression() {
+                return Ok(Some(field));
+            }
+            if !first.get_or_insert(field).term.is_same_column(&field.term) {
+                let message = format!("Column '{name}' in {} is ambiguous", self.name());
+                return Err(SqlError::new(1052, message));
+            }
         }
-        Ok(Some(first))
+        Ok(first)
     }
 }
 

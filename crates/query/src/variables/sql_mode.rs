@@ -3,12 +3,13 @@
 use crate::error::{SqlError, SqlResult};
 
 /// The modes that the port has, and their bits.
-const MODES: [(&str, u8); 18] = [
+const MODES: [(&str, u8); 19] = [
     ("REAL_AS_FLOAT", 0),
     ("PIPES_AS_CONCAT", 1),
     ("ANSI_QUOTES", 2),
     ("IGNORE_SPACE", 3),
     ("ONLY_FULL_GROUP_BY", 5),
+    ("NO_UNSIGNED_SUBTRACTION", 6),
     ("NO_DIR_IN_CREATE", 7),
     ("ANSI", 18),
     ("NO_AUTO_VALUE_ON_ZERO", 19),
@@ -24,11 +25,8 @@ const MODES: [(&str, u8); 18] = [
     ("NO_ENGINE_SUBSTITUTION", 30),
 ];
 /// These would change results, and the port lacks them.
-const UNSUPPORTED: [(&str, u8); 3] = [
-    ("NO_UNSIGNED_SUBTRACTION", 6),
-    ("PAD_CHAR_TO_FULL_LENGTH", 31),
-    ("TIME_TRUNCATE_FRACTIONAL", 32),
-];
+const UNSUPPORTED: [(&str, u8); 2] =
+    [("PAD_CHAR_TO_FULL_LENGTH", 31), ("TIME_TRUNCATE_FRACTIONAL", 32)];
 /// The modes that include others.
 const COMBINATIONS: [(&str, &str); 2] = [
     ("ANSI", "REAL_AS_FLOAT,PIPES_AS_CONCAT,ANSI_QUOTES,IGNORE_SPACE,ONLY_FULL_GROUP_BY"),
@@ -39,8 +37,13 @@ const COMBINATIONS: [(&str, &str); 2] = [
     ),
 ];
 /// The modes that change how a parsed query is evaluated. The others concern writes or the parser.
-pub(super) const OF_EVALUATION: [&str; 4] =
-    ["ONLY_FULL_GROUP_BY", "NO_ZERO_IN_DATE", "NO_ZERO_DATE", "ALLOW_INVALID_DATES"];
+pub(super) const OF_EVALUATION: [&str; 5] = [
+    "ONLY_FULL_GROUP_BY",
+    "NO_UNSIGNED_SUBTRACTION",
+    "NO_ZERO_IN_DATE",
+    "NO_ZERO_DATE",
+    "ALLOW_INVALID_DATES",
+];
 
 /// Returns the bits of a list of modes, or `None` if MySQL 8.0 lacks one.
 pub(super) fn parse(list: &str) -> Option<u64> {
