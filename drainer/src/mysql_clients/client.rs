@@ -37,7 +37,7 @@ pub(crate) struct Facts {
     pub(crate) tls_cipher: String,
     sent: Option<Sent>,
     hold: Option<CommitTs>,
-    has_read_lock: bool,
+    pub(super) has_read_lock: bool,
     pub(super) last_refusal: Option<ClientRefusal>,
 }
 

@@ -118,6 +118,13 @@ impl Clients {
         clients.iter().any(|client| matches!(client.facts().activity, Activity::Dump { .. }))
     }
 
+    /// Closes the connections that have the read lock.
+    pub(crate) fn end_read_locks(&self) {
+        for client in self.connected().iter().filter(|client| client.facts().has_read_lock) {
+            client.kill(false);
+        }
+    }
+
     /// Notes who asks for the binlog. Ends an older dump of the same replica, whose connection
     /// has usually broken without notice.
     pub(crate) fn begin_dump(&self, client: &Client, server_id: u32, replica_uuid: Option<&str>) {

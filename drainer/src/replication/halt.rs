@@ -59,6 +59,8 @@ pub(crate) async fn after(
 async fn wait_for_readers(context: &Context) {
     let deadline = Instant::now() + EXIT_GRACE;
     while context.mysql_clients.has_dumps() && Instant::now() < deadline {
+        // A lock would keep the last groups and the reason from the readers.
+        context.mysql_clients.end_read_locks();
         sleep(POLL_INTERVAL).await;
     }
 }

@@ -113,12 +113,13 @@ async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
 
 /// Chooses the number of the first file, in case the directory is new. If this drainer has run
 /// before, clients may have positions in its earlier files, and must not find these names again.
+/// The number grows by one each second, and so faster than files of a usual size do.
 async fn first_file(context: &Context, now: Ts) -> Result<u64, Error> {
     // Some clients compare names as texts, so the count of digits must not change soon.
     const NUMBERS: std::ops::Range<u64> = 100_000_000..900_000_000;
     let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
     Ok(match entry.map_err(Error::cluster("read this drainer's entry in the registry"))? {
-        Some(_) => NUMBERS.start + now.physical() % (NUMBERS.end - NUMBERS.start),
+        Some(_) => NUMBERS.start + now.physical() / 1000 % (NUMBERS.end - NUMBERS.start),
         None => 1,
     })
 }

@@ -9,7 +9,7 @@ use binlog_e2e::raw_client::{RawClient, Refusal};
 use binlog_e2e::{System, program};
 use binlog_proto::binlog::Binlog;
 use binlog_testkit::{BinlogServer, Replayer, ServerKind, SqlServer, wait_until};
-use binlog_types::TlsConfig;
+use binlog_types::{TlsConfig, Ts};
 use prost::Message as _;
 
 use super::setup::Port;
@@ -99,6 +99,8 @@ fn new_directories_refuse_the_clients_of_the_old_ones() -> Result<()> {
         port.server.drainer.kill9();
         port.source.sql(&format!("INSERT INTO shop.orders VALUES ({id})"))?;
         std::fs::remove_dir_all(port.server.dir())?;
+        let a_second_later = Ts::compose(port.source.now().physical() + 1000, 0);
+        port.source.cluster().set_tso_floor(a_second_later);
         port.server.start(&[])?;
         expect_in(read_by_gtids(&port.server, &old.gtids).unwrap_err(), "has another history");
         expect_in(old.read_by_position(&port.server).unwrap_err(), "Could not find first log");
@@ -188,7 +190,9 @@ fn the_manual_brings_a_replica_past_a_doubt() -> Result<()> {
         port.source.sql(&sql).map(drop)
     };
 
-    // By default, a connected client learns the reason before the drainer exits.
+    // By default, a connected client learns the reason before the drainer exits, despite a lock.
+    let mut dumper = port.connect()?;
+    dumper.sql("FLUSH TABLES WITH READ LOCK")?;
     let mut stream = Stream::open(&port.server)?;
     let mut commits = Vec::new();
     stream.read(&mut commits)?;
