@@ -291,7 +291,8 @@ impl<'a> Connection<'a> {
         let columns = self.describe(&parsed.unbound()?).await?;
         let column_count =
             u16::try_from(columns.len()).map_err(|_| SqlError::new(1117, "Too many columns"))?;
-        let statement = PreparedStatement::new(parsed, sql.len(), self.shown_text(sql));
+        let mut statement = PreparedStatement::new(parsed, sql.len(), self.shown_text(sql));
+        statement.database = self.session.database().map(str::to_owned);
         let id = self.prepared.add(statement)?;
         let charset = self.results_charset();
         let out = &mut self.wire.out;
@@ -324,7 +325,12 @@ impl<'a> Connection<'a> {
         let Execution { statement, wants_cursor } = self.prepared.get(id)?.bind(fields, charset)?;
         let mut cursor = Cursor::new(id, self.prepared.room());
         let format = if wants_cursor { RowFormat::Cursor(&mut cursor) } else { RowFormat::Binary };
+        let current = self.session.replace_database(self.prepared.get(id)?.database.clone());
         let outcome = self.run_statement(&statement, format).await;
+        if !matches!(statement, Statement::Use(_)) || outcome.result.is_err() {
+            self.client.set_database(current.as_deref());
+            self.session.replace_database(current);
+        }
         if !(wants_cursor && outcome.has_columns) {
             return self.end_result(outcome, 0);
         }

@@ -22,6 +22,8 @@ pub(super) struct PreparedStatement {
     text_bytes: usize,
     /// The start of the text, for SHOW PROCESSLIST.
     pub(super) shown_text: String,
+    /// The database in which it was prepared. It runs there, also after a USE.
+    pub(super) database: Option<String>,
     /// A client sends the types only when they change.
     types: Vec<ParameterType>,
     /// COM_STMT_SEND_LONG_DATA has no answer, so its error waits for the next execution.
@@ -45,7 +47,8 @@ pub(super) struct Execution {
 impl PreparedStatement {
     pub(super) fn new(parsed: parse::Prepared, text_bytes: usize, shown_text: String) -> Self {
         let long_data = Ok(LongData::default());
-        Self { parsed, text_bytes, shown_text, types: Vec::new(), long_data, cursor: None }
+        let types = Vec::new();
+        Self { parsed, text_bytes, shown_text, database: None, types, long_data, cursor: None }
     }
 
     fn bytes(&self) -> usize {

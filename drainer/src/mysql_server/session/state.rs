@@ -71,6 +71,11 @@ impl<'a> Session<'a> {
         self.database.as_deref()
     }
 
+    /// Sets the current database without a check, and returns the former one.
+    pub(crate) fn replace_database(&mut self, database: Option<String>) -> Option<String> {
+        std::mem::replace(&mut self.database, database)
+    }
+
     pub(crate) fn is_in_transaction(&self) -> bool {
         self.holdings.transaction.is_open()
     }
