@@ -29,6 +29,7 @@ mod reply;
 mod server;
 mod session;
 mod tidb;
+mod unsent_results;
 mod wire;
 
 use std::collections::VecDeque;

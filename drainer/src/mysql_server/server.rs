@@ -14,6 +14,7 @@ use super::moments::expiring::Expiring;
 use super::moments::moment::Moment;
 use super::moments::positions::Positions;
 use super::moments::read_lock::ReadLock;
+use super::unsent_results::UnsentResults;
 use crate::context::Context;
 use crate::settings::mysql_binlog::BinlogSettings;
 use crate::source::Source;
@@ -21,6 +22,7 @@ use crate::source::failure::Failure;
 
 /// How many statements the drainer evaluates itself at one time. Others wait.
 const MAX_EVALUATIONS: usize = 4;
+const MAX_UNSENT_MIB: usize = 512;
 const PD_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Server {
@@ -33,6 +35,7 @@ pub(crate) struct Server {
     pub(super) positions: Positions,
     pub(super) read_lock: ReadLock,
     pub(super) evaluations: Arc<Semaphore>,
+    pub(super) unsent_results: UnsentResults,
     last_catalog: Mutex<Option<(SchemaVersion, Arc<Catalog>)>>,
 }
 
@@ -48,6 +51,7 @@ impl Server {
             positions: Positions::new(Arc::clone(&context), dir.clone()),
             read_lock: ReadLock::new(context.binlog_tail.subscribe()),
             evaluations: Arc::new(Semaphore::new(MAX_EVALUATIONS)),
+            unsent_results: UnsentResults::new(MAX_UNSENT_MIB),
             last_catalog: Mutex::default(),
             context,
             settings,
@@ -96,6 +100,26 @@ impl Server {
             Some(reason) => self.end_of_files(reason),
             None => self.present().await,
         }
+    }
+
+    /// As [`Server::latest`]. But clients need definitions to read a halted binlog, even after GC
+    /// has passed its end. They then get those of the present, and no rows.
+    pub(super) async fn latest_with_definitions(&self) -> Result<Arc<Moment>, Failure> {
+        let latest = self.latest().await?;
+        match self.hold_gc(&latest).await {
+            Err(Failure::Outdated(_)) => self.present().await,
+            held => held.map(|()| latest),
+        }
+    }
+
+    /// Returns the same moment for another client, for whom its age counts from now.
+    pub(super) fn with_own_age(&self, moment: &Moment) -> Arc<Moment> {
+        Arc::new(Moment {
+            staleness: moment.staleness.clone(),
+            point: moment.point.clone(),
+            jobs: moment.jobs.clone(),
+            ..Moment::new(moment.at, moment.earlier_point.clone(), self.new_deadline())
+        })
     }
 
     /// Returns the last moment that the files have. `reason` says why the present is of no use.

@@ -75,18 +75,19 @@ impl Concern<'_> {
 }
 
 /// The search of one statement for a fit moment.
-pub(super) struct DdlWait {
+pub(super) struct DdlWait<'a> {
+    server: &'a Server,
     started_at: Instant,
 }
 
-impl DdlWait {
-    pub(super) fn begin() -> Self {
-        DdlWait { started_at: Instant::now() }
+impl<'a> DdlWait<'a> {
+    pub(super) fn begin(server: &'a Server) -> Self {
+        DdlWait { server, started_at: Instant::now() }
     }
 
     /// What a lock or a snapshot still waits for, because later statements may need it.
     pub(super) fn for_later(&self) -> Concern<'static> {
-        if self.started_at.elapsed() < MAX_WAIT_FOR_OTHERS {
+        if self.started_at.elapsed() < MAX_WAIT_FOR_OTHERS && self.server.halt().is_none() {
             Concern::Everything
         } else {
             Concern::Nothing
@@ -95,6 +96,10 @@ impl DdlWait {
 
     /// Waits before the next try. Fails as MySQL does at a metadata lock.
     pub(super) async fn pause(&self, obstacle: &str) -> Result<(), CommandError> {
+        if let Some(reason) = self.server.halt() {
+            let message = format!("{obstacle} where the binlog ends: {reason}");
+            return Err(CommandError::Reply(1105, message));
+        }
         if self.started_at.elapsed() >= MAX_WAIT {
             let message = format!("Lock wait timeout exceeded: {obstacle}");
             return Err(CommandError::Reply(1205, message));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::TableRef;
+use binlog_database::error_class::server_code;
 use binlog_database::literal;
 use binlog_database::names::mysql_table;
 use binlog_query::schema::{Estimate, Estimates};
@@ -15,6 +16,7 @@ use crate::selection::table_name::Name;
 const FEW_ROWS: u64 = 10_000;
 /// A statement about more tables than this counts none, and asks for their whole databases.
 const FEW_TABLES: usize = 100;
+const ACCESS_DENIED: u32 = 1142;
 
 /// A table whose size is unknown gets no entry.
 pub(super) async fn read(
@@ -28,12 +30,19 @@ pub(super) async fn read(
     let rows = reader.fetch(&statistics_query(tables)).await?;
     let statistics: BTreeMap<_, _> = rows.iter().filter_map(|row| parse(row)).collect();
     for table in tables {
-        let mut estimate = statistics.get(&Name::of(table)).copied().unwrap_or_default();
-        let mut is_known = estimate.rows > 0;
+        // TiDB does not list a table for which the account has no grant.
+        let listed = statistics.get(&Name::of(table)).copied();
+        let mut is_known = listed.is_some();
+        let mut estimate = listed.unwrap_or_default();
         if estimate.rows < FEW_ROWS && tables.len() <= FEW_TABLES {
             let name = mysql_table(&table.schema, &table.table.name);
             let sql = format!("SELECT COUNT(*) FROM (SELECT 1 FROM {name} LIMIT {FEW_ROWS}) AS t");
-            estimate.rows = reader.fetch_number(&sql).await?;
+            estimate.rows = match reader.fetch_number(&sql).await {
+                Err(error) if error.cause().and_then(server_code) == Some(ACCESS_DENIED) => {
+                    continue;
+                }
+                count => count?,
+            };
             is_known = estimate.rows < FEW_ROWS;
         }
         if is_known {

@@ -30,7 +30,7 @@ use crate::selection::table_name::Name;
 
 /// How long a position that was told without a lock waits for its first read.
 const TOLD_LASTS: Duration = Duration::from_secs(60);
-/// With `-mysql-stale-positions`, how long a client waits for the present position.
+/// How long a client waits for the present, where it may get an older answer with a warning.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// A moment whose position the client has learnt in a transaction, before reading any rows.
@@ -76,6 +76,8 @@ pub(super) struct Holdings<'a> {
     told: Option<Told>,
     /// The moment of the running statement.
     statement: Option<Arc<Moment>>,
+    /// Why the running statement lacks earlier commits, if its moment does not say so.
+    warning: Option<String>,
     shown: Option<Expiring<Shown>>,
 }
 
@@ -91,6 +93,7 @@ impl<'a> Holdings<'a> {
             foreign_lock: Weak::new(),
             told: None,
             statement: None,
+            warning: None,
             shown: None,
         }
     }
@@ -115,7 +118,7 @@ impl<'a> Holdings<'a> {
         let locked = self.server.read_lock.current().await.map(|lock| Arc::clone(&lock.moment));
         let moment = match self.fixed().or_else(|| self.told_moment()).or(locked) {
             Some(moment) => moment,
-            None => self.server.present().await?,
+            None => self.server.latest_with_definitions().await?,
         };
         moment.check_age()?;
         Ok(self.server.catalog(&moment).await?)
@@ -124,9 +127,9 @@ impl<'a> Holdings<'a> {
     async fn fit_moment<'c>(
         &mut self,
         access: Access,
-        concern: impl Fn(&DdlWait) -> Concern<'c>,
+        concern: impl Fn(&DdlWait<'a>) -> Concern<'c>,
     ) -> Result<Arc<Moment>, CommandError> {
-        let wait = DdlWait::begin();
+        let wait = DdlWait::begin(self.server);
         loop {
             let moment = match self.fixed().or_else(|| self.told_moment()) {
                 Some(moment) => moment,
@@ -170,6 +173,19 @@ impl<'a> Holdings<'a> {
         Ok(point)
     }
 
+    /// Gives the files some time to reach the present, before a statement lists them. It only
+    /// warns if they do not, because clients list them to connect.
+    pub(super) async fn await_files(&mut self) {
+        let server = self.server;
+        let reach = async {
+            let present = server.present().await?;
+            server.positions.of(&present).await.map(drop)
+        };
+        let reached = timeout(STALE_AFTER, reach).await;
+        let failure = reached.unwrap_or_else(|_| Err(server.positions.lag())).err();
+        self.warning = failure.map(|failure| failure.to_string());
+    }
+
     /// Returns a new moment that the files have reached.
     async fn reached_moment(&mut self) -> Result<Arc<Moment>, CommandError> {
         let server = self.server;
@@ -192,15 +208,14 @@ impl<'a> Holdings<'a> {
         if let Some(lock) = std::mem::take(&mut self.foreign_lock).upgrade() {
             lock.moment.check_age()?;
         }
-        // Clients need definitions to read a halted binlog, even after GC has passed its end.
         let new = match access {
-            Access::Definitions => self.server.present().await,
+            Access::Definitions => self.server.latest_with_definitions().await,
             Access::Rows => self.server.latest().await,
         };
         // In this order, a lock that is not seen here has a later moment than `new`.
         let Some(lock) = self.server.read_lock.current().await else { return Ok(new?) };
         self.foreign_lock = Arc::downgrade(&lock);
-        Ok(Arc::clone(&lock.moment))
+        Ok(self.server.with_own_age(&lock.moment))
     }
 
     fn own_lock(&self) -> Option<&Arc<HeldLock>> {
@@ -274,8 +289,16 @@ impl<'a> Holdings<'a> {
             return Ok(Arc::clone(lock));
         }
         let server = self.server;
-        let wait = DdlWait::begin();
+        let wait = DdlWait::begin(server);
         loop {
+            self.warning = server.read_lock.current().await.map(|lock| {
+                format!(
+                    "another connection has a read lock. This one shares its commit_ts {}, and \
+                     expires with it in {} s",
+                    lock.moment.at,
+                    lock.moment.deadline.duration_since(Instant::now()).as_secs()
+                )
+            });
             let lock = server.read_lock.take(server.latest()).await?;
             let needed = concern.obstacle(server, &mut self.tidb, &lock.moment).await?;
             let other = wait.for_later().obstacle(server, &mut self.tidb, &lock.moment).await?;
@@ -308,7 +331,7 @@ impl<'a> Holdings<'a> {
     pub(super) fn end_statement(&mut self) -> Option<String> {
         let moment = self.statement.take();
         self.show();
-        moment?.staleness.clone()
+        self.warning.take().or_else(|| moment?.staleness.clone())
     }
 
     fn show(&mut self) {

@@ -29,8 +29,9 @@ impl Session<'_> {
         reply: &mut Reply<'_>,
     ) -> Result<(), CommandError> {
         let mut query = query.clone();
-        let limit = self.variables.select_limit().map(|count| Limit { offset: 0, count });
-        query.limit = query.limit.or(limit);
+        if !has_limit(&query) {
+            query.limit = self.variables.select_limit().map(|count| Limit { offset: 0, count });
+        }
         let time = self.variables.max_execution_time().unwrap_or(Duration::MAX);
         let sent = timeout(time, Box::pin(self.send_rows(&query, reply))).await;
         let late = "Query execution was interrupted, maximum statement execution time exceeded";
@@ -51,6 +52,7 @@ impl Session<'_> {
                 Err(CommandError::Reply(UNSUPPORTED, _)) if suits_tidb => {}
                 answer => {
                     let answer = answer?;
+                    let _memory = self.server.unsent_results.admit(&answer)?;
                     reply.relation(&answer).await?;
                     return Ok(answer.rows.len() as u64);
                 }
@@ -68,7 +70,9 @@ impl Session<'_> {
         let is_wanted = |name: &str| uses_variable(Node::Query(query), name);
         let evaluation = self.add_gtids(evaluation, is_wanted).await?;
         let query = query.clone();
-        Ok(evaluation.run(move |_, context| local::select(&query, context)).await?)
+        let answer = evaluation.run(move |_, context| local::answer(&query, context)).await?;
+        self.conditions.warning = answer.warning;
+        Ok(answer.relation)
     }
 
     async fn write_for_tidb(
@@ -131,6 +135,10 @@ impl Session<'_> {
         let rows = size.into_iter().chain(planned.map(|rows| rows.ceil() as u64)).min();
         Ok(explanation(alias.as_ref().unwrap_or(&name.name), rows))
     }
+}
+
+fn has_limit(query: &Query) -> bool {
+    query.limit.is_some() || matches!(&query.body, Body::Nested(inner) if has_limit(inner))
 }
 
 fn explanation(table: &str, rows: Option<u64>) -> Relation {

@@ -1,7 +1,11 @@
 //! Passes a query to TiDB, and its rows to the client.
 
+use std::borrow::Cow;
+
 use binlog_catalog::Table;
 use binlog_database::describe::type_code;
+use binlog_database::literal::is_latin1;
+use binlog_query::charset::Charset;
 use binlog_query::context::Context;
 use binlog_query::result::{Column, NOT_FIXED_DECIMALS, Type, collation, flag, tp};
 use binlog_query::source_sql::{self, SourceTable};
@@ -23,6 +27,8 @@ pub(super) struct Relayed {
     /// The SET statement that must come before it.
     settings: String,
     outputs: Vec<Output>,
+    /// For each output, whether its values may come from a latin1 column.
+    may_be_latin1: Vec<bool>,
 }
 
 impl Relayed {
@@ -42,7 +48,14 @@ impl Relayed {
                 columns: served_columns(&table.table),
             })
         })?;
-        Ok(Relayed { sql, settings: evaluation.variables.for_source(), outputs })
+        let origin = |output: &Output| {
+            let Column { database, original_table, original_name, .. } = output.column.as_ref()?;
+            let table = evaluation.catalog.source_table(database, original_table).ok()?;
+            table.table.column(original_name)
+        };
+        let may_be_latin1 =
+            outputs.iter().map(|output| origin(output).is_none_or(is_latin1)).collect();
+        Ok(Relayed { sql, settings: evaluation.variables.for_source(), outputs, may_be_latin1 })
     }
 
     /// Streams the result, and returns its number of rows.
@@ -68,7 +81,10 @@ impl Relayed {
             if row.len() != columns.len() {
                 return Err(SqlError::new(1815, "TiDB gives other columns than expected").into());
             }
-            reply.row((0..columns.len()).map(|index| text(row, index))).await?;
+            let value = |index: usize| {
+                Some(as_in_mysql(text(row, index)?, columns[index].ty, self.may_be_latin1[index]))
+            };
+            reply.row((0..columns.len()).map(value)).await?;
             count += 1;
             next = rows.next().await;
         }
@@ -89,6 +105,23 @@ impl Relayed {
         let types = reader.result_types(sql).await.map_err(refusal)?;
         Ok(self.outputs.iter().zip(types).map(|(output, name)| column(output, &name)).collect())
     }
+}
+
+/// TiDB does not pad a ZEROFILL number. And it keeps the bytes of a latin1 client, which the events
+/// have in UTF-8.
+fn as_in_mysql(value: &[u8], ty: Type, may_be_latin1: bool) -> Cow<'_, [u8]> {
+    let width = ty.length as usize;
+    if ty.has(flag::ZEROFILL) && value.len() < width {
+        return [&b"0".repeat(width - value.len()), value].concat().into();
+    }
+    if may_be_latin1
+        && ty.is_text()
+        && str::from_utf8(value).is_err()
+        && let Some(text) = Charset::LATIN1.decode(value)
+    {
+        return text.into_owned().into_bytes().into();
+    }
+    value.into()
 }
 
 /// Returns the columns that clients see, if TiDB may show more.

@@ -21,7 +21,10 @@ impl Session<'_> {
         reply: &mut Reply<'_>,
     ) -> Result<(), CommandError> {
         let server = self.server;
-        let relation = match &show.kind {
+        if matches!(show.kind, ShowKind::BinaryLogs | ShowKind::BinlogEvents { .. }) {
+            self.holdings.await_files().await;
+        }
+        let mut relation = match &show.kind {
             ShowKind::BinlogEvents { file, position, limit } => {
                 let skip = limit.map_or(0, |limit| limit.offset);
                 let count = limit.map(|limit| limit.count);
@@ -43,6 +46,10 @@ impl Session<'_> {
             ShowKind::Variables { .. } => self.show_variables(show).await?,
             _ => self.show_definitions(show).await?,
         };
+        if let Some(limit) = self.variables.select_limit().filter(|_| is_a_query(&show.kind)) {
+            relation.rows.truncate(limit as usize);
+        }
+        let _memory = server.unsent_results.admit(&relation)?;
         reply.relation(&relation).await
     }
 
@@ -86,6 +93,17 @@ impl Session<'_> {
         };
         self.add_gtids(evaluation, is_wanted).await
     }
+}
+
+/// Whether MySQL answers this SHOW by a query, which obeys `sql_select_limit`.
+fn is_a_query(kind: &ShowKind) -> bool {
+    use ShowKind::{
+        CharacterSets, Collations, Columns, Databases, Engines, Index, Plugins, Status,
+        TableStatus, Tables, Variables,
+    };
+    matches!(kind, Databases | Tables { .. } | TableStatus { .. } | Columns { .. } | Index { .. })
+        || matches!(kind, Variables { .. } | Status { .. })
+        || matches!(kind, CharacterSets | Collations | Engines | Plugins)
 }
 
 /// Applies LIKE or WHERE to `rows`, or without them, to what the catalog shows.

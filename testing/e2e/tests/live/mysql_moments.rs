@@ -9,7 +9,8 @@ use crate::site::{PATIENCE, Site};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 4] = [
+pub(crate) const TESTS: [(&str, Test); 5] = [
+    ("mysql_moments_give_values_and_sizes", values_and_sizes),
     ("mysql_moments_hide_virtual_columns", hide_virtual_columns),
     ("mysql_moments_during_ddl", during_ddl),
     ("mysql_moments_end_their_queries", end_their_queries),
@@ -112,5 +113,32 @@ fn hide_virtual_columns(site: &mut Site) -> Result<()> {
     let mut client = connect(&server)?;
     ensure!(client.sql("SELECT * FROM d.t WHERE d.t.id = 1")? == "1\t7");
     ensure!(client.refusal("SELECT v FROM d.t")?.code == 1054);
+    Ok(())
+}
+
+fn values_and_sizes(site: &mut Site) -> Result<()> {
+    let source = site.source.client();
+    let empty = String::from_iter((0..100).map(|n| format!("CREATE TABLE d.e{n} (id INT);")));
+    source.sql(&format!(
+        "CREATE DATABASE d; {empty}
+         CREATE TABLE d.t (l TEXT CHARSET latin1, i INT(5) ZEROFILL, n DECIMAL(6, 2) ZEROFILL);
+         INSERT INTO d.t VALUES (x'636166e9', 42, 1.5), (x'636166c3a9', 123456, NULL);
+         CREATE DATABASE denied; CREATE TABLE denied.t (id INT);
+         CREATE USER IF NOT EXISTS narrow; GRANT PROCESS ON *.* TO narrow;
+         GRANT SELECT ON d.* TO narrow; GRANT SELECT ON mysql.* TO narrow"
+    ))?;
+    let url = source.url().replace("root", "narrow");
+    let mut server = BinlogServer::new(&program("drainer"), &site.source.pd_url(), &url)?;
+    server.start(&[])?;
+    let mut client = connect(&server)?;
+    let sizes = "SELECT MAX(TABLE_ROWS) > 2 FROM information_schema.TABLES WHERE TABLE_SCHEMA =";
+    for (sql, expected) in [
+        ("SELECT * FROM d.t ORDER BY i", "café\t00042\t0001.50\ncafé\t123456\tNULL"),
+        ("SELECT MAX(l), MIN(i), MIN(i + 0) FROM d.t", "café\t42\t42"),
+        (&format!("{sizes} 'd'; {sizes} 'denied'"), "0\n1"),
+    ] {
+        let found = client.sql(sql)?;
+        ensure!(found == expected, "{sql}: {found}");
+    }
     Ok(())
 }

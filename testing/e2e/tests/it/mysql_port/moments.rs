@@ -1,6 +1,6 @@
 //! What ends a moment, what a position waits for, and how queries reach the source.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::raw_client::RawClient;
@@ -37,7 +37,8 @@ pub(super) fn count_in_binlog(port: &Port) -> Result<u64> {
 
 #[test]
 fn one_connection_serves_for_long() -> Result<()> {
-    let port = Port::start(COUNTER, &[])?;
+    let ignored = "ignore-table = [{ db-name = 'd', tbl-name = 'draft' }]";
+    let port = Port::with_settings(ignored, COUNTER, &["-mysql-keep-serving"])?;
     let client = &mut port.connect()?;
     debezium_keeps_its_moment(&port, client)?;
     savepoints_keep_the_snapshot(&port, client)?;
@@ -45,7 +46,41 @@ fn one_connection_serves_for_long() -> Result<()> {
     queries_obey_the_session(&port, client)?;
     a_ddl_concerns_only_its_table(&port, client)?;
     ensure!(wait_until(PATIENCE, || !port.source.holds_gc()), "an idle session holds GC");
+    a_second_lock_is_told_of_the_first(&port, client)?;
+    a_halt_fixes_the_definitions(&port, client)
+}
+
+fn a_second_lock_is_told_of_the_first(port: &Port, client: &mut RawClient) -> Result<()> {
+    const LOCK: &str = "FLUSH TABLES WITH READ LOCK; SHOW WARNINGS";
+    assert_eq!(client.sql(LOCK)?, "");
+    let warning = port.connect()?.sql(&format!("{LOCK}; UNLOCK TABLES"))?;
+    ensure!(warning.contains("another connection has a read lock"), warning);
+    client.sql("UNLOCK TABLES; SET autocommit = 1").map(drop)
+}
+
+fn a_halt_fixes_the_definitions(port: &Port, client: &mut RawClient) -> Result<()> {
+    port.source.sql(
+        "CREATE TABLE d.draft (id INT PRIMARY KEY); INSERT INTO d.draft VALUES (1);
+         RENAME TABLE d.draft TO d.doubted; ALTER TABLE d.counter ADD later INT",
+    )?;
+    ensure!(client.sql("SHOW MASTER STATUS; SHOW WARNINGS")?.contains("in doubt"));
+    assert_eq!(client.sql("SHOW TABLES; SELECT * FROM counter")?, "counter\nt\n1\t4");
+    assert_eq!(client.sql("DESCRIBE counter")?.lines().count(), 2);
+
+    begin_ddl_on_t(port)?;
+    ensure!(client.refusal("FLUSH TABLES WITH READ LOCK")?.message.contains("in doubt"));
+
+    ensure!(wait_until(PATIENCE, || !port.source.holds_gc()));
+    let now = port.source.now();
+    port.source.cluster().set_gc_safe_point(now);
+    assert_eq!(client.sql("DESCRIBE counter")?.lines().count(), 3);
+    ensure!(client.refusal(READ)?.message.contains("GC has passed"));
     Ok(())
+}
+
+fn begin_ddl_on_t(port: &Port) -> Result<()> {
+    let job = r#"{"id": 1, "type": 5, "state": 1, "table_id": -1, "table_name": "t"}"#;
+    port.source.client().sql(&format!("INSERT INTO mysql.tidb_ddl_job VALUES ('{job}')")).map(drop)
 }
 
 fn debezium_keeps_its_moment(port: &Port, client: &mut RawClient) -> Result<()> {
@@ -91,6 +126,8 @@ fn queries_obey_the_session(port: &Port, client: &mut RawClient) -> Result<()> {
     client.sql("SET time_zone = '+02:00', sql_select_limit = 1")?;
     assert_eq!(client.sql("SELECT at FROM t ORDER BY id")?, "2026-01-02 05:00:00");
     assert_eq!(client.sql("SELECT id FROM t ORDER BY id LIMIT 2")?, "1\n2");
+    assert_eq!(client.sql("(SELECT id FROM t ORDER BY id LIMIT 2)")?, "1\n2");
+    assert_eq!(client.sql("SHOW TABLES")?, "counter");
     assert_eq!(client.refusal("SELECT (SELECT id FROM t)")?.code, 1242);
     assert_eq!(client.refusal("SET @n = (SELECT COUNT(*) FROM t)")?.code, 1235);
     assert_eq!(client.sql("SHOW TABLE STATUS LIKE 't'")?.split('\t').nth(4), Some("3"));
@@ -99,15 +136,13 @@ fn queries_obey_the_session(port: &Port, client: &mut RawClient) -> Result<()> {
 }
 
 fn a_ddl_concerns_only_its_table(port: &Port, client: &mut RawClient) -> Result<()> {
-    let job = r#"{"id": 1, "type": 5, "state": 1, "table_id": -1, "table_name": "t"}"#;
-    let source = port.source.client();
-    source.sql(&format!("INSERT INTO mysql.tidb_ddl_job VALUES ('{job}')"))?;
+    begin_ddl_on_t(port)?;
     client.sql(&format!("SHOW MASTER STATUS; SHOW TABLES; BEGIN; {READ}"))?;
     assert_eq!(client.refusal("SELECT * FROM t")?.code, 1412);
     client.sql("ROLLBACK; SET max_execution_time = 200")?;
     assert_eq!(client.refusal("SELECT * FROM t")?.code, 3024, "it must wait");
     client.sql("SET max_execution_time = 0, autocommit = 0; SHOW MASTER STATUS")?;
-    source.sql("DELETE FROM mysql.tidb_ddl_job")?;
+    port.source.client().sql("DELETE FROM mysql.tidb_ddl_job")?;
     assert_eq!(client.sql("SELECT COUNT(*) FROM t; COMMIT")?, "3");
     Ok(())
 }
@@ -128,6 +163,15 @@ fn idle_and_stalled_clients_lose_their_holds_and_learn_of_it() -> Result<()> {
             && holder.sql(READ).is_ok()
     }));
     port.source.sql(COUNT_UP)?;
+
+    // A snapshot under the lock does not expire with it. A busy machine only makes it seem older.
+    std::thread::sleep(Duration::from_millis(500));
+    let began_at = Instant::now();
+    let mut late = port.connect()?;
+    late.sql("BEGIN")?;
+    ensure!(wait_until(PATIENCE, || late.sql(READ).is_err()));
+    ensure!(began_at.elapsed() >= Duration::from_secs(2));
+
     ensure!(wait_until(PATIENCE, || !port.source.holds_gc()));
     ensure!(wait_until(PATIENCE, || count_in_binlog(&port).is_ok_and(|count| count == 1)));
 
@@ -165,11 +209,15 @@ fn a_position_needs_the_pumps_and_is_never_stale_in_silence() -> Result<()> {
         Ok((server, client))
     };
     let (_first, mut strict) = start("-mysql-max-snapshot-age=3s")?;
-    let (_second, mut lenient) = start("-mysql-stale-positions")?;
+    let (second, mut lenient) = start("-mysql-stale-positions")?;
     system.kill_pump(0);
     let stale = std::thread::spawn(move || lenient.sql("SHOW MASTER STATUS; SHOW WARNINGS"));
-    strict.sql("USE any; SHOW VARIABLES; SELECT @@server_uuid, @@gtid_purged; SHOW BINARY LOGS")?;
+    let mut lister = RawClient::connect(second.port, "repl", "secret")?;
+    let files = std::thread::spawn(move || lister.sql("SHOW BINARY LOGS; SHOW WARNINGS"));
+    strict.sql("USE any; SHOW VARIABLES; SELECT @@server_uuid, @@gtid_purged")?;
     assert_eq!(strict.refusal("SELECT @@gtid_executed")?.code, 1105);
+    let files = files.join().unwrap()?;
+    ensure!(files.starts_with("tidb-bin.") && files.contains("not reached the present"), files);
     let stale = stale.join().unwrap()?;
     ensure!(stale.starts_with("tidb-bin.") && stale.contains("lacks the commits"), stale);
     Ok(())
