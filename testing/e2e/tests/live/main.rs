@@ -17,6 +17,11 @@ mod generator;
 mod guides;
 mod killed_ddl;
 mod mysql_binlog;
+mod mysql_clients;
+mod mysql_definitions;
+mod mysql_guarded_reads;
+mod mysql_moments;
+mod mysql_replicas;
 mod node;
 mod oracle;
 mod printed_commands;
@@ -97,13 +102,28 @@ fn main() -> anyhow::Result<ExitCode> {
         for (name, test) in console::tests(mode) {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
         }
+        for (name, test) in mysql_clients::TESTS {
+            trials.push(live.trial(mode, name, Needs::default(), test));
+        }
         for (name, test) in undo_ddl::TESTS {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
         }
         for (name, test) in whole_accident::tests(mode) {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
         }
+        for (name, test) in mysql_moments::TESTS {
+            trials.push(live.trial(mode, name, Needs::default(), test));
+        }
+        for (name, test) in mysql_replicas::TESTS {
+            trials.push(live.trial(mode, name, Needs::default(), test));
+        }
         trials.extend([
+            live.trial(
+                mode,
+                "mysql_replica_from_dumpling",
+                tool("dumpling"),
+                mysql_replicas::from_dumpling,
+            ),
             live.trial(mode, "generated_seeds", has_foreign_keys, generator::judge_seeds),
             live.trial(
                 mode,
@@ -249,6 +269,19 @@ fn main() -> anyhow::Result<ExitCode> {
                 "mysql_binlog_stops_before_a_doubt",
                 Needs::default(),
                 mysql_binlog::stops_before_a_doubt,
+            ),
+            live.trial(
+                mode,
+                "mysql_guarded_reads",
+                Needs::default(),
+                mysql_guarded_reads::generated_statements,
+            ),
+            live.trial(mode, "mysql_definitions", Needs::default(), mysql_definitions::judge),
+            live.trial(
+                mode,
+                "mysql_recorded_statements",
+                Needs::default(),
+                mysql_definitions::recorded_statements,
             ),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);

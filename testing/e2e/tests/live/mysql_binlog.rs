@@ -8,14 +8,20 @@ use crate::bank::Bank;
 use crate::scenario::Scenario;
 use crate::site::{Site, Target, drop_databases, expect_contents};
 
-fn server(site: &Site, syncer: &str) -> Result<BinlogServer> {
+/// A drainer that has not started yet.
+pub(crate) fn prepared_server(site: &Site, syncer: &str) -> Result<BinlogServer> {
     let mut server =
         BinlogServer::new(&program("drainer"), &site.source.pd_url(), &site.source.client().url())?;
     server.drainer.syncer += syncer;
+    Ok(server)
+}
+
+pub(crate) fn server(site: &Site, syncer: &str) -> Result<BinlogServer> {
+    let mut server = prepared_server(site, syncer)?;
     server.start(&[]).map(|()| server)
 }
 
-fn replica_from_dump(server: &BinlogServer) -> Result<SqlServer> {
+pub(crate) fn replica_from_dump(server: &BinlogServer) -> Result<SqlServer> {
     let replica = BinlogServer::mysql()?;
     replica.run_script(&server.run(
         "mysqldump",
@@ -24,7 +30,7 @@ fn replica_from_dump(server: &BinlogServer) -> Result<SqlServer> {
     server.lead(&replica).map(|()| replica)
 }
 
-fn expect_replica(site: &Site, server: &BinlogServer, replica: &SqlServer) -> Result<()> {
+pub(crate) fn expect_replica(site: &Site, server: &BinlogServer, replica: &SqlServer) -> Result<()> {
     let now = site.source.now()?;
     server.wait_for(replica, now)?;
     expect_contents(replica, &site.truth(now)?)
@@ -109,7 +115,7 @@ pub(crate) fn stops_before_a_doubt(site: &mut Site) -> Result<()> {
         .context("no advice")?;
     server.start(&["-accept-doubts-through", accepted])?;
     ensure!(
-        server.gtids_after(site.source.now()?)?.ends_with(":1-2")
+        server.gtids_after(site.source.now()?)?.ends_with(":1-3")
             && server.sql("SELECT * FROM shop.t")? == "1"
     );
     Ok(())
