@@ -157,3 +157,18 @@ async fn the_original_is_kept_out_until_the_pump_is_offline() {
     timeout(PATIENCE, running).await.expect("it does not go offline").unwrap().unwrap();
     assert!(!keeps_out());
 }
+
+#[tokio::test]
+async fn a_dropped_pump_has_closed_its_store() {
+    let root = Root::new();
+    let data_dir = root.data_dir();
+    let has_open_store = || {
+        let descriptors = std::fs::read_dir("/proc/self/fd").unwrap();
+        let mut files = descriptors.filter_map(|entry| entry.ok()?.path().read_link().ok());
+        files.any(|file| file.starts_with(&data_dir) && file.to_string_lossy().contains("MANIFEST"))
+    };
+    let pump = binlog_server::start(config(&root)).await.unwrap();
+    assert!(has_open_store());
+    drop(pump);
+    assert!(!has_open_store());
+}
