@@ -30,7 +30,11 @@ pub(crate) fn replica_from_dump(server: &BinlogServer) -> Result<SqlServer> {
     server.lead(&replica).map(|()| replica)
 }
 
-pub(crate) fn expect_replica(site: &Site, server: &BinlogServer, replica: &SqlServer) -> Result<()> {
+pub(crate) fn expect_replica(
+    site: &Site,
+    server: &BinlogServer,
+    replica: &SqlServer,
+) -> Result<()> {
     let now = site.source.now()?;
     server.wait_for(replica, now)?;
     expect_contents(replica, &site.truth(now)?)

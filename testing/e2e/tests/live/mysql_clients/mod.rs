@@ -58,8 +58,12 @@ const FLINK_SQL: Client = Client {
 const DEBEZIUM_3_0: Client =
     Client { name: "debezium-3.0", streams: "Connected to binlog", ..FLINK };
 const DEBEZIUM_3_7: Client = Client { name: "debezium-3.7", flags: WHOLE_ROWS, ..DEBEZIUM_3_0 };
-const CANAL: Client =
-    Client { name: "canal", streams: "find start position successfully", takes_snapshot: false, ..FLINK };
+const CANAL: Client = Client {
+    name: "canal",
+    streams: "find start position successfully",
+    takes_snapshot: false,
+    ..FLINK
+};
 const CANAL_WITHOUT_HISTORY: Client =
     Client { name: "canal-without-history", has_history: false, flags: WHOLE_ROWS, ..CANAL };
 const GO_MYSQL: Client = Client {
