@@ -53,6 +53,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("from_unixtime", 1..=2, from_unix_time).with_numbers(&[0]),
     Function::new("convert_tz", 3..=3, convert_zone),
     Function::new("date_format", 2..=2, format),
+    Function::new("time_format", 2..=2, format_time),
 ];
 
 /// Like [`Call::partial`], but fails where NULL may only mean that we cannot read an argument.
@@ -295,4 +296,41 @@ fn format(call: Call<'_>) -> SqlResult<Term> {
         let text = jiff::fmt::strtime::format(&pattern, date_time(&values[0])?);
         text.ok().filter(|text| !text.is_empty())
     })
+}
+
+/// TIME_FORMAT, with a constant pattern and the 24-hour clock. A client can learn the server's
+/// offset from UTC this way, and TiDB would drop its minus sign.
+fn format_time(call: Call<'_>) -> SqlResult<Term> {
+    /// The most characters that one of the pattern becomes.
+    const GROWTH: u32 = 3;
+    let pattern = constant_text(call, 1)?.to_owned();
+    let length = u8::try_from(pattern.len()).map_err(|_| call.unsupported())?;
+    if pattern.is_empty() || spell_time(&pattern, 0).is_none() {
+        return Err(call.unsupported());
+    }
+    let ty = Type::string(1 + GROWTH * u32::from(length), call.collation);
+    of_times(call, ty, move |values| spell_time(&pattern, time(&values[0])?))
+}
+
+/// Returns `None` if the pattern has a field that we lack.
+fn spell_time(pattern: &str, micros: i64) -> Option<String> {
+    let mut text = String::from(if micros < 0 { "-" } else { "" });
+    let micros = micros.abs();
+    let mut characters = pattern.chars();
+    while let Some(character) = characters.next() {
+        if character != '%' {
+            text.push(character);
+            continue;
+        }
+        let (number, width) = match characters.next()? {
+            'H' => (micros / HOUR, 2),
+            'k' => (micros / HOUR, 1),
+            'i' => (micros / MINUTE % 60, 2),
+            's' | 'S' => (micros / SECOND % 60, 2),
+            'f' => (micros % SECOND, 6),
+            _ => return None,
+        };
+        text.push_str(&format!("{number:0width$}"));
+    }
+    Some(text)
 }
