@@ -5,10 +5,10 @@ mod compare;
 mod intended;
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::path::PathBuf;
-use std::{fs, thread};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, ensure};
 use binlog_testkit::{ServerKind, SqlServer, fixtures};
 use serde::Deserialize;
 
@@ -145,16 +145,10 @@ pub fn judge(port: u16) -> Result<()> {
     let recordings = Recording::all()?;
     ensure!(!recordings.is_empty(), "there are no recordings");
     let mysql = start_mysql()?;
-    // The clients run side by side, because each question for the position waits for the pump.
-    let replays = thread::scope(|scope| {
-        let threads =
-            Vec::from_iter(recordings.iter().map(|client| scope.spawn(|| client.replay(port))));
-        Vec::from_iter(threads.into_iter().map(|thread| thread.join()))
-    });
     let mut report = String::new();
     let mut differing = BTreeSet::new();
-    for (recording, replay) in recordings.iter().zip(replays) {
-        let mut found = replay.map_err(|_| anyhow!("the replay has panicked"))??;
+    for recording in &recordings {
+        let mut found = recording.replay(port)?;
         let mut expected = recording.replay(mysql.port())?;
         respell_definitions(&mut expected, &mysql)?;
         respell_definitions(&mut found, &mysql)?;
