@@ -274,6 +274,12 @@ impl Sink {
 
     /// Adds the doubts that follow from the DDL alone, whatever the destination contains.
     fn add_doubts_of(&self, ddl: &Ddl) {
+        // Only MySQL's binlog has readers.
+        if matches!(&self.backend, Backend::Files(sink) if sink.has_readers()) {
+            for doubt in crate::mysql_binlog::doubts_about_replicas(ddl) {
+                self.doubts.add(doubt);
+            }
+        }
         if matches!(self.backend, Backend::Files(_) | Backend::Topic(_)) {
             return;
         }

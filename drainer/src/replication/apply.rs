@@ -260,9 +260,8 @@ impl Applier {
         events: &[Event],
         through: CommitTs,
     ) -> Result<Option<Doubt>, Error> {
-        let Some(accepted) =
-            self.context.settings.binlog.as_ref().map(|binlog| binlog.accepts_doubts_through)
-        else {
+        let context = Arc::clone(&self.context);
+        let Some(settings) = &context.settings.binlog else {
             return Ok(None);
         };
         let after = self.saved.commit_ts;
@@ -271,7 +270,7 @@ impl Applier {
         doubts.extend(
             self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned(),
         );
-        let checked = doubt_guard::check(&mut self.queue.sink, doubts, events, accepted).await;
+        let checked = doubt_guard::check(&mut self.queue.sink, doubts, events, settings).await;
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 

@@ -2,8 +2,11 @@
 //! clients.
 
 use binlog_catalog::Event;
+use binlog_sink::mysql_binlog::doubts_about_replicas;
 use binlog_sink::{Doubts, Sink};
-use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_types::{Doubt, DoubtCause};
+
+use crate::settings::mysql_binlog::BinlogSettings;
 
 /// Marks a saved doubt that the checkpoint had already passed, such as that of a short import. The
 /// next start would not meet it again in the stream. Files get no other doubt with this cause.
@@ -18,13 +21,16 @@ pub(crate) async fn check(
     sink: &mut Sink,
     mut found: Vec<Doubt>,
     events: &[Event],
-    accepted_through: CommitTs,
+    settings: &BinlogSettings,
 ) -> Result<Option<Doubt>, binlog_sink::Error> {
     for event in events {
         if let Event::Ddl(ddl) = event {
             let of_ddl = Doubts::default();
             of_ddl.follow(ddl);
             found.extend(of_ddl.list());
+            if settings.is_strict_about_ddl {
+                found.extend(doubts_about_replicas(ddl));
+            }
         }
     }
     found.extend(sink.doubts().list().into_iter().filter(|doubt| doubt.cause == NOTICED_LATE));
@@ -38,7 +44,8 @@ pub(crate) async fn check(
         }
     }
     found.retain(|doubt| {
-        doubt.since > accepted_through && !matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap)
+        doubt.since > settings.accepts_doubts_through
+            && !matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap)
     });
     let Some(first) = found.into_iter().min_by_key(|doubt| doubt.since) else { return Ok(None) };
     if sink.checkpoint().await?.is_some_and(|saved| first.since <= saved.commit_ts) {

@@ -99,6 +99,8 @@ binlog_cli::settings! {
             accept_doubts_through: u64 = integer("TSO").default("0"),
             /// Do not exit at a doubt or a gap. Serve what came before it, and then the reason.
             mysql_keep_serving: bool = switch(),
+            /// Also halt before a DDL after which a replica may have other values than TiDB.
+            mysql_strict_ddl: bool = switch(),
         }
         NODE => {
             /// The directory for this drainer's own files.

@@ -35,6 +35,8 @@ pub(crate) struct BinlogSettings {
     pub(crate) accepts_doubts_through: CommitTs,
     /// Whether the drainer keeps running after the binlog has halted.
     pub(crate) keeps_serving: bool,
+    /// Whether it halts at a DDL that a replica may run with another result than TiDB.
+    pub(crate) is_strict_about_ddl: bool,
     /// Describes the settings that decide which transactions and DDLs the files contain.
     pub(crate) selection_text: String,
 }
@@ -112,6 +114,7 @@ impl BinlogSettings {
             numbering,
             accepts_doubts_through: CommitTs::new(config.accept_doubts_through),
             keeps_serving: config.mysql_keep_serving,
+            is_strict_about_ddl: config.mysql_strict_ddl,
             selection_text,
         }))
     }

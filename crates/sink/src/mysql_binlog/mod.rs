@@ -10,6 +10,7 @@
 
 mod dependencies;
 mod images;
+mod replica_doubts;
 mod rows;
 mod state;
 mod tables;
@@ -29,6 +30,7 @@ use binlog_types::{CommitTs, RecordId, SchemaVersion, Zone};
 use tokio::sync::watch;
 
 use self::dependencies::Dependencies;
+pub use self::replica_doubts::doubts_about_replicas;
 use self::rows::RowEncoder;
 pub use self::state::Identity;
 use self::state::{DdlState, State};

@@ -81,15 +81,30 @@ pub(crate) fn snapshots_under_writes(site: &mut Site) -> Result<()> {
 }
 
 pub(crate) fn of_all_scenarios(site: &mut Site) -> Result<()> {
-    let server = server(site, "")?;
-    let replica = replica_from_dump(&server)?;
+    const FLAGS: [&str; 2] = ["-mysql-strict-ddl", "-mysql-keep-serving"];
+    let mut server = prepared_server(site, "")?;
+    server.start(&FLAGS)?;
+    let mut replica = replica_from_dump(&server)?;
     for scenario in Scenario::all()? {
         if scenario.needs <= site.programs.version && scenario.targets.contains(&Target::Mysql) {
             scenario.run(&site.source)?;
+            let status = server.sql("SHOW MASTER STATUS; SHOW WARNINGS")?;
+            if let Some((_, doubt)) = status.split_once("a table in doubt: ") {
+                let is_allowed = scenario.allowed_doubts().any(|table| doubt.starts_with(&table));
+                ensure!(is_allowed, "{}: {doubt}", scenario.name);
+                // No MySQL can load all such tables: a misplaced row may repeat a primary key.
+                drop_databases(&site.source.client())?;
+                let accept = format!("-accept-doubts-through={}", site.source.now()?);
+                replica.kill9();
+                server.start(&[FLAGS[0], FLAGS[1], &accept])?;
+                replica = replica_from_dump(&server)?;
+            }
             expect_replica(site, &server, &replica).context(scenario.name.clone())?;
             if scenario.name == "types" {
                 expect_replica(site, &server, &replica_from_dump(&server)?)
                     .context("the dump of all types")?;
+                // Both servers have one UUID, so the second has ended the stream of the first.
+                server.lead(&replica)?;
             }
             drop_databases(&site.source.client())?;
         }

@@ -149,6 +149,25 @@ fn streams_and_listed_events_end_at_the_read_lock() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_conversion_that_replicas_do_in_their_own_way_is_a_doubt() -> Result<()> {
+    let prices = "CREATE TABLE shop.prices (id INT PRIMARY KEY, v DOUBLE);
+        ALTER TABLE shop.prices MODIFY v DOUBLE(10,3)";
+    let mut port = Port::start(&format!("{SHOP} {prices}"), &[])?;
+    port.server.drainer.wait_for_status(|status| status.to_string().contains("in its own way"))?;
+
+    let accept = format!("-accept-doubts-through={}", port.source.last_commit());
+    port.server.start(&["-mysql-strict-ddl", KEEP_SERVING, &accept])?;
+    port.source.sql("ALTER TABLE shop.orders MODIFY id BIGINT")?;
+    port.source.sql("INSERT INTO shop.prices VALUES (1, 2.675)")?;
+    let last_before = port.source.last_commit().raw();
+    port.source.sql("ALTER TABLE shop.prices MODIFY v DOUBLE(10,2)")?;
+    let mut commits = Vec::new();
+    expect_in(Stream::open(&port.server)?.read_to_halt(&mut commits)?, "in doubt: shop.prices");
+    assert_eq!(commits.last(), Some(&last_before));
+    Ok(())
+}
+
 /// Runs the script of the manual, with our addresses. Calls `meanwhile` after its dump.
 fn run_the_manual(
     port: &Port,
