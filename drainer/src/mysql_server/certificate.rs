@@ -32,12 +32,39 @@ pub(super) fn open(dir: &Path) -> Result<Handshake, Error> {
 }
 
 fn create(certificate_file: &Path, key_file: &Path) -> Result<(), Box<dyn std::error::Error>> {
-    let key = KeyPair::generate()?;
+    let key = read_or_create_key(key_file).map_err(|why| format!("{KEY_FILE}: {why}"))?;
     // By default, it is valid until the year 4096.
     let mut fields = CertificateParams::default();
     fields.distinguished_name.push(DnType::CommonName, "TiDB Binlog drainer");
     let certificate = fields.self_signed(&key)?;
-    // The certificate is last, so that the start after a crash makes both again.
-    binlog_disk::replace_file(key_file, key.serialize_pem().as_bytes())?;
     Ok(binlog_disk::replace_shared_file(certificate_file, certificate.pem().as_bytes())?)
+}
+
+/// Never replaces a file, because it may have the operator's own key.
+fn read_or_create_key(file: &Path) -> Result<KeyPair, Box<dyn std::error::Error>> {
+    if file.try_exists()? {
+        let key = KeyPair::from_pem(&std::fs::read_to_string(file)?);
+        return Ok(key.map_err(|_| "it has no usable key. Move it away to get a new one")?);
+    }
+    let key = KeyPair::generate()?;
+    binlog_disk::replace_file(file, key.serialize_pem().as_bytes())?;
+    Ok(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_new_certificate_replaces_no_key() {
+        let usable = KeyPair::generate().unwrap().serialize_pem();
+        for key in [usable.as_str(), "a key in another format"] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(dir.path().join(KEY_FILE), key).unwrap();
+            assert_eq!(open(dir.path()).is_ok(), key == usable);
+            assert_eq!(fs::read_to_string(dir.path().join(KEY_FILE)).unwrap(), key);
+        }
+    }
 }
