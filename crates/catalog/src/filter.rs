@@ -30,13 +30,9 @@ pub const SYSTEM_SCHEMAS: [&str; 8] = [
 #[derive(Clone, Debug, Default)]
 pub struct TableFilter {
     do_dbs: Vec<Regex>,
-    /// The `do` tables that need a regular expression. The others are in `plain_do_tables`.
-    do_tables: Vec<(Regex, Regex)>,
-    /// The `do` tables with literal ASCII names, in lower case and keyed by database. A list may
-    /// have thousands of them, too many to match one by one.
-    plain_do_tables: BTreeMap<String, BTreeSet<String>>,
+    do_tables: TablePatterns,
     ignore_dbs: Vec<Regex>,
-    ignore_tables: Vec<(Regex, Regex)>,
+    ignore_tables: TablePatterns,
     lists: FilterLists,
     has_undo_marks: bool,
 }
@@ -57,7 +53,7 @@ pub(crate) fn pattern(text: &str) -> Result<Regex, regex::Error> {
         Some(regex) => regex.to_owned(),
         None => format!("^{}$", regex::escape(text)),
     };
-    RegexBuilder::new(&pattern).case_insensitive(true).build()
+    RegexBuilder::new(&pattern).case_insensitive(true).dot_matches_new_line(true).build()
 }
 
 /// Converts a name with wildcards to a pattern of a [`TableFilter`]: `*` is any text, `?` any
@@ -101,8 +97,50 @@ fn patterns(texts: &[String]) -> Result<Vec<Regex>, regex::Error> {
     texts.iter().map(|text| pattern(text)).collect()
 }
 
-fn table_patterns(texts: &[(String, String)]) -> Result<Vec<(Regex, Regex)>, regex::Error> {
-    texts.iter().map(|(db, table)| Ok((pattern(db)?, pattern(table)?))).collect()
+/// The compiled patterns of a list of tables.
+#[derive(Clone, Debug, Default)]
+struct TablePatterns {
+    /// The tables with literal ASCII names, in lower case and keyed by database. A list may have
+    /// thousands of them, too many to match one by one.
+    plain: BTreeMap<String, BTreeSet<String>>,
+    others: Vec<(Regex, Regex)>,
+}
+
+impl TablePatterns {
+    fn new(tables: &[(String, String)]) -> Result<Self, regex::Error> {
+        let is_plain = |name: &str| name.is_ascii() && !name.starts_with('~');
+        let mut patterns = Self::default();
+        for (db, table) in tables {
+            if is_plain(db) && is_plain(table) {
+                patterns.plain.entry(plain_key(db)).or_default().insert(plain_key(table));
+            } else {
+                patterns.others.push((pattern(db)?, pattern(table)?));
+            }
+        }
+        Ok(patterns)
+    }
+
+    fn plain_tables_of(&self, schema: &str) -> Option<&BTreeSet<String>> {
+        // Most filters list no plain tables. Avoid allocating the lower-case name for them.
+        if self.plain.is_empty() { None } else { self.plain.get(&plain_key(schema)) }
+    }
+
+    fn has_database(&self, schema: &str) -> bool {
+        self.plain_tables_of(schema).is_some()
+            || self.others.iter().any(|(d, _)| d.is_match(schema))
+    }
+
+    fn matches(&self, schema: &str, table: &str) -> bool {
+        self.plain_tables_of(schema).is_some_and(|tables| tables.contains(&plain_key(table)))
+            || self.others.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table))
+    }
+}
+
+/// Converts all cases of ASCII letters to lower case. For a regular expression, these include the
+/// Kelvin sign and the long s.
+fn plain_key(name: &str) -> String {
+    let key = name.to_ascii_lowercase();
+    if key.is_ascii() { key } else { key.replace('\u{212a}', "k").replace('\u{17f}', "s") }
 }
 
 impl TableFilter {
@@ -116,22 +154,11 @@ impl TableFilter {
         ignore_dbs: &[String],
         ignore_tables: &[(String, String)],
     ) -> Result<Self, regex::Error> {
-        let is_plain = |name: &str| name.is_ascii() && !name.starts_with('~');
-        let (plain, others): (Vec<_>, Vec<_>) =
-            do_tables.iter().cloned().partition(|(db, table)| is_plain(db) && is_plain(table));
-        let mut plain_do_tables: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (db, table) in plain {
-            plain_do_tables
-                .entry(db.to_ascii_lowercase())
-                .or_default()
-                .insert(table.to_ascii_lowercase());
-        }
         Ok(TableFilter {
             do_dbs: patterns(do_dbs)?,
-            do_tables: table_patterns(&others)?,
-            plain_do_tables,
+            do_tables: TablePatterns::new(do_tables)?,
             ignore_dbs: patterns(ignore_dbs)?,
-            ignore_tables: table_patterns(ignore_tables)?,
+            ignore_tables: TablePatterns::new(ignore_tables)?,
             lists: FilterLists {
                 do_dbs: do_dbs.to_vec(),
                 do_tables: do_tables.to_vec(),
@@ -201,18 +228,8 @@ impl TableFilter {
     /// Whether the filter allows the database, or might allow one of its tables.
     pub fn needs_database(&self, schema: &str) -> bool {
         let matches_database = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
-        let has_tables = self.plain_tables_of(schema).is_some()
-            || self.do_tables.iter().any(|(d, _)| d.is_match(schema));
+        let has_tables = self.do_tables.has_database(schema);
         self.allows(schema, "") || has_tables && !matches_database(&self.ignore_dbs)
-    }
-
-    fn plain_tables_of(&self, schema: &str) -> Option<&BTreeSet<String>> {
-        // Most filters list no plain tables. Avoid allocating the lower-case name for them.
-        if self.plain_do_tables.is_empty() {
-            None
-        } else {
-            self.plain_do_tables.get(&schema.to_ascii_lowercase())
-        }
     }
 
     /// Whether a table passes the filter. With an empty table name: whether the database does.
@@ -221,16 +238,10 @@ impl TableFilter {
             return true;
         }
         let matches_database = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
-        let matches_table = |list: &[(Regex, Regex)]| {
-            list.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table))
-        };
         let wanted = self.do_dbs.is_empty() && self.lists.do_tables.is_empty()
             || matches_database(&self.do_dbs)
-            || matches_table(&self.do_tables)
-            || self
-                .plain_tables_of(schema)
-                .is_some_and(|tables| tables.contains(&table.to_ascii_lowercase()));
-        wanted && !matches_database(&self.ignore_dbs) && !matches_table(&self.ignore_tables)
+            || self.do_tables.matches(schema, table);
+        wanted && !matches_database(&self.ignore_dbs) && !self.ignore_tables.matches(schema, table)
     }
 }
 
