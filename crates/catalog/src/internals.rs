@@ -1,7 +1,9 @@
-//! The parts with which our other crates read SQL, foreign keys and the marks of undos.
+//! The parts with which our other crates read SQL, foreign keys and the marks of undos, and
+//! decide which pumps have which tables.
 //!
 //! This module is internal: its items may change in any release.
 
+pub use crate::captured::{Coverage, Held, Hole, ListInUse};
 pub use crate::cascades::{
     Cascade, QualifiedName, cascades_in, reachable_cascades, related_tables,
 };

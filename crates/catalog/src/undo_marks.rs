@@ -7,6 +7,8 @@ use crate::{ChangeKind, RowChange, Transaction, Value};
 
 /// The database in which reparo keeps its progress.
 pub const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
+/// The table of [`REPARO_SCHEMA`] that has the marks.
+pub(crate) const MARK_TABLE: &str = "undo";
 /// The start of the names of the tables and databases that reparo fills and drops for its work.
 pub const SCRATCH_PREFIX: &str = "_reparo_";
 /// The id of the undo of a DDL is this text, followed by the DDL's commit_ts.
@@ -17,7 +19,7 @@ pub const DDL_UNDO_FINISHED: &str = "ddl-finished";
 /// Whether the rows of this table are marks. The other tables of [`REPARO_SCHEMA`] may have copies
 /// of the user's rows, which a pump must not capture unasked.
 pub fn is_undo_mark(database: &str, table: &str) -> bool {
-    database == REPARO_SCHEMA && table == "undo"
+    database == REPARO_SCHEMA && table == MARK_TABLE
 }
 
 /// The first two columns of a mark.
