@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use binlog_types::{CommitTs, Range, SchemaVersion};
+use binlog_types::{CommitTs, Range, SchemaVersion, TableId};
 
 use crate::history::Versions;
 use crate::meta::{ForeignKey, cascading_keys};
 use crate::packed::PackedTable;
-use crate::{Error, SchemaHistory, Table};
+use crate::{Error, FilterLists, SchemaHistory, Table};
 
 /// The name of a table, with that of its database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,6 +21,15 @@ impl QualifiedName {
     /// Copies the names.
     pub fn new(database: &str, table: &str) -> Self {
         QualifiedName { database: database.to_owned(), table: table.to_owned() }
+    }
+
+    /// The lists of a filter that selects only this table.
+    pub fn lists(&self) -> FilterLists {
+        let exactly = |name: &String| {
+            if name.starts_with('~') { format!("~^{}$", regex::escape(name)) } else { name.clone() }
+        };
+        let do_tables = vec![(exactly(&self.database), exactly(&self.table))];
+        FilterLists { do_tables, ..FilterLists::default() }
     }
 
     /// The name in lower case, as TiDB compares it.
@@ -73,6 +82,30 @@ impl Cascade {
 /// # Errors
 /// If the foreign keys of a table cannot be parsed.
 pub fn cascades_in(history: &SchemaHistory, range: Range) -> Result<Vec<Cascade>, Error> {
+    let mut cascades = Vec::new();
+    let mut names = BTreeSet::new();
+    for TableVersion { database, table, period, .. } in versions_in(history, range) {
+        names.insert(QualifiedName::new(database, &table.name).folded());
+        if table.has_foreign_keys {
+            cascades.extend(Cascade::of_child(database, &table.unpack(), period)?);
+        }
+    }
+    // Without `foreign_key_checks`, a parent can be dropped. No command may then name it.
+    cascades.retain(|cascade| names.contains(&cascade.parent.folded()));
+    cascades.sort_by(|one, other| one.child.cmp(&other.child));
+    Ok(cascades)
+}
+
+/// A version of a table, and when it was the newest.
+pub(crate) struct TableVersion<'a> {
+    pub(crate) id: TableId,
+    pub(crate) database: &'a str,
+    pub(crate) table: &'a PackedTable,
+    pub(crate) period: Range,
+}
+
+/// Returns the versions that the tables have in `range`.
+pub(crate) fn versions_in(history: &SchemaHistory, range: Range) -> Vec<TableVersion<'_>> {
     // TiDB cannot rename a database, so any version has its name.
     let database_names: HashMap<i64, &str> = history
         .databases()
@@ -81,25 +114,17 @@ pub fn cascades_in(history: &SchemaHistory, range: Range) -> Result<Vec<Cascade>
             Some((id, database.name.as_str()))
         })
         .collect();
-    let mut cascades = Vec::new();
-    let mut names = BTreeSet::new();
-    for (_, versions) in history.tables() {
+    let mut found = Vec::new();
+    for (id, versions) in history.tables() {
         let mut database = "";
         for (version, period) in versions.values().zip(periods(versions, range)) {
             database = database_names.get(&version.parent_id).unwrap_or(&database);
-            let Some(table) = version.value.as_ref().filter(|_| !period.is_empty()) else {
-                continue;
-            };
-            names.insert(QualifiedName::new(database, &table.name).folded());
-            if table.has_foreign_keys {
-                cascades.extend(Cascade::of_child(database, &table.unpack(), period)?);
+            if let Some(table) = version.value.as_ref().filter(|_| !period.is_empty()) {
+                found.push(TableVersion { id, database, table, period });
             }
         }
     }
-    // Without `foreign_key_checks`, a parent can be dropped. No command may then name it.
-    cascades.retain(|cascade| names.contains(&cascade.parent.folded()));
-    cascades.sort_by(|one, other| one.child.cmp(&other.child));
-    Ok(cascades)
+    found
 }
 
 /// Returns, for each version, the part of `range` in which it was the newest. Where a time is not

@@ -27,6 +27,7 @@ mod history;
 #[doc(hidden)]
 pub mod internals;
 mod interpret;
+mod later_names;
 pub mod meta;
 mod model;
 pub mod packed;

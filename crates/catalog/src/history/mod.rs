@@ -8,6 +8,7 @@ mod compare;
 mod derive;
 mod early_jobs;
 mod enforced_indexes;
+mod existing_tables;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
