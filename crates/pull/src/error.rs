@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The reader needs tables that the pump has not captured.
+    /// The reader needs tables that no pump has captured.
     #[error("pump {pump} {why}")]
     NotCaptured {
         /// The pump.
@@ -266,6 +266,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether the pumps lack records that another pump might have.
+    pub fn is_lack_of_records(&self) -> bool {
+        matches!(self, Error::NotCaptured { .. } | Error::Gap { .. } | Error::Purged { .. })
+    }
+
     /// Whether the same call may succeed later without any change by the operator.
     pub fn is_retryable(&self) -> bool {
         match self {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use binlog_types::CommitTs;
 
 pub use crate::merge::Merge;
+use crate::pump::advance::Demand;
 pub use crate::pump::budget::ByteBudget;
 use crate::pump::feed::RecordFeed;
 pub use crate::pump::inbox::Inbox;
@@ -22,7 +23,14 @@ pub async fn receive(
     through: Option<CommitTs>,
 ) -> Result<(), Error> {
     let disk_budget = ByteBudget::new(0);
-    let receiver =
-        Receiver { inbox, memory_budget, disk_budget, spool_dir: None, through, observer: None };
+    let receiver = Receiver {
+        inbox,
+        memory_budget,
+        disk_budget,
+        spool_dir: None,
+        through,
+        observer: None,
+        advancer: Demand::default().advancer(),
+    };
     receiver.receive(RecordFeed::Other(feed)).await
 }

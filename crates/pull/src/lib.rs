@@ -13,8 +13,9 @@
 //! `decode` turns the records into events, with the table definitions from `schema_history`.
 //!
 //! The stream returns records only up to the position that every pump has reached. If the pumps
-//! capture from TiKV, one of them is enough. Each pump has a part of the memory budget, which its
-//! records use until their batch is dropped.
+//! capture from TiKV, one for each table is enough, and `mutations` joins their parts of a
+//! transaction. Each pump has a part of the memory budget, which its records use until their batch
+//! is dropped.
 //!
 //! The stream itself retries transient errors, such as a lost connection. An error from `next()` is
 //! final.
@@ -22,6 +23,7 @@
 mod decode;
 mod error;
 mod merge;
+mod mutations;
 mod pump;
 mod reader_state;
 mod receive_observer;
@@ -46,10 +48,9 @@ pub use pump::member::{Member, MemberStatus};
 pub use reader_state::{KnownGaps, LastSeenStore, ReaderState};
 pub use receive_observer::ReceiveObserver;
 pub use record::{Record, RecordBatch};
-pub use schema_history::fetcher::{
-    HistoryPart, SchemaFetcher, SchemaSource, keep_oldest_snapshot, unite_schemas,
-};
+pub use schema_history::fetcher::{SchemaFetcher, SchemaSource};
 pub use schema_history::start::SchemaStart;
 pub use schema_history::tikv::TikvSchema;
+pub use schema_history::unite::{HistoryPart, keep_oldest_snapshot, unite_schemas};
 pub use status::StreamStatus;
 pub use stream::{MergedStream, StreamOptions};

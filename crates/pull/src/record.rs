@@ -1,15 +1,13 @@
 //! Records as a stream returns them, each with its whole payload.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use binlog_catalog::PayloadReader as _;
-use binlog_disk::Spool;
 use binlog_proto::PrewriteBody;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs};
 use bytes::Bytes;
 
 use crate::pump::budget::Permit;
+use crate::pump::spool::{LargePayload, Payload};
 
 /// One transaction or DDL of the stream.
 #[derive(Clone, Debug)]
@@ -62,7 +60,7 @@ pub struct BudgetedRecord {
     pub(crate) record: Record,
     pub(crate) permit: Permit,
     /// The file with the payload of a large transaction. None: the payload is in the record.
-    pub(crate) spool_file: Option<Arc<Spool>>,
+    pub(crate) spool_file: Option<LargePayload>,
 }
 
 impl BudgetedRecord {
@@ -72,9 +70,11 @@ impl BudgetedRecord {
 
     /// The length of the payload, in memory or in a file.
     pub(crate) fn payload_len(&self) -> usize {
-        self.spool_file
-            .as_ref()
-            .map_or(self.record.payload.len(), |spool_file| spool_file.len() as usize)
+        self.payload().len() as usize
+    }
+
+    pub(crate) fn payload(&self) -> Payload<'_> {
+        self.spool_file.as_ref().map_or(Payload::Memory(&self.record.payload), Payload::Large)
     }
 }
 
@@ -95,8 +95,10 @@ pub struct RecordBatch {
     pub complete_through: CommitTs,
     /// Whether this is the last batch.
     pub is_last: bool,
+    /// Whether the records come from pumps that capture.
+    pub(crate) is_captured: bool,
     /// The reserved memory of each record, in the same order.
     pub(crate) permits: Vec<Permit>,
     /// The files with the payloads of large transactions, by the index of their record.
-    pub(crate) spool_files: BTreeMap<usize, Arc<Spool>>,
+    pub(crate) spool_files: BTreeMap<usize, LargePayload>,
 }

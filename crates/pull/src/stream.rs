@@ -50,9 +50,14 @@ pub struct StreamOptions {
     /// What the reader looks for. Pumps then skip other records, as far as they can tell without
     /// decoding them. None: everything.
     pub selection: Option<Selection>,
-    /// The stream fails if a pump has not captured these tables. The default is all tables. `None`
-    /// turns the check off.
+    /// The tables that the capturing pumps must have together. The stream waits only for pumps
+    /// with these tables; rows of others may or may not come. The default is all tables. `None`:
+    /// whatever any pump has.
     pub needed_tables: Option<binlog_catalog::FilterLists>,
+    /// After this commit_ts, an [`EventStream`](crate::EventStream) removes the unselected tables
+    /// from a large captured transaction before it numbers the rows. Otherwise the chunks, by which
+    /// sinks resume, depend on the pumps that have delivered it. Must be the same in every run.
+    pub trims_after: CommitTs,
     /// The only tables whose definitions and rows the reader needs. With `None`, it gets all
     /// definitions.
     pub only_schema_of: Option<binlog_proto::store::TableSelection>,
@@ -89,6 +94,7 @@ impl Default for StreamOptions {
             through: None,
             selection: None,
             needed_tables: Some(Default::default()),
+            trims_after: CommitTs::MAX,
             only_schema_of: None,
             memory_budget: 64 << 20,
             unknown_ddl: UnknownDdlPolicy::default(),
@@ -120,7 +126,9 @@ impl MergedStream {
     /// Like [`MergedStream::new`], but spools large transactions if the options name a directory.
     /// The caller must then read their payloads from the files.
     pub(crate) fn with_spool(options: StreamOptions, members: Vec<Member>) -> Self {
-        let merge = Merge::new(options.after, options.through);
+        let mut merge =
+            Merge::new(options.after, options.through).needing(options.needed_tables.clone());
+        merge.returns_large = options.spool_dir.is_some();
         let status = StreamStatus::default();
         let mut stream = MergedStream {
             options,
@@ -204,13 +212,14 @@ impl MergedStream {
         for task in self.pull_tasks.values() {
             task.memory_budget.set_limit(pump_budget);
         }
-        for FeedMember { id, feed, replica_gaps } in feeds {
+        for FeedMember { id, feed, replica_gaps, captured } in feeds {
             let id = self.unused_id(&id);
             let is_replica = replica_gaps.is_some();
             let after =
                 if is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
             let member = Member { id: id.clone(), host: "its directory".to_owned(), is_replica };
             let receiver = self.new_receiver(member, after, None, pump_budget);
+            receiver.inbox.set_captured(captured);
             for gap in replica_gaps.unwrap_or_default() {
                 receiver.inbox.add_gap(gap);
             }
@@ -251,6 +260,7 @@ impl MergedStream {
             spool_dir: self.options.spool_dir.clone().map(SpoolDir),
             through: self.options.through,
             observer: self.options.observer.clone(),
+            advancer: self.status.demand.advancer(),
         }
     }
 
@@ -259,9 +269,8 @@ impl MergedStream {
     fn move_records_to_merge(&mut self, id: &NodeId) {
         let Some(task) = self.pull_tasks.get(id) else { return };
         if let Ok(received) = task.inbox.take_records(self.merge.position()) {
-            self.merge.add_gaps(id, received.gaps);
             // Logging is enough: the next reader from this position gets the same error.
-            if let Err(error) = self.merge.add_records(id, received.records, received.through) {
+            if let Err(error) = self.merge.add_received(id, received) {
                 tracing::warn!(pump = %id, %error, "ignoring the last binlogs that the pump sent, \
                     because they are invalid");
             }
@@ -272,7 +281,8 @@ impl MergedStream {
     ///
     /// # Errors
     /// The stream has already retried temporary errors. After an error, it cannot be read any
-    /// further.
+    /// further, unless all members are replicas and [`Error::is_lack_of_records`] holds. Such an
+    /// error repeats until a new member has the records.
     pub async fn next(&mut self) -> Result<RecordBatch, Error> {
         loop {
             if let Some(batch) = self.take_batch()? {
@@ -288,20 +298,21 @@ impl MergedStream {
         for (id, task) in &self.pull_tasks {
             match task.inbox.take_records(self.merge.position()) {
                 Ok(received) => {
-                    self.merge.add_gaps(id, received.gaps);
-                    self.merge.add_records(id, received.records, received.through)?;
+                    self.status.demand.note_received(&received.records);
+                    self.merge.add_received(id, received)?;
                 }
                 Err(error)
                     if task.inbox.member.is_replica && self.merge.live_replica_count() > 1 =>
                 {
                     tracing::error!(pump = %id, %error, "a pump that captures has failed; \
-                        continuing with the others. It is read again after a restart");
-                    self.merge.remove_member(id);
+                        continuing as far as others have its tables. It is read again after a \
+                        restart");
+                    self.merge.fail_replica(id, error);
                 }
                 Err(error) => return Err(error),
             }
         }
-        while let Some((pump, gap)) = self.merge.gap_of_all_replicas() {
+        while let Some((pump, gap)) = self.merge.next_gap()? {
             // A stream without a start begins where the first capture began.
             if gap.range.after > CommitTs::ZERO || gap.reason != GapReason::NotCaptured {
                 check_accepted(&*self.options.reader_state, &pump, &gap)?;
@@ -310,6 +321,7 @@ impl MergedStream {
         }
         let max_batch_bytes = (self.options.memory_budget / 8).clamp(64 << 10, MAX_BATCH_BYTES);
         let batch = self.merge.next_batch(max_batch_bytes)?;
+        *self.status.table_waits.lock() = self.merge.waits();
         if batch.is_none() && self.pull_tasks.values().any(|task| task.inbox.has_failed()) {
             // All records before the failure are taken. Try again at once, because the next
             // `take_records` returns the error.

@@ -73,6 +73,7 @@ impl Reader {
             let after = if is_replica { merge.add_replica(&id) } else { merge.add_member(&id) };
             let member = Member { id: id.clone(), host: String::new(), is_replica };
             let inbox = Arc::new(Inbox::new(member, after, None, Arc::default()));
+            inbox.set_captured(Default::default());
             let budget = ByteBudget::new(budget_bytes);
             PullTask {
                 id,
@@ -128,10 +129,9 @@ impl Reader {
         for task in &mut self.tasks {
             task.run_receiver();
             let received = task.inbox.take_records(self.merge.position()).unwrap();
-            self.merge.add_gaps(&task.id, received.gaps);
-            self.merge.add_records(&task.id, received.records, received.through).unwrap();
+            self.merge.add_received(&task.id, received).unwrap();
         }
-        while let Some((pump, gap)) = self.merge.gap_of_all_replicas() {
+        while let Some((pump, gap)) = self.merge.next_gap().unwrap() {
             scheduler.reach("all replicas have a gap");
             self.gaps.push(gap.range);
             self.merge.accept_gap(&pump, gap.range.through);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Event, LargeTransaction, Row, RowChange, Value};
 use binlog_types::{CommitTs, JobId, SchemaVersion};
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::pump::budget::Permit;
@@ -51,6 +52,9 @@ impl BatchInProgress {
     pub(crate) fn finish_record(&mut self) {
         self.decoded.payload_permits.extend(self.payload_permits.next());
         self.batch.spool_files.remove(&self.next_index);
+        if let Some(record) = self.batch.records.get_mut(self.next_index) {
+            record.payload = Bytes::new();
+        }
         self.large = None;
         self.schema_wait = None;
         self.next_index += 1;

@@ -35,6 +35,8 @@ pub struct EventStream {
     schema_grown: bool,
     decoding: Option<BatchInProgress>,
     skipped_commits: SkippedCommits,
+    /// See [`StreamOptions::trims_after`].
+    trims_after: CommitTs,
     /// The highest commit_ts that the stream has begun to decode.
     highest_commit_ts: CommitTs,
     /// The schema version before the first record at `highest_commit_ts`.
@@ -106,6 +108,7 @@ impl EventStream {
         let skipped_commits = options.skipped_commits.clone();
         let highest_commit_ts = options.after;
         let through = options.through;
+        let trims_after = options.trims_after;
         let event_budget = ByteBudget::new(options.memory_budget / 4 * 3);
         let options = StreamOptions { memory_budget: options.memory_budget / 4, ..options };
         let stream = MergedStream::with_spool(options, members);
@@ -119,6 +122,7 @@ impl EventStream {
             schema_grown: false,
             decoding: None,
             skipped_commits,
+            trims_after,
             highest_commit_ts,
             schema_before_highest: SchemaVersion(0),
             event_budget,

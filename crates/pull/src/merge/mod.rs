@@ -1,27 +1,33 @@
-//! Merges the records of several pumps into one stream, ordered by (commit_ts, start_ts). No I/O.
+//! Merges the records of several pumps into one stream, ordered by (commit_ts, start_ts). No I/O,
+//! except that it reads from the files of large transactions.
 //!
-//! Each member, a pump, reports the position up to which it has sent all its records. The merge
-//! returns records up to the lowest of these positions.
+//! Each member, a pump, reports the position up to which it has sent all its records. A pump that
+//! receives binlogs may have any transaction, so the merge waits for each such pump.
 //!
-//! Pumps that capture from TiKV are replicas. Each has all transactions, except in its gaps. So the
-//! stream follows the replica that is furthest ahead. Records that one replica lacks come from
-//! another. A record comes from the replica that sends it first.
+//! Pumps that capture from TiKV are replicas of the schema, and of the tables that they select. For
+//! each wanted table, the merge follows the furthest replica that has it.
 //!
-//! [`Merge`] keeps a `member_queue` for each pump. `fingerprints` compares the copies of slower
-//! replicas with the records that were returned.
+//! [`Merge`] keeps a `member_queue` for each pump. `holders` knows which replicas have which
+//! tables, and `replicas` how far they get together. `join` makes one record of their parts.
+//! `fingerprints` compares what several of them have sent.
 //!
-//! **Invariant:** each record has a higher id than the one returned before it. The merge drops a
-//! record only if another pump sent the same transaction.
+//! **Invariant:** each record has a higher id than the one returned before it. Outside of accepted
+//! gaps, it has all rows of the wanted tables.
 
 mod fingerprints;
+mod holders;
+mod join;
 mod member_queue;
+mod replicas;
 
-use std::collections::BTreeMap;
-
-use binlog_types::{CommitTs, Gap, NodeId, Range, RecordId};
+use binlog_catalog::FilterLists;
+use binlog_types::{CommitTs, NodeId, RecordId};
 
 use self::fingerprints::Fingerprints;
+use self::holders::Holders;
+use self::join::{Part, join, take_only};
 use self::member_queue::MemberQueue;
+use crate::pump::inbox::Received;
 use crate::pump::spool::same_payload;
 use crate::record::BudgetedRecord;
 use crate::{Error, RecordBatch};
@@ -29,63 +35,108 @@ use crate::{Error, RecordBatch};
 /// The members of a stream, with their records that are not returned yet.
 #[derive(Debug)]
 pub struct Merge {
-    members: BTreeMap<NodeId, MemberQueue>,
+    /// Sorted by id.
+    members: Vec<MemberQueue>,
     /// Every record up to this id was returned.
     returned_through: RecordId,
     /// The end of the range, inclusive. None: the stream has no end.
     through: Option<CommitTs>,
     has_ended: bool,
+    /// None: the tables that any member has.
+    needed_tables: Option<FilterLists>,
+    holders: Holders,
+    /// Up to here, the stream may pass although no member has some of the needed tables.
+    unheld_accepted_through: CommitTs,
+    /// Whether the caller can read payloads that are not in their record.
+    pub(crate) returns_large: bool,
     fingerprints: Fingerprints,
 }
 
 impl Merge {
-    /// Creates a merge of the range `(after, through]`, without members.
+    /// Creates a merge of all tables in the range `(after, through]`, without members.
     pub fn new(after: CommitTs, through: Option<CommitTs>) -> Self {
         Merge {
-            members: BTreeMap::new(),
+            members: Vec::new(),
             returned_through: RecordId::last_at(after),
             through,
             has_ended: false,
+            needed_tables: Some(FilterLists::default()),
+            holders: Holders::default(),
+            unheld_accepted_through: CommitTs::ZERO,
+            returns_large: false,
             fingerprints: Fingerprints::default(),
         }
+    }
+
+    /// Sets the [tables to wait for](crate::StreamOptions::needed_tables).
+    #[must_use]
+    pub fn needing(self, needed_tables: Option<FilterLists>) -> Self {
+        Merge { needed_tables, holders: Holders::default(), ..self }
     }
 
     /// Adds a member, and returns the position after which to read its records. A new member starts
     /// at the merge's position. A member that left and joins again continues where it stopped.
     pub fn add_member(&mut self, id: &NodeId) -> RecordId {
-        let returned_through = self.returned_through;
-        let member =
-            self.members.entry(id.clone()).or_insert_with(|| MemberQueue::new(returned_through));
+        self.admit(id).received_through
+    }
+
+    fn admit(&mut self, id: &NodeId) -> &mut MemberQueue {
+        self.holders = Holders::default();
+        let index = self.index_of(id).unwrap_or_else(|index| {
+            self.members.insert(index, MemberQueue::new(id.clone(), self.returned_through));
+            index
+        });
+        let member = &mut self.members[index];
         member.is_live = true;
         member.is_replica = false;
-        member.received_through
+        member.failure = None;
+        member
+    }
+
+    fn index_of(&self, id: &NodeId) -> Result<usize, usize> {
+        self.members.binary_search_by(|member| member.id.cmp(id))
     }
 
     /// Stops waiting for a member. Its records are still returned in order. If it joins again, it
     /// continues where it stopped.
     pub(crate) fn remove_member(&mut self, id: &NodeId) {
-        if let Some(member) = self.members.get_mut(id) {
-            member.is_live = false;
+        if let Ok(index) = self.index_of(id) {
+            self.members[index].is_live = false;
+            self.members[index].failure = None;
+            self.holders = Holders::default();
         }
     }
 
-    /// Adds the next records of a member. They must be in order. `received_through` is the position
-    /// up to which the member has sent all its records.
+    /// Adds what a member has sent since the last call.
     ///
     /// # Errors
     /// [`Error::LateRecord`] for a record that the stream has passed, [`Error::InvalidResponse`]
     /// for one out of order.
-    pub fn add_records(
+    pub fn add_received(&mut self, id: &NodeId, received: Received) -> Result<(), Error> {
+        let Received { records, gaps, announcements, through } = received;
+        if !(gaps.is_empty() && announcements.is_empty())
+            && let Ok(index) = self.index_of(id)
+        {
+            let member = &mut self.members[index];
+            member.add_gaps(gaps, self.returned_through.complete_through());
+            member.add_announcements(announcements);
+            self.holders = Holders::default();
+        }
+        self.add_records(id, records, through)
+    }
+
+    fn add_records(
         &mut self,
         id: &NodeId,
         records: impl IntoIterator<Item = BudgetedRecord>,
         received_through: RecordId,
     ) -> Result<(), Error> {
-        let Some(member) = self.members.get_mut(id) else { return Ok(()) };
+        let Ok(index) = self.index_of(id) else { return Ok(()) };
+        let member = &mut self.members[index];
         for budgeted in records {
             let record_id = budgeted.record.id();
             if record_id <= self.returned_through && member.is_replica {
-                self.fingerprints.compare(id, &budgeted);
+                self.fingerprints.compare(id, &budgeted)?;
                 continue;
             }
             if record_id <= self.returned_through {
@@ -115,20 +166,28 @@ impl Merge {
     /// # Errors
     /// [`Error::PayloadConflict`] if two pumps have different payloads for one transaction.
     pub fn next_batch(&mut self, max_bytes: usize) -> Result<Option<RecordBatch>, Error> {
+        self.update_holders();
         let Some(returnable_through) = self.returnable_through() else { return Ok(None) };
         if self.has_ended || returnable_through < self.returned_through {
             return Ok(None);
         }
         let previous_through = self.returned_through;
-        let mut batch = RecordBatch::default();
+        let mut batch =
+            RecordBatch { is_captured: self.live_replica_count() > 0, ..RecordBatch::default() };
+        let takes_all = !batch.is_captured || self.is_in_accepted_gap();
+        let mut parts = Vec::new();
         let mut bytes = 0;
         let mut batch_through = returnable_through;
-        while let Some((next, member)) = self.next_record(returnable_through) {
+        while let Some(next) = self.next_record(returnable_through) {
             if bytes >= max_bytes {
                 batch_through = RecordId::last_at(next.commit_ts.ts().prev().into());
                 break;
             }
-            let budgeted = self.take_record(&member)?;
+            self.take_parts(next, takes_all, &mut parts);
+            if parts.is_empty() {
+                continue;
+            }
+            let budgeted = self.make_record(&mut parts)?;
             bytes += budgeted.permit.bytes().max(budgeted.record.memory_bytes());
             self.returned_through = next;
             if let Some(file) = budgeted.spool_file {
@@ -159,7 +218,7 @@ impl Merge {
     /// The position up to which the members have sent everything. None: there are no members.
     fn returnable_through(&self) -> Option<RecordId> {
         let non_replicas =
-            self.members.values().filter(|member| member.is_live && !member.is_replica);
+            self.members.iter().filter(|member| member.is_live && !member.is_replica);
         let lowest = non_replicas
             .map(|member| member.received_through)
             .chain(self.replicas_through())
@@ -167,115 +226,53 @@ impl Merge {
         Some(self.through.map_or(lowest, |through| lowest.min(RecordId::last_at(through))))
     }
 
-    /// The next record up to `through`, and a member that has it.
-    fn next_record(&self, through: RecordId) -> Option<(RecordId, NodeId)> {
-        let first_records = self
-            .members
-            .iter()
-            .filter_map(|(id, member)| Some((member.records.front()?.record.id(), id)));
-        first_records
-            .filter(|(record, _)| *record <= through)
-            .min()
-            .map(|(record, id)| (record, id.clone()))
+    /// The next record up to `through`.
+    fn next_record(&self, through: RecordId) -> Option<RecordId> {
+        let first_records = self.members.iter().filter_map(|member| member.records.front());
+        first_records.map(|first| first.record.id()).min().filter(|next| *next <= through)
     }
 
-    /// Takes the first record of the pump `owner`, and removes the same transaction from the queues
-    /// of the other pumps.
-    fn take_record(&mut self, owner: &NodeId) -> Result<BudgetedRecord, Error> {
-        let first = self.members.get_mut(owner).and_then(|member| member.records.pop_front());
-        let budgeted = first.expect("`next_record` names a member with a record");
-        let record = &budgeted.record;
-        if self.members.values().filter(|member| member.is_replica).count() > 1 {
-            self.fingerprints.remember(&budgeted);
+    /// Moves the record `id` from all queues to `parts`. Without `takes_all`, drops the parts of
+    /// replicas that have no wanted table: the merge does not wait for them.
+    fn take_parts(&mut self, id: RecordId, takes_all: bool, parts: &mut Vec<Part>) {
+        for (index, member) in self.members.iter_mut().enumerate() {
+            if let Some(sent) = member.records.pop_front_if(|first| first.record.id() == id)
+                && (takes_all || !member.is_replica || self.holders.includes(index))
+            {
+                parts.push(Part { member: index, sent });
+            }
         }
-        for (other_pump, member) in &mut self.members {
-            let duplicate = member.records.front().filter(|other| other.record.id() == record.id());
-            let Some(duplicate) = duplicate else { continue };
-            let payload = (&record.payload, budgeted.spool_file.as_ref());
-            let other_payload = (&duplicate.record.payload, duplicate.spool_file.as_ref());
-            if member.is_replica {
-                self.fingerprints.compare(other_pump, duplicate);
-            } else if !same_payload(payload, other_payload).map_err(Error::spool_failed)? {
+    }
+
+    /// Makes one record of all `parts`.
+    fn make_record(&mut self, parts: &mut Vec<Part>) -> Result<BudgetedRecord, Error> {
+        let members = &self.members;
+        if parts.iter().all(|part| members[part.member].is_replica) {
+            if self.holders.may_overlap {
+                for part in parts.iter() {
+                    self.fingerprints.remember(&members[part.member].id, &part.sent)?;
+                }
+            }
+            return join(parts, self.returns_large, |member| members[member].id.clone());
+        }
+        // TiDB has sent the same binlog to several pumps.
+        let first = &parts[0];
+        for other in &parts[1..] {
+            let is_same = same_payload(first.sent.payload(), other.sent.payload());
+            if !is_same.map_err(Error::spool_failed)? {
                 return Err(Error::PayloadConflict {
-                    first_pump: owner.clone(),
-                    second_pump: other_pump.clone(),
-                    commit_ts: record.commit_ts,
-                    start_ts: record.start_ts,
+                    first_pump: members[first.member].id.clone(),
+                    second_pump: members[other.member].id.clone(),
+                    commit_ts: first.sent.record.commit_ts,
+                    start_ts: first.sent.record.start_ts,
                 });
             }
-            member.records.pop_front();
         }
-        Ok(budgeted)
+        Ok(take_only(parts, 0))
     }
 }
 
-/// The methods for replicas.
-impl Merge {
-    /// Like [`Merge::add_member`], for a replica.
-    pub fn add_replica(&mut self, id: &NodeId) -> RecordId {
-        let after = self.add_member(id);
-        if let Some(member) = self.members.get_mut(id) {
-            member.is_replica = true;
-        }
-        after
-    }
-
-    /// Notes where a replica lacks records. Call this before `add_records` moves its position past
-    /// the gaps.
-    pub fn add_gaps(&mut self, id: &NodeId, gaps: Vec<Gap>) {
-        let position = self.position();
-        if let Some(member) = self.members.get_mut(id) {
-            member.add_gaps(gaps, position);
-        }
-    }
-
-    pub(crate) fn live_replica_count(&self) -> usize {
-        self.members.values().filter(|member| member.is_live && member.is_replica).count()
-    }
-
-    /// The position up to which the replicas together have sent everything. None: there is no live
-    /// replica.
-    fn replicas_through(&self) -> Option<RecordId> {
-        if self.live_replica_count() == 0 {
-            return None;
-        }
-        let mut position = self.returned_through;
-        loop {
-            let replicas = self.members.values().filter(|member| member.is_replica);
-            match replicas.map(|member| member.gapless_through(position)).max() {
-                Some(next) if next > position => position = next,
-                _ => return Some(position),
-            }
-        }
-    }
-
-    /// If all live replicas lack the next records, returns that gap. Names the replica whose gap
-    /// ends first.
-    ///
-    /// A replica that is down may still have the records. So the stream waits for it.
-    pub fn gap_of_all_replicas(&self) -> Option<(NodeId, Gap)> {
-        let position = self.returned_through;
-        let after = position.complete_through();
-        if self.through.is_some_and(|through| after >= through)
-            || self.replicas_through()? > position
-        {
-            return None;
-        }
-        let live = self.members.iter().filter(|(_, member)| member.is_live && member.is_replica);
-        let gaps: Option<Vec<_>> =
-            live.map(|(id, member)| Some((id, member.gap_at(after)?))).collect();
-        let (id, gap) = gaps?.into_iter().min_by_key(|(_, gap)| gap.range.through)?;
-        let through = gap.range.through.min(self.through.unwrap_or(CommitTs::MAX));
-        Some((id.clone(), Gap { range: Range { after, through }, reason: gap.reason.clone() }))
-    }
-
-    /// Lets the stream pass the gaps of a replica up to `through`.
-    pub fn accept_gap(&mut self, id: &NodeId, through: CommitTs) {
-        if let Some(member) = self.members.get_mut(id) {
-            member.accept_gaps(through);
-        }
-    }
-}
-
+#[cfg(test)]
+mod sharing_tests;
 #[cfg(test)]
 mod tests;

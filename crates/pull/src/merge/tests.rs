@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use binlog_types::{SchemaVersion, StartTs};
+use binlog_types::{Gap, Range, SchemaVersion, StartTs};
 use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
 use crate::Record;
 use crate::pump::budget::Permit;
+use crate::pump::inbox::Announcement;
 
-fn node(n: usize) -> NodeId {
+pub(super) fn node(n: usize) -> NodeId {
     NodeId::new(&format!("p{n}")).unwrap()
 }
 
@@ -18,7 +19,11 @@ fn record(commit_ts: u64) -> BudgetedRecord {
     record_with_payload(commit_ts - 1, commit_ts, b"payload")
 }
 
-fn record_with_payload(start_ts: u64, commit_ts: u64, payload: &'static [u8]) -> BudgetedRecord {
+pub(super) fn record_with_payload(
+    start_ts: u64,
+    commit_ts: u64,
+    payload: &'static [u8],
+) -> BudgetedRecord {
     let record = Record {
         start_ts: StartTs::new(start_ts),
         commit_ts: CommitTs::new(commit_ts),
@@ -29,7 +34,7 @@ fn record_with_payload(start_ts: u64, commit_ts: u64, payload: &'static [u8]) ->
     BudgetedRecord::new(record, Permit::default())
 }
 
-fn ts(raw: u64) -> CommitTs {
+pub(super) fn ts(raw: u64) -> CommitTs {
     CommitTs::new(raw)
 }
 
@@ -39,7 +44,7 @@ fn last_at(commit_ts: u64) -> RecordId {
 }
 
 /// The position of a member whose last record was this one.
-fn id(commit_ts: u64, start_ts: u64) -> RecordId {
+pub(super) fn id(commit_ts: u64, start_ts: u64) -> RecordId {
     RecordId { commit_ts: ts(commit_ts), start_ts: StartTs::new(start_ts) }
 }
 
@@ -303,11 +308,21 @@ proptest! {
     }
 }
 
+/// Adds a replica that has all tables.
+fn add_replica(merge: &mut Merge, n: usize) -> RecordId {
+    let after = merge.add_replica(&node(n));
+    let announcements = vec![Announcement { after, captured: Default::default() }];
+    let received =
+        Received { records: Vec::new(), gaps: Vec::new(), announcements, through: after };
+    merge.add_received(&node(n), received).unwrap();
+    after
+}
+
 #[test]
 fn replicas_that_differ_are_counted_and_stop_nobody() {
     let mut merge = Merge::new(ts(5), None);
-    merge.add_replica(&node(1));
-    merge.add_replica(&node(2));
+    add_replica(&mut merge, 1);
+    add_replica(&mut merge, 2);
     merge.add_records(&node(1), [record(10), record(20), record(30)], last_at(30)).unwrap();
     merge.add_records(&node(2), [record_with_payload(9, 10, b"other")], last_at(10)).unwrap();
     assert_eq!(commits(&merge.next_batch(1000).unwrap().unwrap()), [10, 20, 30]);
@@ -329,7 +344,7 @@ proptest! {
         };
         let mut merge = Merge::new(ts(1), Some(ts(40)));
         let mut positions: Vec<u64> =
-            (0..gaps.len()).map(|n| merge.add_replica(&node(n)).commit_ts.raw()).collect();
+            (0..gaps.len()).map(|n| add_replica(&mut merge, n).commit_ts.raw()).collect();
         let mut returned = Vec::new();
         let mut reported = Vec::new();
         for replica in turns.into_iter().chain(0..120).map(|turn| turn % gaps.len()) {
@@ -338,12 +353,16 @@ proptest! {
             let begun = begun.map(|(after, len)| {
                 Gap::new(Range { after: ts(*after), through: ts(after + len) }, "test")
             });
-            merge.add_gaps(&node(replica), begun.collect());
-            let sent = (!lacks(replica, at)).then(|| record(at));
-            merge.add_records(&node(replica), sent, last_at(at)).unwrap();
+            let received = Received {
+                records: (!lacks(replica, at)).then(|| record(at)).into_iter().collect(),
+                gaps: begun.collect(),
+                announcements: Vec::new(),
+                through: last_at(at),
+            };
+            merge.add_received(&node(replica), received).unwrap();
             positions[replica] = at;
             loop {
-                if let Some((pump, gap)) = merge.gap_of_all_replicas() {
+                if let Some((pump, gap)) = merge.next_gap().unwrap() {
                     reported.extend(gap.range.after.raw() + 1..=gap.range.through.raw());
                     merge.accept_gap(&pump, gap.range.through);
                 } else if let Some(batch) = merge.next_batch(300).unwrap() {

@@ -27,8 +27,8 @@ struct State {
 pub(crate) struct Permit {
     budget: Option<Arc<ByteBudget>>,
     bytes: usize,
-    /// The disk space that the same record takes, if it is large.
-    disk_permit: Option<Box<Permit>>,
+    /// What the same record takes of other budgets: disk space, and the memory of other pumps.
+    attached: Vec<Permit>,
 }
 
 impl ByteBudget {
@@ -85,9 +85,9 @@ impl Permit {
         self.bytes
     }
 
-    /// Attaches the permit for the record's disk space, so that both are released together.
-    pub(crate) fn attach_disk_permit(&mut self, disk: Permit) {
-        self.disk_permit = Some(Box::new(disk));
+    /// Attaches another permit of the same record, so that both are released together.
+    pub(crate) fn attach(&mut self, other: Permit) {
+        self.attached.push(other);
     }
 
     /// Raises the permit to `bytes`, even above the limit, because they are already written.
@@ -148,7 +148,7 @@ mod tests {
         assert!(memory.try_reserve(&mut permit, 90) && disk.try_reserve(&mut aside, 10));
         aside.raise_to(1500);
         permit.shrink_to(5);
-        permit.attach_disk_permit(aside);
+        permit.attach(aside);
         let mut next = Permit::default();
         assert!(memory.try_reserve(&mut next, 95) && !disk.try_reserve(&mut Permit::default(), 1));
         drop(permit);

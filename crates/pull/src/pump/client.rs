@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::CapturedTables;
 use binlog_cluster::grpc_client_tls;
+use binlog_proto::store::selections_client::SelectionsClient;
 use binlog_proto::store::store_client::StoreClient;
 use binlog_proto::store::tables_client::TablesClient;
 use binlog_proto::store::{
@@ -294,13 +295,19 @@ impl PumpClient {
     /// # Errors
     /// When the call fails.
     pub async fn captured_tables(&self, hello: &HelloResponse) -> Result<CapturedTables, Error> {
-        if !hello.features.iter().any(|name| name == CapturedTables::FEATURE) {
-            return Ok(CapturedTables::default());
-        }
+        let has_feature = |feature| hello.features.iter().any(|name| name == feature);
         let request = binlog_proto::store::CapturedRequest { cluster_id: self.cluster().0 };
-        let captured = self.call(TablesClient::new(self.channel.clone()).captured(request)).await?;
+        let channel = self.channel.clone();
+        let captured = if has_feature(CapturedTables::EXCEPT_FEATURE) {
+            self.call(SelectionsClient::new(channel).periods(request)).await?.into()
+        } else if has_feature(CapturedTables::FEATURE) {
+            self.call(TablesClient::new(channel).captured(request)).await?.into()
+        } else {
+            CapturedTables::default()
+        };
+        // Also for a pump with all tables, which may restart with fewer before the scan.
         self.last_seen.lock().checked_incarnation = Some(hello.incarnation);
-        Ok(captured.into())
+        Ok(captured)
     }
 
     /// Fetches the counts and sizes of the store.

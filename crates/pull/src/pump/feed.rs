@@ -1,6 +1,7 @@
 //! Where the records of one pump come from: the running pump, or another source that sends the same
 //! messages.
 
+use binlog_catalog::CapturedTables;
 use binlog_proto::store::ScanResponse;
 use binlog_types::{Gap, NodeId};
 use tokio::sync::mpsc;
@@ -22,6 +23,8 @@ pub struct FeedMember {
     /// If that pump is a replica: the ranges in which the feed lacks records. The feed passes them
     /// without an error.
     pub replica_gaps: Option<Vec<Gap>>,
+    /// The tables that a replica has.
+    pub captured: CapturedTables,
 }
 
 /// Where the records of one pump come from.

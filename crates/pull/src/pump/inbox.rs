@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::CapturedTables;
 use binlog_types::{CommitTs, Gap, RecordId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -27,14 +28,24 @@ pub struct Received {
     pub records: Vec<BudgetedRecord>,
     /// New gaps of a replica.
     pub gaps: Vec<Gap>,
+    /// What a replica has said about its tables, once for each connection.
+    pub(crate) announcements: Vec<Announcement>,
     /// Every record up to this id was received, except in gaps.
     pub through: RecordId,
+}
+
+/// The tables that a replica has in the records that it sends after `after`.
+#[derive(Debug)]
+pub(crate) struct Announcement {
+    pub(crate) after: RecordId,
+    pub(crate) captured: CapturedTables,
 }
 
 #[derive(Debug)]
 struct State {
     records: Vec<BudgetedRecord>,
     gaps: Vec<Gap>,
+    announcements: Vec<Announcement>,
     /// The stream has returned all records up to here. A replica that connects need not send them.
     stream_position: CommitTs,
     /// Every record up to this id was received.
@@ -59,6 +70,7 @@ impl Inbox {
         let state = State {
             records: Vec::new(),
             gaps: Vec::new(),
+            announcements: Vec::new(),
             stream_position: CommitTs::ZERO,
             received_through: after,
             store,
@@ -85,7 +97,16 @@ impl Inbox {
         }
         let records = std::mem::take(&mut state.records);
         let gaps = std::mem::take(&mut state.gaps);
-        Ok(Received { records, gaps, through: state.received_through })
+        let announcements = std::mem::take(&mut state.announcements);
+        Ok(Received { records, gaps, announcements, through: state.received_through })
+    }
+
+    /// Notes which tables a replica has. Call this for each connection, before its first record.
+    pub fn set_captured(&self, captured: CapturedTables) {
+        let mut state = self.state.lock();
+        let after = state.received_through;
+        state.announcements.push(Announcement { after, captured });
+        self.stream_wakeup.notify_one();
     }
 
     /// Notes that a replica lacks records. Call this before its position passes the start of the
@@ -134,6 +155,7 @@ impl Inbox {
             is_replica: self.member.is_replica,
             complete_through: state.received_through.complete_through(),
             activity: state.activity.clone(),
+            waiting_tables: None,
             is_connected: state.is_connected,
             unreachable_for: state.disconnected_since.map(|since| since.elapsed()),
         }

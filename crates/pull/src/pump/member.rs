@@ -11,8 +11,8 @@ pub struct Member {
     pub id: NodeId,
     /// Its `host:port`.
     pub host: String,
-    /// Whether it captures from TiKV. Such pumps are replicas: each has all transactions. Any other
-    /// pump has only a part of the transactions.
+    /// Whether it captures from TiKV. Such pumps are replicas: each has all changes of the tables
+    /// that it selects. Any other pump has only a part of the transactions.
     pub is_replica: bool,
 }
 
@@ -23,12 +23,14 @@ pub struct MemberStatus {
     pub id: NodeId,
     /// Its address.
     pub host: String,
-    /// Whether the pump captures from TiKV, so that another replica can replace it.
+    /// Whether the pump captures from TiKV, so that another one with its tables can replace it.
     pub is_replica: bool,
     /// Every record at or below this commit_ts was received.
     pub complete_through: CommitTs,
     /// What the receiving task is doing, or its last error.
     pub activity: String,
+    /// The tables that wait for this pump, in words, if pumps capture only some tables.
+    pub waiting_tables: Option<String>,
     /// Whether the pump is connected.
     pub is_connected: bool,
     /// How long the pump has been disconnected; `None` while it is connected.

@@ -5,8 +5,10 @@
 //! a failure. `receiver` reads the `feed` of messages, joins their fragments with `assembler`, and
 //! puts the records into the `inbox`, where the stream takes them. `budget` limits the bytes in
 //! flight, and `spool` moves large payloads to files. `original_pump` reads from pumps of the Go
-//! version. `schema_calls` adds the requests for the schema history to the client.
+//! version. `schema_calls` adds the requests for the schema history to the client. `advance` asks a
+//! pump that holds the stream back to advance its watermark.
 
+pub(crate) mod advance;
 pub(crate) mod assembler;
 pub(crate) mod budget;
 pub(crate) mod client;

@@ -145,7 +145,7 @@ async fn receive(
                 let appended = directory.append(None, encode_buffers(body)).await;
                 let spool_file = appended.map_err(Error::spool_failed)?;
                 disk.raise_to(spool_file.len() as usize);
-                memory.attach_disk_permit(disk);
+                memory.attach(disk);
                 receiver.add_record(BudgetedRecord {
                     spool_file: Some(Arc::new(spool_file)),
                     ..BudgetedRecord::new(record, memory)

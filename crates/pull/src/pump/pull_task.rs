@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::internals::Coverage;
+use binlog_catalog::{CapturedTables, FilterLists};
+use binlog_proto::store::{HelloResponse, Selection, TablePattern, TableSelection};
 use binlog_types::{Backoff, CommitTs, Gap, GapReason, NodeId, Range};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -188,26 +191,19 @@ impl PullTask {
             }
             Err(error) => return Err(error),
         };
+        let captured = client.captured_tables(&hello).await?;
+        let selection = self.selection(&hello, &captured);
         match hello.captured_after.map(CommitTs::new) {
             Some(through) if is_replica => {
                 self.inbox().skip_to_stream();
                 let range = Range { after: CommitTs::ZERO, through };
                 self.inbox().add_gap(Gap { range, reason: GapReason::NotCaptured });
+                self.inbox().set_captured(captured);
             }
             None if !is_replica => {}
             // The pump and the member list disagree on whether the pump captures, so the list is
             // stale. Retry until the caller reads the registry again and replaces this task.
             _ => return Err(Error::ClosedTooEarly { pump: pump_id.clone(), host: host.clone() }),
-        }
-        let captured = client.captured_tables(&hello).await?;
-        if let Some(needed) = &self.options.needed_tables {
-            let range = Range {
-                after: self.inbox().position(),
-                through: self.receiver.through.unwrap_or(CommitTs::MAX),
-            };
-            captured
-                .check(needed, range)
-                .map_err(|why| Error::NotCaptured { pump: pump_id.clone(), why })?;
         }
         let store = client.last_seen_store();
         if let Some(store) = store
@@ -217,21 +213,49 @@ impl PullTask {
             reader_state.save_store(pump_id, store).map_err(save_error)?;
         }
         self.inbox().set_last_seen_store(store);
-        self.scan(&client, store.map_or(CommitTs::ZERO, |store| store.watermark)).await
+        let watermark = store.map_or(CommitTs::ZERO, |store| store.watermark);
+        self.scan(&client, watermark, selection.as_ref()).await
     }
 
-    async fn scan(&self, client: &PumpClient, watermark: CommitTs) -> Result<(), Error> {
+    /// What to ask of the pump. One that has no needed table is asked for just these, so that it
+    /// sends only its DDLs and its position.
+    fn selection(&self, hello: &HelloResponse, captured: &CapturedTables) -> Option<Selection> {
+        if self.options.selection.is_some() || captured.is_everything() {
+            return self.options.selection.clone();
+        }
+        let needed = self.options.needed_tables.as_ref()?;
+        let after = self.inbox().position().max(CommitTs::new(hello.captured_after?));
+        let range = Range { after, through: CommitTs::MAX };
+        if Coverage::new(needed, &[captured]).is_useful(0, range) {
+            return None;
+        }
+        let FilterLists { do_dbs, do_tables, ignore_dbs, ignore_tables } = needed.clone();
+        let pattern = |(database, table)| TablePattern { database, table };
+        let tables = TableSelection {
+            do_databases: do_dbs,
+            do_tables: do_tables.into_iter().map(pattern).collect(),
+            ignored_databases: ignore_dbs,
+            ignored_tables: ignore_tables.into_iter().map(pattern).collect(),
+        };
+        Some(Selection { tables: Some(tables), ..Selection::default() })
+    }
+
+    async fn scan(
+        &self,
+        client: &PumpClient,
+        watermark: CommitTs,
+        selection: Option<&Selection>,
+    ) -> Result<(), Error> {
         // The pump refuses a range that ends above its watermark, up to which it is complete. So
         // read such a range without an end, and stop when its last record was received.
         let through = self.receiver.through.filter(|through| *through <= watermark);
         let batch_bytes = (self.receiver.memory_budget.limit() / 4).clamp(64 << 10, 4 << 20);
         let after = self.inbox().position();
         let accepted_gaps = self.accepted_gaps.lock().clone();
-        let selection = self.options.selection.as_ref();
         let stream = client
             .scan(after, through, selection, batch_bytes, Duration::ZERO, &accepted_gaps)
             .await?;
         self.inbox().set_connected("connected, waiting for its watermark");
-        self.receiver.receive(RecordFeed::Pump(Box::new(stream))).await
+        self.receiver.receive_from_pump(client, stream, watermark).await
     }
 }

@@ -7,13 +7,14 @@ use binlog_catalog::PayloadReader as _;
 use binlog_disk::Spool;
 use binlog_types::{CommitTs, NodeId, RecordId, StartTs};
 
+use crate::pump::advance::Advancer;
 use crate::pump::assembler::Assembler;
 use crate::pump::budget::{ByteBudget, Permit};
 use crate::pump::feed::RecordFeed;
 use crate::pump::inbox::Inbox;
-use crate::pump::spool::{LARGE_PAYLOAD_BYTES, SpoolDir};
+use crate::pump::spool::{LARGE_PAYLOAD_BYTES, LargePayload, SpoolDir};
 use crate::record::{BudgetedRecord, RECORD_OVERHEAD};
-use crate::{Error, ReceiveObserver};
+use crate::{Error, PumpClient, ReceiveObserver, ScanStream};
 
 /// Receives the records of one pump into its inbox.
 #[derive(Debug)]
@@ -28,11 +29,28 @@ pub(crate) struct Receiver {
     /// The end of the range, inclusive. None: it has no end.
     pub(crate) through: Option<CommitTs>,
     pub(crate) observer: Option<Arc<dyn ReceiveObserver>>,
+    pub(crate) advancer: Advancer,
 }
 
 impl Receiver {
     pub(crate) fn pump_id(&self) -> &NodeId {
         &self.inbox.member.id
+    }
+
+    /// Like [`Receiver::receive`], and asks the pump to advance whenever the stream waits for it.
+    /// `watermark` is that of the pump's greeting.
+    pub(crate) async fn receive_from_pump(
+        &self,
+        client: &PumpClient,
+        scan: ScanStream,
+        watermark: CommitTs,
+    ) -> Result<(), Error> {
+        let advancing = Box::pin(self.advancer.run(client, &self.inbox, watermark, self.through));
+        tokio::select! {
+            biased;
+            result = self.receive(RecordFeed::Pump(Box::new(scan))) => result,
+            never = advancing, if !self.inbox.member.is_replica => match never {},
+        }
     }
 
     /// Receives everything that a feed (a pump or another source) sends, up to the end of the
@@ -72,6 +90,7 @@ impl Receiver {
                 observer.response_received(&response);
             }
             self.inbox.advance(complete_through);
+            self.advancer.note_response();
             if self.is_done() {
                 return Ok(());
             }
@@ -194,7 +213,7 @@ impl<'a> FragmentReceiver<'a> {
         let Some(mut record) = added.map_err(|why| self.receiver.invalid_response(why))? else {
             return self.spool_fragments().await;
         };
-        let mut spool_file = None;
+        let mut spool_file: Option<LargePayload> = None;
         if let Some(unfinished) = self.spool_file.take()
             && let Some(directory) = &self.receiver.spool_dir
         {
@@ -205,7 +224,7 @@ impl<'a> FragmentReceiver<'a> {
                 .await
                 .map_err(Error::spool_failed)?;
             self.permit.shrink_to(record.memory_bytes());
-            self.permit.attach_disk_permit(std::mem::take(&mut self.disk_permit));
+            self.permit.attach(std::mem::take(&mut self.disk_permit));
             tracing::info!(commit_ts = %record.commit_ts, bytes = file.len(), "wrote a large \
                 transaction to a temporary file");
             spool_file = Some(Arc::new(file));

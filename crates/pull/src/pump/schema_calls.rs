@@ -24,6 +24,8 @@ pub(crate) struct SchemaAnswer {
     pub(crate) objects: Vec<SchemaObject>,
     /// The version up to which the pump's history is complete.
     pub(crate) complete_version: SchemaVersion,
+    /// Where the history of a capturing pump begins, if the caller has asked for that.
+    pub(crate) begins_after: CommitTs,
     pub(crate) omitted_tables: Vec<i64>,
     pub(crate) omitted_jobs: Vec<i64>,
 }

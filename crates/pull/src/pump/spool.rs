@@ -1,16 +1,20 @@
 //! Keeps the payloads of large transactions in temporary files without a name.
 
-use std::io::{Error, Result, Write as _};
+use std::io::{Error, Read as _, Result, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use binlog_catalog::PayloadReader as _;
+use binlog_catalog::PayloadReader;
 use binlog_disk::Spool;
 use bytes::Bytes;
 
 /// A transaction with a larger payload is written to a file, and decoded in chunks. This does not
 /// depend on the memory budget, because the chunks must be the same in every run.
 pub(crate) const LARGE_PAYLOAD_BYTES: usize = 4 << 20;
+
+/// The largest payload that stays in memory. The last fragment, of up to 1 MiB, does not count
+/// towards [`LARGE_PAYLOAD_BYTES`].
+pub(crate) const MAX_WHOLE_BYTES: usize = LARGE_PAYLOAD_BYTES + (1 << 20);
 
 /// The large transactions of one pump may take this many bytes on the disk. A single one may be
 /// larger.
@@ -35,26 +39,47 @@ impl SpoolDir {
     }
 }
 
-/// A payload in memory, or in the file if there is one.
-type StoredPayload<'a> = (&'a Bytes, Option<&'a Arc<Spool>>);
+/// The payload of a large transaction: a file, or the joined parts of several pumps.
+pub(crate) type LargePayload = Arc<dyn PayloadReader>;
+
+/// The payload of a record, wherever it is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Payload<'a> {
+    Memory(&'a Bytes),
+    Large(&'a LargePayload),
+}
+
+impl Payload<'_> {
+    pub(crate) fn len(self) -> u64 {
+        match self {
+            Payload::Memory(bytes) => bytes.len() as u64,
+            Payload::Large(large) => large.len(),
+        }
+    }
+
+    /// Fills `out` with the bytes from `offset` on.
+    #[inline]
+    pub(crate) fn read_at(self, offset: u64, out: &mut [u8]) -> Result<()> {
+        match self {
+            Payload::Memory(bytes) => bytes.get(offset as usize..).unwrap_or(&[]).read_exact(out),
+            Payload::Large(large) => large.read_at(offset, out),
+        }
+    }
+}
 
 /// Whether two payloads are equal.
-pub(crate) fn same_payload(a: StoredPayload<'_>, b: StoredPayload<'_>) -> Result<bool> {
-    let len = |(bytes, file): StoredPayload<'_>| file.map_or(bytes.len() as u64, |file| file.len());
-    let payload_len = len(a);
+pub(crate) fn same_payload(a: Payload<'_>, b: Payload<'_>) -> Result<bool> {
+    let payload_len = a.len();
     let mut offset = 0;
-    if len(b) != payload_len {
+    if b.len() != payload_len {
         return Ok(false);
     }
-    if let ((a, None), (b, None)) = (a, b) {
+    if let (Payload::Memory(a), Payload::Memory(b)) = (a, b) {
         return Ok(a == b);
     }
-    let read_part = |(bytes, file): StoredPayload<'_>, offset: u64, len: u64| match file {
-        Some(file) => {
-            let mut out = vec![0; len as usize];
-            file.read_at(offset, &mut out).map(|()| Bytes::from(out))
-        }
-        None => Ok(bytes.slice(offset as usize..(offset + len) as usize)),
+    let read_part = |payload: Payload<'_>, offset: u64, len: u64| {
+        let mut out = vec![0; len as usize];
+        payload.read_at(offset, &mut out).map(|()| out)
     };
     while offset < payload_len {
         let len = COMPARE_BYTES.min(payload_len - offset);
@@ -76,15 +101,15 @@ mod tests {
         let whole = Bytes::from((0..600_000u32).map(|n| (n % 251) as u8).collect::<Vec<_>>());
         let pieces = vec![whole.slice(..1), whole.slice(1..400_000)];
         let spool = dir.append(None, pieces).await.unwrap();
-        let spool = Arc::new(dir.append(Some(spool), vec![whole.slice(400_000..)]).await.unwrap());
-        let empty = Bytes::new();
-        assert!(same_payload((&empty, Some(&spool)), (&whole, None)).unwrap());
-        assert!(same_payload((&whole, None), (&empty, Some(&spool))).unwrap());
-        assert!(same_payload((&empty, Some(&spool)), (&empty, Some(&spool))).unwrap());
+        let spool: LargePayload =
+            Arc::new(dir.append(Some(spool), vec![whole.slice(400_000..)]).await.unwrap());
+        assert!(same_payload(Payload::Large(&spool), Payload::Memory(&whole)).unwrap());
+        assert!(same_payload(Payload::Memory(&whole), Payload::Large(&spool)).unwrap());
+        assert!(same_payload(Payload::Large(&spool), Payload::Large(&spool)).unwrap());
         let mut other = whole.to_vec();
         other[599_999] ^= 1;
-        assert!(!same_payload((&empty, Some(&spool)), (&other.into(), None)).unwrap());
-        assert!(!same_payload((&empty, Some(&spool)), (&whole.slice(1..), None)).unwrap());
+        assert!(!same_payload(Payload::Large(&spool), Payload::Memory(&other.into())).unwrap());
+        assert!(!same_payload(Payload::Large(&spool), Payload::Memory(&whole.slice(1..))).unwrap());
         let mut out = [0; 3];
         let error = spool.read_at(599_998, &mut out).unwrap_err();
         assert!(error.to_string().contains("beyond the end"), "{error}");

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{Omitted, object_key, same_object};
+use binlog_catalog::Omitted;
 use binlog_proto::store::{ObjectKind, SchemaObject, TableSelection};
-use binlog_types::{ClusterId, JobId, SchemaVersion};
+use binlog_types::{ClusterId, CommitTs, JobId, SchemaVersion};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
+use super::unite::{HistoryPart, keep_oldest_snapshot, unite_schemas};
 use crate::pump::schema_calls::SchemaAnswer;
 use crate::{ConnectOptions, Error, Member, PumpClient, SchemaStart};
 
@@ -58,6 +59,9 @@ pub struct SchemaFetcher {
     only_tables: Option<TableSelection>,
     /// What the pumps have left out because of `only_tables`.
     pub(crate) omitted: Option<Omitted>,
+    /// The commit_ts of the record that needs the answer. A capture that began later lacks the
+    /// versions before its start, although it calls its history complete.
+    pub(crate) position: CommitTs,
 }
 
 /// A request to the pumps.
@@ -66,9 +70,6 @@ enum SchemaQuery {
     Versions { after: SchemaVersion, needed_version: SchemaVersion, start: SchemaStart },
     Job(JobId),
 }
-
-/// Schema objects, and the version up to which they are complete.
-pub type HistoryPart = (Vec<SchemaObject>, SchemaVersion);
 
 /// The result of a request to the pumps.
 enum Reply {
@@ -91,6 +92,7 @@ impl SchemaFetcher {
             uses_only_fallback: false,
             only_tables: None,
             omitted: None,
+            position: CommitTs::MAX,
         }
     }
 
@@ -230,12 +232,21 @@ impl SchemaFetcher {
         let wait_for_others =
             if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
         let mut answers: Vec<HistoryPart> = Vec::new();
+        let mut too_young = Vec::new();
         let mut first_error: Option<Error> = None;
         let mut clients = Vec::new();
         let mut unreachable_hosts = Vec::new();
         let mut original_pumps = 0;
         while let Ok(Some((member, result))) = timeout_at(deadline, calls.next()).await {
             match result {
+                Ok((client, answer))
+                    if answer.begins_after >= self.position && self.stored_histories.is_empty() =>
+                {
+                    clients.push((member.host.clone(), client));
+                    too_young.push((answer.objects, answer.complete_version));
+                    omitted_tables.extend(answer.omitted_tables);
+                    omitted_jobs.extend(answer.omitted_jobs);
+                }
                 Ok((client, answer)) => {
                     if !answer.objects.is_empty() || matches!(query, SchemaQuery::Versions { .. }) {
                         let transfer_time =
@@ -263,6 +274,10 @@ impl SchemaFetcher {
             }
         }
         drop(calls);
+        if answers.is_empty() && first_error.is_none() {
+            // There is no older pump to wait for.
+            answers = too_young;
+        }
         self.omitted = wants_whole_history.then(|| Omitted::new(omitted_tables, omitted_jobs));
         self.clients.extend(clients);
         for host in unreachable_hosts {
@@ -310,21 +325,6 @@ impl SchemaFetcher {
     }
 }
 
-/// Removes the snapshots from all histories but the oldest.
-///
-/// The history of a replica begins with a snapshot, as version 0. The snapshot of a younger replica
-/// contains tables that the older history creates at a later version.
-pub fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
-    let is_snapshot =
-        |object: &SchemaObject| object.schema_version == 0 && object.kind() != ObjectKind::Job;
-    answers.sort_by_key(|(objects, _)| {
-        objects.iter().find(|object| is_snapshot(object)).map(|object| object.finished_ts)
-    });
-    for (objects, _) in answers.iter_mut().skip(1) {
-        objects.retain(|object| !is_snapshot(object));
-    }
-}
-
 async fn ask_pump(
     cluster: ClusterId,
     member: &Member,
@@ -340,7 +340,14 @@ async fn ask_pump(
     };
     let answer = match query {
         SchemaQuery::Versions { after, needed_version, start } => {
-            client.selected_schema(after, needed_version, start, max_wait, tables).await?
+            let mut begins_after = CommitTs::ZERO;
+            if member.is_replica {
+                // Any store will do: the new store of a replica says where it begins.
+                client.forget_store();
+                begins_after = CommitTs::new(client.hello().await?.captured_after.unwrap_or(0));
+            }
+            let answer = client.selected_schema(after, needed_version, start, max_wait, tables);
+            SchemaAnswer { begins_after, ..answer.await? }
         }
         SchemaQuery::Job(job) => SchemaAnswer {
             objects: client.schema_of_job(job, max_wait).await?,
@@ -350,116 +357,7 @@ async fn ask_pump(
     Ok((client, answer))
 }
 
-/// Unites the schema histories of several pumps, in order of version, kind and id. Each comes with
-/// the version up to which it is complete.
-///
-/// # Errors
-/// [`Error::SchemaConflict`] if two histories have different bytes for the same version of an
-/// object.
-pub fn unite_schemas(answers: Vec<HistoryPart>) -> Result<HistoryPart, Error> {
-    let mut united: BTreeMap<_, SchemaObject> = BTreeMap::new();
-    let mut complete_version = SchemaVersion(0);
-    for (objects, version) in answers {
-        complete_version = complete_version.max(version);
-        for object in objects {
-            let key = object_key(&object);
-            match united.get_mut(&key) {
-                None => {
-                    united.insert(key, object);
-                }
-                Some(known) if same_object(known, &object) => {
-                    if known.parent_id == 0 {
-                        known.parent_id = object.parent_id;
-                    }
-                }
-                // Version 0 is what TiDB had before its first DDL. The pumps may have read it at
-                // different times: take the older one.
-                Some(known) if object.schema_version == 0 => {
-                    let age_and_json = |o: &SchemaObject| (o.finished_ts, o.json.clone());
-                    if age_and_json(&object) < age_and_json(known) {
-                        united.insert(key, object);
-                    }
-                }
-                Some(_) => {
-                    let kind =
-                        ObjectKind::try_from(object.kind).map_or("unknown", |k| k.as_str_name());
-                    return Err(Error::SchemaConflict {
-                        object: format!("{} {}", kind.to_ascii_lowercase(), object.id),
-                        version: SchemaVersion(object.schema_version),
-                    });
-                }
-            }
-        }
-    }
-    Ok((united.into_values().collect(), complete_version))
-}
-
 /// Waits 200 ms before the next request, because a pump may answer "not yet" at once.
 pub(crate) async fn pause_before_retry() {
     sleep(Duration::from_millis(200)).await;
-}
-
-#[cfg(test)]
-mod tests {
-    use bytes::Bytes;
-
-    use super::*;
-
-    fn table(version: i64, json: &'static str) -> SchemaObject {
-        SchemaObject {
-            kind: ObjectKind::Table as i32,
-            id: 7,
-            schema_version: version,
-            json: Bytes::from_static(json.as_bytes()),
-            ..SchemaObject::default()
-        }
-    }
-
-    #[test]
-    fn schema_histories_are_merged_in_order() {
-        let a = (vec![table(1, "{}"), table(3, "{3}")], SchemaVersion(3));
-        let b = (vec![table(1, "{}"), table(2, "{2}")], SchemaVersion(2));
-        let (objects, complete) = unite_schemas(vec![a, b]).unwrap();
-        assert_eq!(objects.iter().map(|o| o.schema_version).collect::<Vec<_>>(), [1, 2, 3]);
-        assert_eq!(complete, SchemaVersion(3));
-    }
-
-    #[test]
-    fn of_two_snapshots_the_older_one_is_taken() {
-        let at = |stamp, json| SchemaObject { finished_ts: stamp, ..table(0, json) };
-        for answers in [
-            [at(2, "{2}"), at(1, "{1}")],
-            [at(1, "{1}"), at(2, "{2}")],
-            [at(1, "{3}"), at(1, "{1}")],
-        ] {
-            let (objects, _) =
-                unite_schemas(answers.map(|o| (vec![o], SchemaVersion(1))).to_vec()).unwrap();
-            assert_eq!(objects, [at(1, "{1}")]);
-        }
-    }
-
-    #[test]
-    fn different_enforced_indexes_of_a_version_are_all_kept() {
-        let at = |version, json| SchemaObject {
-            kind: ObjectKind::EnforcedIndexes as i32,
-            ..table(version, json)
-        };
-        let a = at(3, "{a}");
-        let b = at(3, "{b}");
-        let later = at(4, "{b}");
-        let answers = vec![
-            (vec![b.clone()], SchemaVersion(3)),
-            (vec![a.clone(), b.clone(), later.clone()], SchemaVersion(4)),
-        ];
-        assert_eq!(unite_schemas(answers).unwrap().0, [a, b, later], "each counts");
-    }
-
-    #[test]
-    fn different_definitions_of_a_version_are_an_error() {
-        let answers = vec![
-            (vec![table(1, "{}")], SchemaVersion(1)),
-            (vec![table(1, "{1}")], SchemaVersion(1)),
-        ];
-        assert!(matches!(unite_schemas(answers), Err(Error::SchemaConflict { .. })));
-    }
 }

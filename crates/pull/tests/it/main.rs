@@ -2,10 +2,12 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod advance;
 mod events;
 mod large;
 mod original;
 mod replicas;
+mod sharing;
 mod stream;
 mod tikv;
 

@@ -31,7 +31,7 @@ fn commits(batch: &RecordBatch) -> Vec<u64> {
 }
 
 /// Reads until everything through `through` came.
-async fn read(stream: &mut MergedStream, through: u64) -> Vec<u64> {
+pub(crate) async fn read(stream: &mut MergedStream, through: u64) -> Vec<u64> {
     let mut all = Vec::new();
     loop {
         let batch = timeout(Duration::from_secs(20), stream.next())

@@ -279,6 +279,7 @@ impl Stores {
             id: dir.store().node_id(),
             feed: dir.open_feed(range, selection.cloned()),
             replica_gaps: dir.replica_gaps(),
+            captured: dir.captured.clone(),
         };
         self.dirs.iter().map(open).collect()
     }

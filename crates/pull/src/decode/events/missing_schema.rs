@@ -19,6 +19,7 @@ impl EventStream {
     /// Asks once for a missing part of the schema. The next attempt to decode the record shows
     /// whether that was enough.
     pub(super) async fn fetch_schema(&mut self, schema_wait: SchemaWait) -> Result<(), Error> {
+        self.schema.position = schema_wait.commit_ts;
         let answer = match schema_wait.missing {
             MissingSchema::Version(version) => self
                 .schema

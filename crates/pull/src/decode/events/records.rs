@@ -1,10 +1,10 @@
 //! Decodes the records of the current batch: small ones whole, and large transactions chunk by
 //! chunk.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _};
-use binlog_disk::Spool;
+use binlog_catalog::{Ddl, Event, Interpreted, InterpretedLarge, Interpreter, LargeTransaction};
 
 use super::{EventStream, RestartPoint};
 use crate::Error;
@@ -15,6 +15,8 @@ use crate::decode::skipping::{
     SKIPPED_JOB_TIMEOUT, SKIPPED_VERSION_TIMEOUT, interpret_record, report_skipped_event,
     report_skipped_tables, report_unreadable_skip, without_effect,
 };
+use crate::mutations::{Assembled, without_tables};
+use crate::pump::spool::LargePayload;
 
 impl EventStream {
     /// Decodes records until the batch is done, or until something else must happen first.
@@ -116,7 +118,7 @@ impl EventStream {
         let commit_ts = record.commit_ts;
         let interpret_error = |source| Error::InvalidRecord { commit_ts, source: Box::new(source) };
         let begin_large = |interpreter: &mut Interpreter| {
-            let payload = Arc::<Spool>::clone(spool_file);
+            let payload = Arc::clone(spool_file);
             interpreter.begin_large(start_ts, commit_ts, payload).map_err(interpret_error)
         };
         let Some(large) = &mut decoding.large else {
@@ -130,6 +132,23 @@ impl EventStream {
                 }
                 begun => begun?,
             };
+            if decoding.batch.is_captured
+                && commit_ts > self.trims_after
+                && let InterpretedLarge::Rows(large) = &begun
+                && let Some(trimmed) = trim(&mut self.interpreter, large, spool_file)?
+            {
+                match trimmed {
+                    Assembled::Whole(payload) => {
+                        record.payload = payload;
+                        decoding.batch.spool_files.remove(&index);
+                    }
+                    Assembled::Large(payload) => {
+                        decoding.batch.spool_files.insert(index, payload);
+                    }
+                }
+                // The memory of such a payload is in no budget until its events are returned.
+                return Ok(decoding.return_or_yield());
+            }
             match begun {
                 InterpretedLarge::Rows(large) if skip => {
                     let tables = self.interpreter.tables_of(&large);
@@ -227,4 +246,16 @@ impl EventStream {
         let event = if skip { event.and_then(without_effect) } else { event };
         decoded.events.extend(event);
     }
+}
+
+/// Returns the payload without the tables that the reader does not select. None: there are none.
+fn trim(
+    interpreter: &mut Interpreter,
+    large: &LargeTransaction,
+    payload: &LargePayload,
+) -> Result<Option<Assembled>, Error> {
+    let mut tables = interpreter.tables_of(large);
+    tables.retain(|table| !interpreter.selects(table));
+    let unwanted: BTreeSet<_> = tables.iter().map(|table| table.table.id).collect();
+    without_tables(payload, |id| unwanted.contains(&id)).map_err(Error::spool_failed)
 }
