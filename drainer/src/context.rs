@@ -80,6 +80,8 @@ pub(crate) struct Context {
     applied_through: AtomicU64,
     /// The status of the stream. None before the stream has started.
     stream_status: Mutex<Option<StreamStatus>>,
+    /// The highest argument of [`Context::request_advance`], for a stream that starts later.
+    wanted_position: AtomicU64,
     /// Why the stream has not started yet.
     startup_wait: Mutex<String>,
     /// When a transaction was last applied, by the monotonic clock.
@@ -136,6 +138,7 @@ impl Context {
             start_position: AtomicU64::new(0),
             applied_through: AtomicU64::new(0),
             stream_status: Mutex::new(None),
+            wanted_position: AtomicU64::new(0),
             startup_wait: Mutex::new("starting".to_owned()),
             last_applied_at: Mutex::new(now),
             busy_since: Mutex::new(None),
@@ -187,6 +190,15 @@ impl Context {
 
     pub(crate) fn set_stream_status(&self, status: StreamStatus) {
         *self.stream_status.lock() = Some(status);
+        self.request_advance(CommitTs::new(self.wanted_position.load(Ordering::SeqCst)));
+    }
+
+    /// Lets the stream reach `wanted`, a timestamp of the oracle, without waiting for idle pumps.
+    pub(crate) fn request_advance(&self, wanted: CommitTs) {
+        self.wanted_position.fetch_max(wanted.raw(), Ordering::SeqCst);
+        if let Some(status) = self.stream_status() {
+            status.request_advance(wanted);
+        }
     }
 
     pub(crate) fn stream_status(&self) -> Option<StreamStatus> {
@@ -318,6 +330,13 @@ impl Context {
             Some(_) => Ok(self.approximate_now()),
             None => self.cluster.oracle.now().await,
         }
+    }
+
+    /// Reads the registry now, and waits until the stream uses its pumps. None: the drainer stops.
+    pub(crate) async fn discover_pumps(&self) -> Option<Result<(), String>> {
+        let (reply_sender, reply) = oneshot::channel();
+        self.discovery_requests.send(reply_sender).await.ok()?;
+        reply.await.ok()
     }
 
     /// This machine's time as a timestamp. It is not exact: use it only for messages and the

@@ -171,6 +171,7 @@ impl Drainer {
         let node = registrar::node(id, &settings, &cluster, &clock);
         let (context, requests) =
             Context::new(settings, cluster, node, metrics, Arc::new(reader_state), clock);
+        context.reader_state.start_trimming(context.approximate_now().into())?;
         let context = Arc::new(context);
         let mysql_server =
             match context.settings.binlog.as_ref().and_then(|binlog| binlog.addr.as_ref()) {

@@ -112,11 +112,18 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
         .members()
         .into_iter()
         .filter(|m| m.unreachable_for.is_some_and(|duration| duration >= UNREACHABLE_AFTER));
-    let Some(slowest) = unreachable.min_by_key(|m| m.complete_through) else { return };
+    let slowest = unreachable.min_by_key(|m| (m.waiting_tables.is_none(), m.complete_through));
+    let Some(slowest) = slowest else { return };
     if warned_at.is_some_and(|at| at.elapsed() < WARN_INTERVAL) {
         return;
     }
     *warned_at = Some(Instant::now());
+    if let Some(tables) = slowest.waiting_tables {
+        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, tables, "a \
+            pump that captures does not answer, and replication waits for these tables. Start the \
+            pump again");
+        return;
+    }
     if slowest.is_replica {
         tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump \
             that captures does not answer; replication waits for it only where the other pumps \

@@ -102,6 +102,7 @@ async fn fetch(
         cluster: context.cluster.id,
         after,
         needed_tables: Some(settings.event_filter.needed_tables()),
+        trims_after: context.reader_state.trims_after(),
         memory_budget: settings.memory_budget,
         unknown_ddl: settings.unknown_ddl,
         // Kafka's messages contain the values of virtual columns, as in the Go version.
@@ -143,9 +144,25 @@ async fn fetch(
     }
 }
 
-/// Returns the next batch. Waits while the list of pumps is too old: the stream would pass the
-/// binlogs of a new pump.
+/// Returns the next batch. If the capturing pumps lack records, looks for a new one that has them.
 async fn next_batch(
+    context: &Context,
+    stream: &mut EventStream,
+) -> Result<EventBatch, binlog_pull::Error> {
+    let result = next_batch_of_known_pumps(context, stream).await;
+    if result.as_ref().is_err_and(binlog_pull::Error::is_lack_of_records)
+        && stream.status().members().iter().all(|member| member.is_replica)
+    {
+        // A changed list goes to the caller first, which drops this future and calls again.
+        while context.discover_pumps().await.is_some_and(|result| result.is_err()) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    }
+    result
+}
+
+/// Waits while the list of pumps is too old: the stream would pass the binlogs of a new pump.
+async fn next_batch_of_known_pumps(
     context: &Context,
     stream: &mut EventStream,
 ) -> Result<EventBatch, binlog_pull::Error> {

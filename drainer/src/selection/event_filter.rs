@@ -28,7 +28,18 @@ impl EventFilterSettings {
     /// The tables that the pumps must have.
     pub(crate) fn needed_tables(&self) -> binlog_catalog::FilterLists {
         let mut lists = self.table_filter.lists().clone();
-        if self.own_channel.is_some() && !(lists.do_dbs.is_empty() && lists.do_tables.is_empty()) {
+        if self.own_channel.is_none() {
+            return lists;
+        }
+        // The marks are needed even if they are not replicated. Lists cannot make an exception to
+        // an ignored pattern, so all of it is needed then.
+        let spares_marks = |databases: &[String], tables: &[(String, String)]| {
+            let filter = TableFilter::new(&[], &[], databases, tables);
+            filter.is_ok_and(|filter| filter.allows(LOOPBACK_MARK_SCHEMA, LOOPBACK_MARK_TABLE))
+        };
+        lists.ignore_dbs.retain(|database| spares_marks(std::slice::from_ref(database), &[]));
+        lists.ignore_tables.retain(|table| spares_marks(&[], std::slice::from_ref(table)));
+        if !(lists.do_dbs.is_empty() && lists.do_tables.is_empty()) {
             lists.do_tables.push((LOOPBACK_MARK_SCHEMA.to_owned(), LOOPBACK_MARK_TABLE.to_owned()));
         }
         lists
@@ -159,6 +170,21 @@ mod tests {
         assert!(selection.filter(transaction(5, vec![change("d", "t", 0)])).is_none());
         let off = EventFilterSettings { own_channel: None, ..selection };
         assert!(off.filter(transaction(9, marked(7))).is_some());
+    }
+
+    #[test]
+    fn the_marks_are_needed_even_if_the_filter_ignores_them() {
+        let ignored = ["logs".to_owned(), "RETL".to_owned()];
+        let marks = [("~.*".to_owned(), "~mark$".to_owned())];
+        let settings = EventFilterSettings {
+            ignored_commits: HashSet::new(),
+            own_channel: Some(7),
+            table_filter: TableFilter::new(&[], &[], &ignored, &marks).unwrap(),
+            event_rules: EventRules::default(),
+            sync_ddl: true,
+        };
+        let expected = TableFilter::new(&[], &[], &ignored[..1], &[]).unwrap();
+        assert_eq!(&settings.needed_tables(), expected.lists());
     }
 
     /// It depends on its own DDL, not on the record before which it comes.

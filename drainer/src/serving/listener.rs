@@ -7,7 +7,6 @@ use binlog_cli::tls::Handshake;
 use binlog_proto::binlog::cistern_server::{Cistern, CisternServer};
 use binlog_proto::binlog::{NotifyReq, NotifyResp};
 use tokio::net::TcpListener;
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
@@ -47,13 +46,10 @@ impl Cistern for NotifyService {
     /// Replies once the drainer has reread the registry and adopted its list of pumps. The calling
     /// pump may then go online.
     async fn notify(&self, _: Request<NotifyReq>) -> Result<Response<NotifyResp>, Status> {
-        let stopping_error = || Status::unavailable("drainer is stopping");
-        let (reply_sender, reply) = oneshot::channel();
-        self.context.discovery_requests.send(reply_sender).await.map_err(|_| stopping_error())?;
-        match reply.await {
-            Ok(Ok(())) => Ok(Response::new(NotifyResp {})),
-            Ok(Err(why)) => Err(Status::unknown(why)),
-            Err(_) => Err(stopping_error()),
+        match self.context.discover_pumps().await {
+            Some(Ok(())) => Ok(Response::new(NotifyResp {})),
+            Some(Err(why)) => Err(Status::unknown(why)),
+            None => Err(Status::unavailable("drainer is stopping")),
         }
     }
 }

@@ -103,7 +103,11 @@ fn unreachable_warning(pump: &MemberStatus) -> Option<String> {
     if pump.unreachable_for? < UNREACHABLE_AFTER {
         return None;
     }
-    let effect = if pump.is_replica { "" } else { ", so replication waits for it" };
+    let effect = match &pump.waiting_tables {
+        Some(tables) => format!(", so replication waits for {tables}"),
+        None if pump.is_replica => String::new(),
+        None => ", so replication waits for it".to_owned(),
+    };
     Some(format!("Pump {} does not answer{effect}. Start it again, or check the network.", pump.id))
 }
 

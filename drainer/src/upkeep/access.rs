@@ -60,6 +60,7 @@ impl Access {
         let Output::Database(destination) = &context.settings.destination else { return Ok(None) };
         let Some(source) = Source::of(context) else { return Ok(None) };
         let started_at = source.now().await?;
+        context.request_advance(started_at);
         let is_lagging = lag_detector(Arc::clone(context), started_at);
         let compare_pace = Pace::new(source.settings.compare_rate).giving_way(is_lagging);
         Ok(Some(Access {
@@ -131,6 +132,7 @@ impl Access {
 
     /// Waits until the destination has everything through `position`.
     pub(super) async fn wait_until_applied(&self, position: CommitTs) -> Result<(), Failure> {
+        self.context.request_advance(position);
         let mut last = self.context.applied_through();
         let mut moved_at = Instant::now();
         while last < position {

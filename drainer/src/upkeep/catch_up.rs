@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use binlog_catalog::{Event, Start};
+use binlog_catalog::{Event, FilterLists, Start};
 use binlog_database::Session;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
 use binlog_pull::{ConnectOptions, EventBatch, EventFilter, EventStream, Member, StreamOptions};
@@ -130,6 +130,7 @@ impl<'a> CatchUp<'a> {
             members,
             batch: EventBatch::default(),
         });
+        feed.stream.status().request_advance(through);
         Box::pin(self.apply(&mut feed.batch, through)).await?;
         while self.position < through {
             if !feed.batch.events.is_empty() {
@@ -182,13 +183,19 @@ impl<'a> CatchUp<'a> {
             table: exact_pattern(&self.table.table),
         };
         let tables = Some(TableSelection { do_tables: vec![table], ..TableSelection::default() });
+        // A leading `~` would turn a name into a regular expression.
+        let plain =
+            |name: &str| if name.starts_with('~') { exact_pattern(name) } else { name.to_owned() };
+        let do_tables = vec![(plain(&self.table.database), plain(&self.table.table))];
+        let needed_tables = FilterLists { do_tables, ..FilterLists::default() };
         let options = StreamOptions {
             connect: ConnectOptions { tls: settings.security.clone(), gzip: settings.gzip },
             schema_source: context.cluster.schema_source.clone(),
             cluster: context.cluster.id,
             after: self.position,
             selection: Some(Selection { tables, ..Selection::default() }),
-            needed_tables: Some(settings.event_filter.needed_tables()),
+            needed_tables: Some(needed_tables),
+            trims_after: context.reader_state.trims_after(),
             memory_budget: MEMORY_BUDGET,
             unknown_ddl: settings.unknown_ddl,
             spool_dir: Some(settings.data_dir.clone()),
@@ -228,12 +235,25 @@ impl Feed {
         // Release the memory of the last batch, for which the stream may be waiting.
         self.batch = EventBatch::default();
         loop {
-            if let Ok(batch) = timeout(MEMBERS_INTERVAL, self.stream.next()).await {
-                self.batch = batch.map_err(|error| Failure::Outdated(error.to_string()))?;
-                return Ok(());
+            let error = match timeout(MEMBERS_INTERVAL, self.stream.next()).await {
+                Ok(Ok(batch)) => {
+                    self.batch = batch;
+                    return Ok(());
+                }
+                Ok(Err(error)) => Some(error),
+                Err(_) => None,
+            };
+            // The table may have moved to a new pump.
+            if error.as_ref().is_some_and(binlog_pull::Error::is_lack_of_records)
+                && let Some(Err(why)) = access.context.discover_pumps().await
+            {
+                return Err(Failure::Transient(why));
             }
             if *access.context.members.lock() != self.members {
                 return Err(Failure::Transient("the pumps have changed".to_owned()));
+            }
+            if let Some(error) = error {
+                return Err(Failure::Outdated(error.to_string()));
             }
         }
     }

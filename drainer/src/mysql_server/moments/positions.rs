@@ -1,17 +1,13 @@
 //! Finds the place of a commit_ts in the files, once they have reached it.
 
-use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_formats::mysql_binlog::{FileReader, Point, file_numbers, find_last};
-use binlog_pull::{ConnectOptions, Member, PumpClient};
 use binlog_sink::mysql_binlog::Tail;
 use binlog_types::CommitTs;
-use futures::future::join_all;
-use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use super::moment::Moment;
@@ -24,13 +20,11 @@ const MAX_STANDSTILL: Duration = Duration::from_secs(60);
 pub(crate) struct Positions {
     context: Arc<Context>,
     dir: PathBuf,
-    /// By address.
-    pumps: Mutex<HashMap<String, PumpClient>>,
 }
 
 impl Positions {
     pub(crate) fn new(context: Arc<Context>, dir: PathBuf) -> Self {
-        Positions { context, dir, pumps: Mutex::default() }
+        Positions { context, dir }
     }
 
     /// Returns the point before which are exactly the transactions that `moment` sees.
@@ -39,15 +33,8 @@ impl Positions {
     }
 
     async fn find(&self, moment: &Moment) -> Result<Point, Failure> {
-        let hasten = async {
-            self.hasten_pumps(moment.at).await;
-            std::future::pending().await
-        };
-        let end = tokio::select! {
-            biased;
-            end = self.end_after(moment) => end?,
-            never = hasten => never,
-        };
+        self.context.request_advance(moment.at);
+        let end = self.end_after(moment).await?;
         if end.commit_ts <= moment.at {
             return Ok(end);
         }
@@ -87,36 +74,6 @@ impl Positions {
             "the binlog has not reached the present; the drainer waits for {}",
             self.context.waits_for()
         ))
-    }
-
-    /// An idle pump advances only every few seconds, unless a scan waits for it. One that captures
-    /// follows TiKV, and cannot be hastened.
-    async fn hasten_pumps(&self, at: CommitTs) {
-        let mut members = self.context.members.lock().clone();
-        members.retain(|member| !member.is_replica);
-        self.pumps.lock().retain(|host, _| members.iter().any(|member| member.host == *host));
-        let scans = join_all(members.iter().map(|member| self.begin_empty_scan(member, at))).await;
-        for error in scans.into_iter().filter_map(Result::err) {
-            tracing::debug!(%error, "cannot hasten a pump");
-        }
-    }
-
-    async fn begin_empty_scan(
-        &self,
-        pump: &Member,
-        at: CommitTs,
-    ) -> Result<(), binlog_pull::Error> {
-        let known = self.pumps.lock().get(&pump.host).cloned();
-        let client = match known {
-            Some(client) => client,
-            None => {
-                let Context { settings, cluster, .. } = &*self.context;
-                let options = ConnectOptions { tls: settings.security.clone(), gzip: false };
-                PumpClient::connect_with(&pump.id, &pump.host, cluster.id, &options).await?
-            }
-        };
-        self.pumps.lock().insert(pump.host.clone(), client.clone());
-        client.scan(at, Some(at), None, 0, MAX_STANDSTILL, &[]).await.map(drop)
     }
 }
 
