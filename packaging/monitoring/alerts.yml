@@ -118,7 +118,7 @@ groups:
             reason. Take a full backup now. Then repair the drainers' destinations, and start the drainers with the
             -accept-gap that their error names.
 
-      # Capturing pumps all report the same accident.
+      # Pumps that capture the same table report the same accident.
       - alert: BinlogAccident
         expr: |
           max by (cluster_id, table, accident, commit_ts, command) (

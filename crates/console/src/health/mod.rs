@@ -16,6 +16,7 @@ mod http;
 mod metrics;
 mod report;
 mod restore;
+mod selections;
 mod state;
 mod words;
 
@@ -28,7 +29,8 @@ pub use report::Report;
 pub use restore::{Restore, Verdict};
 pub use state::Restorable;
 pub use state::{
-    Answer, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Node, Pump, Server, State,
-    Tidb, TidbNode,
+    Answer, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, ExistingTables, Node, Pump,
+    Server, State, Tidb, TidbNode,
 };
+pub(crate) use words::first_few;
 pub use words::{counted, duration_text, time_text};

@@ -7,6 +7,7 @@ use binlog_types::{CommitTs, Range};
 use serde::Serialize;
 
 use crate::health::failure::Cause;
+use crate::health::selections::lacking_without;
 use crate::health::state::{Answer, Restorable, State};
 use crate::health::words::{duration_text, time_text};
 
@@ -95,6 +96,9 @@ impl Restore {
             }
             Answer::NotAsked => return Self::without_range(Verdict::No, why_not_asked(state)),
         };
+        if let Some(text) = unreadable_tables(state) {
+            return Self::without_range(Verdict::Partly, text);
+        }
         // Reparo cannot see which binlogs an original pump has. Narrow the ranges to the safe point
         // and the watermark that the doctor has read.
         let originals = state.pumps.iter().filter(|node| node.is_original());
@@ -142,6 +146,19 @@ impl Restore {
         self.verdict = Verdict::Partly;
         self.text = format!("{} {reason}", self.text);
     }
+}
+
+/// Names the tables that only pumps have which do not answer. Then no range has all tables.
+fn unreadable_tables(state: &State) -> Option<String> {
+    let down = state.pumps.iter().filter(|node| node.server.answer.given().is_none());
+    let sentences: String = down
+        .filter_map(|node| {
+            let tables = lacking_without(state, node, |_, _| true)?;
+            Some(format!("Without pump {}, reparo cannot read {tables}. ", node.entry.node_id))
+        })
+        .collect();
+    (state.captures() && !sentences.is_empty())
+        .then(|| format!("{sentences}The range of the other tables is not checked."))
 }
 
 fn why_not_asked(state: &State) -> String {

@@ -1,10 +1,12 @@
 //! What the parts of a cluster have answered.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::CapturedTables;
 use binlog_cli::shell_word;
-use binlog_cluster::{BinlogStatus, Hold, NodeStatus, TidbServer};
+use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
 use binlog_range::RangeFeed;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, Ts};
 use serde::Deserialize;
@@ -41,6 +43,8 @@ pub struct State {
     pub drainers: Vec<Node<Drainer>>,
     /// The ranges that reparo could restore. `NotAsked` if pumps that reparo needs did not answer.
     pub restorable: Answer<Restorable>,
+    /// The cluster's tables.
+    pub tables: ExistingTables,
     /// The flags with which binlogctl and reparo reach this cluster, quoted for a shell.
     pub cluster_flags: String,
     /// The file with the token that drainers want for an order. Empty: none is given.
@@ -68,7 +72,7 @@ impl State {
         Duration::from_millis(self.now.physical().saturating_sub(ts.physical()))
     }
 
-    /// Whether the pumps capture from TiKV, so that each has all changes.
+    /// Whether the pumps capture from TiKV, so that each has all changes of its tables.
     pub fn captures(&self) -> bool {
         !self.pumps.is_empty() && self.pumps.iter().all(|pump| pump.entry.captures())
     }
@@ -84,6 +88,15 @@ impl State {
     pub fn answering_pumps(&self) -> impl Iterator<Item = (&NodeStatus, &Pump)> {
         self.pumps.iter().filter_map(|node| Some((&node.entry, node.server.answer.given()?)))
     }
+}
+
+/// The tables of a cluster, without those of the system.
+#[derive(Clone, Debug, Default)]
+pub struct ExistingTables {
+    /// As (database, table), sorted. `NotAsked` if no pump has a selection, or none answers.
+    pub names: Answer<Arc<[(String, String)]>>,
+    /// When a pump was asked for them.
+    pub asked_at: Ts,
 }
 
 /// The result of a request to a server.
@@ -187,6 +200,8 @@ pub struct Pump {
     pub safe_point: CommitTs,
     /// When it began to record. For an original pump, when its process started.
     pub began_at: Ts,
+    /// Which tables it has captured, and when.
+    pub captured: CapturedTables,
     /// Its gaps.
     pub gaps: Vec<Gap>,
     /// The start_ts of its oldest unresolved prewrite.
@@ -208,6 +223,11 @@ pub struct Pump {
 }
 
 impl Pump {
+    /// Whether it records changes, and is not about to stop.
+    pub(crate) fn records(&self, entry: &NodeStatus) -> bool {
+        entry.state == NodeState::Online && self.refusal.is_none()
+    }
+
     /// The gaps that end above the safe point, and so lie in the retained history.
     pub fn retained_gaps(&self) -> impl Iterator<Item = &Gap> {
         self.gaps.iter().filter(|gap| gap.range.through > self.safe_point)

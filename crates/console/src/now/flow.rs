@@ -11,7 +11,7 @@ use super::samples::Sample;
 use super::summary::tone;
 use crate::health::{
     Answer, Disk, Drainer, Node, Pump, Report, Severity, State, TidbNode, counted, duration_text,
-    time_text,
+    first_few, time_text,
 };
 
 /// An unresolved prewrite is shown from this age on. A younger one is just a commit in progress.
@@ -143,6 +143,10 @@ fn pump_card(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
             },
         ),
     ];
+    if let Some(tables) = node.entry.captured_tables() {
+        let entries: Vec<_> = tables.split(',').map(|entry| entry.trim().to_owned()).collect();
+        lines.push(("Tables", html! { span title=(tables) { (first_few(&entries)) } }));
+    }
     if !pump.archive_lag.is_zero() {
         lines.push(("Archive", html! { (duration_text(pump.archive_lag)) " behind" }));
     }

@@ -51,7 +51,8 @@ impl Samples {
         if let Some((sample, _)) = newest.as_ref().filter(|(_, time)| time.elapsed() < MAX_AGE) {
             return sample.clone();
         }
-        let state = Arc::new(Box::pin(doctor.ask()).await);
+        let tables = newest.as_ref().map(|(sample, _)| sample.state.tables.clone());
+        let state = Arc::new(Box::pin(doctor.ask_again(tables.unwrap_or_default())).await);
         let sample = Sample { state, previous: newest.take().map(|(sample, _)| sample.state) };
         *newest = Some((sample.clone(), Instant::now()));
         sample

@@ -2,11 +2,13 @@
 //! concurrently, and opens the pumps as reparo would.
 //!
 //! `pump`, `drainer` and `tidb` each query one kind of server. They send their requests through
-//! `server`, which applies the deadline and the connection limit.
+//! `server`, which applies the deadline and the connection limit. `tables` fetches the names of the
+//! tables during the third step.
 
 mod drainer;
 mod pump;
 mod server;
+mod tables;
 mod tidb;
 
 use std::time::Duration;
@@ -25,7 +27,9 @@ use self::server::{Asker, clock_offset};
 use crate::health::certificate::expiries_in_file;
 use crate::health::failure::{Deadline, Failure};
 use crate::health::http::HttpClient;
-use crate::health::state::{Answer, ClusterTime, Node, Restorable, Server, State, TidbNode};
+use crate::health::state::{
+    Answer, ClusterTime, ExistingTables, Node, Restorable, Server, State, TidbNode,
+};
 
 /// How long each step may take. It leaves time to try a second member of PD if the first one is
 /// silent.
@@ -58,12 +62,17 @@ impl Doctor {
     /// Asks all nodes and servers. The [`State`] records a failure for each one that does not
     /// answer in time.
     pub async fn ask(&self) -> State {
+        self.ask_again(ExistingTables::default()).await
+    }
+
+    /// Like [`Doctor::ask`], but keeps the `tables` of an earlier state while they are recent.
+    pub(crate) async fn ask_again(&self, tables: ExistingTables) -> State {
         let asker = self.asker();
         let oracle = asker.deadline.limit(self.ask_oracle());
         let addresses = pd_addresses(self.pd_urls());
         let hosts = addresses.split_terminator(',');
         let pd = join_all(hosts.map(|host| asker.ask(host, "/version", |_| async { Ok(()) })));
-        let (oracle, pd, mut state) = join!(oracle, pd, Box::pin(self.ask_nodes()));
+        let (oracle, pd, mut state) = join!(oracle, pd, Box::pin(self.ask_nodes(tables)));
         if let Ok(oracle) = &oracle {
             state.now = Ts::compose(
                 state.now.physical().saturating_add_signed(oracle.clock.ahead_millis),
@@ -120,7 +129,7 @@ impl Doctor {
         })
     }
 
-    async fn ask_nodes(&self) -> State {
+    async fn ask_nodes(&self, earlier_tables: ExistingTables) -> State {
         let mut state = State::default();
         let entries = Deadline::after(self.timeout).limit(self.read_registry(&mut state)).await;
         let entries = entries.unwrap_or_else(|failure| {
@@ -148,7 +157,9 @@ impl Doctor {
         });
         (state.tidb, state.pumps, state.drainers) =
             join!(join_all(tidb), join_all(pumps), join_all(drainers));
-        state.restorable = self.ask_restorable(&state).await;
+        let asker = &self.asker();
+        let tables = Box::pin(tables::ask(asker, &state, earlier_tables));
+        (state.restorable, state.tables) = join!(self.ask_restorable(&state), tables);
         state
     }
 

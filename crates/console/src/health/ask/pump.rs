@@ -66,6 +66,7 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         return Err(Failure::other(format!("pump {} answers at this address", hello.node_id)));
     }
     let stats = client.stats().await.map_err(Failure::other)?;
+    let captured = client.captured_tables(&hello).await.map_err(Failure::other)?;
     // Only an online pump has to be ready. During a shutdown, it refuses prewrites on purpose.
     let is_online = hello.state == NodeState::Online.as_str();
     let paths: &[&str] = if is_online { &["/health", "/ready"] } else { &["/health"] };
@@ -108,6 +109,7 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         watermark: CommitTs::new(stats.watermark),
         safe_point: CommitTs::new(stats.safe_point),
         began_at,
+        captured: captured.beginning_after(CommitTs::new(hello.captured_after.unwrap_or(0))),
         gaps: stats.gaps.iter().map(Gap::from).collect(),
         oldest_unresolved: (stats.oldest_pending_ts != 0)
             .then_some(Ts::new(stats.oldest_pending_ts)),

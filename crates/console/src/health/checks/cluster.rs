@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use binlog_cluster::NodeState;
-
 use super::server::{check_certificate, check_clock, check_server, tls_advice};
 use crate::health::failure::Cause;
 use crate::health::finding::Severity::{Note, Problem, Warning};
@@ -101,9 +99,7 @@ fn check_pd(state: &State, all: &mut Vec<Finding>) {
 
 /// Checks that some pump records the changes.
 fn check_recording(state: &State, findings: &mut Findings<'_>) {
-    let is_recording = state
-        .answering_pumps()
-        .any(|(entry, pump)| entry.state == NodeState::Online && pump.refusal.is_none());
+    let is_recording = state.answering_pumps().any(|(entry, pump)| pump.records(entry));
     if state.pumps.is_empty() {
         findings.add(
             Problem,

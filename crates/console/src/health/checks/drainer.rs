@@ -3,12 +3,13 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use binlog_cluster::{NodeKind, NodeState};
+use binlog_cluster::{NodeKind, NodeState, NodeStatus};
 use binlog_types::{CommitTs, DoubtCause};
 
 use super::server::{check_node, offline_command};
 use crate::health::finding::Findings;
 use crate::health::finding::Severity::{Note, Problem, Warning};
+use crate::health::selections::{is_replaceable, purged_after};
 use crate::health::state::{Drainer, DrainerStatus, Node, State};
 use crate::health::words::{counted, duration_text, time_text};
 
@@ -86,12 +87,7 @@ fn check_retention(
     if_gone: &str,
     findings: &mut Findings<'_>,
 ) {
-    let purged: Vec<_> =
-        state.answering_pumps().filter(|(_, pump)| pump.safe_point > checkpoint).collect();
-    let replica_has_them = state.captures() && purged.len() < state.pumps.len();
-    if let Some((entry, pump)) = purged.first()
-        && !replica_has_them
-    {
+    if let Some((entry, pump)) = purged_after(state, checkpoint) {
         let deleted = time_text(pump.safe_point.ts());
         let read = time_text(checkpoint.ts());
         let text = format!(
@@ -193,19 +189,23 @@ fn check_tables(state: &State, drainer: &str, status: &DrainerStatus, findings: 
 }
 
 fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'_>) {
+    let unreachable_for = |pump: &NodeStatus| {
+        Duration::from_secs(status.unreachable.get(pump.node_id.as_str()).copied().unwrap_or(0))
+    };
+    let is_reached = |pump: &NodeStatus| unreachable_for(pump) <= MAX_UNREACHABLE;
     // A pump that the doctor cannot reach either has its own finding.
-    for (entry, _) in state.answering_pumps() {
-        let seconds = status.unreachable.get(entry.node_id.as_str()).copied().unwrap_or(0);
-        let unreachable_for = Duration::from_secs(seconds);
-        if unreachable_for > MAX_UNREACHABLE {
-            let time = duration_text(unreachable_for);
+    for node in state.pumps.iter().filter(|node| node.server.answer.given().is_some()) {
+        let entry = &node.entry;
+        if !is_reached(entry) {
+            let has_replica = is_replaceable(state, node, |other, _| is_reached(other));
+            let time = duration_text(unreachable_for(entry));
             let text = format!(
                 "It has not reached pump {} for {time}, although that pump runs.",
                 entry.node_id
             );
             let advice = format!("Check its network and its certificates for {}.", entry.host);
             findings.add(
-                if state.captures() { Warning } else { Problem },
+                if has_replica { Warning } else { Problem },
                 "pump-unreachable",
                 text,
                 advice,

@@ -1,12 +1,14 @@
 //! Derives findings from a [`State`]. The checks do no I/O, and read no clock.
 //!
 //! `cluster` checks the cluster as a whole. `tidb`, `pump` and `drainer` each check one node. All
-//! four use `server` for connections, clocks and certificates.
+//! four use `server` for connections, clocks and certificates. `tables` checks who captures each
+//! table.
 
 mod cluster;
 mod drainer;
 mod pump;
 mod server;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod tidb;
@@ -20,6 +22,7 @@ use crate::health::state::State;
 pub(crate) fn run(state: &State, restore: &Restore) -> Vec<Finding> {
     let mut all = Vec::new();
     cluster::check(state, restore, &mut all);
+    tables::check(state, &mut Findings { all: &mut all, subject: "cluster".to_owned() });
     for node in &state.tidb {
         let subject = format!("TiDB {}", node.entry.address());
         tidb::check(state, node, &mut Findings { all: &mut all, subject });

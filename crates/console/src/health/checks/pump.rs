@@ -9,6 +9,7 @@ use super::server::{check_node, offline_command};
 use crate::health::finding::Findings;
 use crate::health::finding::Severity::{self, Note, Problem, Warning};
 use crate::health::restore::MAX_WATERMARK_AGE;
+use crate::health::selections::{is_replaceable, others_have};
 use crate::health::state::{Disk, Node, Pump, State};
 use crate::health::words::{counted, duration_text, time_text};
 
@@ -19,13 +20,10 @@ const STUCK_AFTER: Duration = Duration::from_secs(600);
 const MAX_ARCHIVE_LAG: Duration = Duration::from_secs(7200);
 
 pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_>) {
-    // Readers need every pump, unless another one captures the same changes.
-    let has_replica = state.captures()
-        && state.answering_pumps().any(|(entry, pump)| {
-            entry.node_id != node.entry.node_id
-                && pump.refusal.is_none()
-                && state.age(pump.watermark.ts()) <= MAX_WATERMARK_AGE
-        });
+    // Readers need every pump, unless others capture the same changes.
+    let has_replica = is_replaceable(state, node, |_, pump| {
+        pump.refusal.is_none() && state.age(pump.watermark.ts()) <= MAX_WATERMARK_AGE
+    });
     let severity = if has_replica { Warning } else { Problem };
     let command = offline_command(state, NodeKind::Pump, &node.entry);
     let if_gone = if has_replica {
@@ -38,6 +36,8 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
         NodeState::Paused => {
             let effect = if has_replica {
                 "TiKV keeps old versions for it"
+            } else if node.entry.captured_tables().is_some() {
+                "Drainers and reparo wait for it if they read its tables"
             } else {
                 "Drainers and reparo wait for it"
             };
@@ -84,7 +84,7 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
         check_disk(disk, findings);
     }
     check_watermark(state, pump, severity, findings);
-    check_gaps(state, pump, findings);
+    check_gaps(state, node, pump, findings);
     if pump.archive_lag > MAX_ARCHIVE_LAG {
         let text = format!(
             "Its archive is {} behind. GC waits for it, so the disk fills up.",
@@ -124,10 +124,14 @@ fn check_watermark(state: &State, pump: &Pump, if_stuck: Severity, findings: &mu
 
 /// Reports the newest gap. After a day, which is enough to take a new backup, the problem becomes a
 /// warning.
-fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
+fn check_gaps(state: &State, node: &Node<Pump>, pump: &Pump, findings: &mut Findings<'_>) {
     let ranges = state.restorable.given().map_or(&[][..], |restorable| &restorable.ranges);
-    let replica_has =
-        |gap: &&Gap| state.captures() && ranges.iter().any(|range| range.covers(gap.range));
+    // A range can also be incomplete because of tables that this pump never had.
+    let replica_has = |gap: &&Gap| {
+        state.captures()
+            && (ranges.iter().any(|range| range.covers(gap.range))
+                || others_have(state, &node.entry, gap.range))
+    };
     let gaps: Vec<&Gap> = pump.retained_gaps().filter(|gap| !replica_has(gap)).collect();
     let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else {
         return;

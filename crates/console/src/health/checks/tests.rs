@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::{CapturedTables, TableList};
 use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
 use binlog_types::{ClusterId, CommitTs, DoubtCause, Gap, NodeId, Range, Ts};
 
@@ -276,4 +277,76 @@ fn trust_is_offered_only_for_a_table_that_is_not_set_aside() {
         let text = expect(&state, Verdict::Yes, &[(Problem, "in-doubt")]);
         assert_eq!(text.contains("binlogctl trust"), offers_trust, "{text}");
     }
+}
+
+/// A pump for each label, in a cluster with two tables in `shop` and twelve in `crm`.
+fn sharing(labels: &[&str]) -> State {
+    let pump = |(index, label): (usize, &&str)| {
+        let captured = CapturedTables::always(&TableList::from_label(Some(label)).unwrap());
+        let pump = Pump { watermark: ago(1), captured, ..Pump::default() };
+        let Node { entry, server } = node(&format!("p{index}"), pump);
+        Node { entry: entry.capturing().with_captured_tables(Some(label)), server }
+    };
+    let shop = ["big", "orders"].map(|table| ("shop".to_owned(), table.to_owned()));
+    let crm = (0..12).map(|number| ("crm".to_owned(), format!("t{number}")));
+    let mut state = State { pumps: labels.iter().enumerate().map(pump).collect(), ..healthy() };
+    state.tables.names = Answer::Given(crm.chain(shop).collect());
+    state
+}
+
+fn stop(pump: &mut Node<Pump>) {
+    pump.server.answer = Answer::Failed(Failure::new(Cause::Unreachable, "refused"));
+}
+
+#[test]
+fn tables_with_no_pump_or_one_are_named() {
+    let mut state = sharing(&["shop.*", "shop.big"]);
+    let text = expect(&state, Verdict::Yes, &[(Note, "tables-no-pump"), (Note, "tables-one-pump")]);
+    assert!(text.contains("No pump selects 12 tables: crm.t0, crm.t1,"), "{text}");
+    assert!(text.contains("crm.t9 and 2 more."), "{text}");
+    assert!(text.contains("Only pump p0 captures 1 table: shop.orders."), "{text}");
+    state.tables.names = Answer::Failed(Failure::new(Cause::TimedOut, "no answer"));
+    expect(&state, Verdict::Yes, &[(Note, "not-checked")]);
+}
+
+#[test]
+fn a_pump_that_is_down_is_a_problem_unless_others_have_all_its_tables() {
+    let mut state = sharing(&["all tables", "shop.big", "all tables, except shop.big"]);
+    expect(&state, Verdict::Yes, &[]);
+    stop(&mut state.pumps[0]);
+    let one_pump = (Note, "tables-one-pump");
+    expect(&state, Verdict::Yes, &[(Warning, "unreachable"), one_pump, one_pump]);
+    stop(&mut state.pumps[1]);
+    let down = (Problem, "unreachable");
+    let text =
+        expect(&state, Verdict::Partly, &[(Problem, "tables-stopped"), down, down, one_pump]);
+    assert!(text.contains("No working pump captures 1 table: shop.big."), "{text}");
+    assert!(text.contains("Bring back pump p0 or p1"), "{text}");
+}
+
+#[test]
+fn a_pump_with_other_tables_does_not_help_a_drainer() {
+    let mut state = sharing(&["shop.*", "shop.*", "crm.*", "crm.*"]);
+    state.drainers[0].entry.max_commit_ts = ago(40).as_i64();
+    let mut lose = |pump: usize| {
+        answer(&mut state.pumps[pump]).safe_point = ago(30);
+        let status = answer(&mut state.drainers[0]).status.as_mut().unwrap();
+        status.unreachable.insert(format!("p{pump}"), HOUR);
+        state.clone()
+    };
+    expect(&lose(2), Verdict::Yes, &[(Warning, "pump-unreachable")]);
+    let unreachable = (Problem, "pump-unreachable");
+    let text = expect(&lose(3), Verdict::Yes, &[(Problem, "purged"), unreachable, unreachable]);
+    assert!(text.contains("Pump p2 has deleted"), "{text}");
+}
+
+#[test]
+fn a_gap_counts_unless_a_pump_with_the_same_tables_fills_it() {
+    let mut state = sharing(&["shop.*", "shop.*", "crm.*", "crm.*"]);
+    for pump in &mut state.pumps[1..] {
+        answer(pump).gaps = vec![Gap::new(between(20, 10), "lost")];
+    }
+    state.restorable = restorable(&[between(DAY, 20), between(10, 1)]);
+    let text = expect(&state, Verdict::Partly, &[(Problem, "gap"), (Problem, "gap")]);
+    assert!(!text.contains("pump p1"), "{text}");
 }
