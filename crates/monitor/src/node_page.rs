@@ -59,6 +59,9 @@ impl Report {
             (false, false) => badge(Tone::Bad, "refused"),
         };
         let mut progress = vec![("Writes", source)];
+        if let Some(tables) = &pump.tables {
+            progress.push(("Tables", html! { (tables.replace(',', ", ")) }));
+        }
         progress.extend(self.position_facts("Watermark"));
         let mut history = Vec::new();
         if let Some(store) = &pump.store {

@@ -65,6 +65,8 @@ pub struct PumpReport {
     pub is_ready: bool,
     /// Whether it captures from TiKV.
     pub captures: bool,
+    /// The tables that it captures. None: all.
+    pub tables: Option<String>,
     /// How long store and archive together keep binlogs. None: for ever.
     pub retention: Option<Duration>,
     /// The end of an operator's hold.

@@ -89,6 +89,8 @@ pub(crate) fn current(context: &Context) -> Report {
         role: Role::Pump(PumpReport {
             is_ready: context.why_not_ready().is_none(),
             captures: settings.capture.is_some(),
+            tables: (!settings.captured_tables.is_all())
+                .then(|| settings.captured_tables.to_string()),
             retention: match &settings.archive {
                 Some(archive) => {
                     archive.retention.map(|retention| retention.max(settings.retention))

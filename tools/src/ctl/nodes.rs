@@ -34,6 +34,9 @@ pub(super) async fn list(
         nodes.iter().filter(|node| config.show_offline_nodes || node.state != NodeState::Offline)
     {
         tracing::info!(r#type = kind_name(kind), node = describe(node), "query node");
+        if let Some(tables) = node.captured_tables() {
+            tracing::info!(pump = %node.node_id, tables, "the pump captures these tables");
+        }
         if let Some(seconds) =
             silent_for(node, clock.unix_millis()).map(|silence| silence.as_secs())
         {
