@@ -15,7 +15,7 @@ const DURATION: u8 = 7;
 pub(crate) const VARINT: u8 = 8;
 pub(crate) const UVARINT: u8 = 9;
 pub(crate) const JSON: u8 = 10;
-const VECTOR: u8 = 20;
+pub(crate) const VECTOR: u8 = 20;
 const MAX: u8 = 250;
 
 const SIGN: u64 = 1 << 63;

@@ -125,7 +125,7 @@ fn string_len(body: &[u8]) -> Result<(usize, usize), CodecError> {
 }
 
 #[inline(always)]
-fn body_len(type_code: u8, rest: &[u8]) -> Result<usize, CodecError> {
+pub(crate) fn body_len(type_code: u8, rest: &[u8]) -> Result<usize, CodecError> {
     match type_code {
         OBJECT | ARRAY => match u32_at(rest, 4)? {
             ..HEADER => Err(invalid("an object or array is shorter than its header")),

@@ -9,7 +9,7 @@ mod bytes_key;
 pub(crate) mod datum;
 pub(crate) mod decimal;
 mod float;
-mod json;
+pub(crate) mod json;
 mod json_build;
 mod json_mysql;
 mod json_scalars;

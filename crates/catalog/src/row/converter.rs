@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use super::cast::cast;
 use super::decode::next_id;
-use super::format2::{self, datum_of_data};
+use super::format2::{self, put_datum};
+use super::image::Image;
 use super::text::{value_of_text, zero_value};
 use super::{NO_COLUMNS, ROW_ID, datum_of, value_of};
 use crate::codec::{CodecError, Datum, Reader};
@@ -28,6 +29,8 @@ pub struct RowConverter {
 #[derive(Debug)]
 struct StoredColumn {
     column: Column,
+    /// The id as a datum, which precedes the value in a binlog.
+    encoded_id: Vec<u8>,
     /// The value in rows that lack the column, if known.
     absent: Option<Datum>,
     /// The position of the new column, if a running MODIFY COLUMN has replaced this column.
@@ -45,8 +48,38 @@ pub struct ConvertedRow {
     pub split: Option<[Mutation; 2]>,
 }
 
-/// A decoded row, with one value for each of [`RowConverter::columns`].
-type Image = Vec<Option<Datum>>;
+/// The memory in which rows are converted one after the other, so that they need none of their own.
+#[derive(Debug, Default)]
+pub struct RowBuffer {
+    handle: Vec<Datum>,
+    /// [`ROW_ID`] as a datum, and then the datums of the handle.
+    row_id: Vec<u8>,
+    /// Where the handle begins in `row_id`.
+    handle_start: usize,
+    /// The images have a datum for each of [`RowConverter::columns`].
+    old: Image,
+    new: Image,
+}
+
+/// What has happened to a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum RowKind {
+    Delete,
+    Update,
+    Insert,
+}
+
+/// A converted change in a [`RowBuffer`].
+#[derive(Debug)]
+pub struct BufferedRow<'a> {
+    /// The kind of the change. An update can also be encoded as a delete and an insert.
+    pub kind: RowKind,
+    /// Whether this is an update of a unique value.
+    pub changes_unique_value: bool,
+    converter: &'a RowConverter,
+    buffer: &'a RowBuffer,
+}
 
 impl RowConverter {
     /// Creates a converter for the rows of `table`.
@@ -73,7 +106,10 @@ impl RowConverter {
             let replaces = |new: &&Column| {
                 new.public && new.id != column.id && new.name.eq_ignore_ascii_case(&column.name)
             };
+            let mut encoded_id = Vec::new();
+            Datum::Int(column.id).encode(&mut encoded_id);
             StoredColumn {
+                encoded_id,
                 absent: absent_datum(column),
                 replacement: table.columns.iter().find(replaces).and_then(position),
                 // A generated column may depend on any other.
@@ -111,113 +147,99 @@ impl RowConverter {
         old: Option<Bytes>,
         new: Option<Bytes>,
     ) -> Result<Option<ConvertedRow>, Error> {
-        let handle = self.decode_handle(handle)?;
-        let decode = |row: Option<Bytes>| row.map(|row| self.decode_row(&handle, row)).transpose();
-        let (mutation, split) = match (decode(old)?, decode(new)?) {
-            (None, None) => return Ok(None),
-            (None, Some(new)) => (self.insert(&handle, &new), None),
-            (Some(old), None) => (self.delete(&handle, &old), None),
-            (Some(mut old), Some(mut new)) => {
-                let mut changes_visible_value = false;
-                let mut changes_unique_value = false;
-                for ((old, new), stored) in old.iter_mut().zip(&mut new).zip(&self.columns) {
-                    changes_visible_value |= old != new && stored.column.public;
-                    changes_unique_value |= old != new && stored.affects_unique_index;
-                    // Both halves of an update must have the same columns.
-                    if old.is_none() {
-                        old.clone_from(new);
-                    } else if new.is_none() {
-                        new.clone_from(old);
-                    }
-                }
-                if !changes_visible_value {
-                    return Ok(None);
-                }
-                let mut out = Vec::with_capacity(estimated_len(&old) + estimated_len(&new));
-                self.encode_with_row_id(&handle, &old, &mut out);
-                self.encode_with_row_id(&handle, &new, &mut out);
-                let split = changes_unique_value
-                    .then(|| [self.delete(&handle, &old), self.insert(&handle, &new)]);
-                (Mutation::Update(out.into()), split)
+        let mut buffer = RowBuffer::default();
+        let row = buffer.convert(self, handle, old.as_deref(), new.as_deref())?;
+        Ok(row.map(|row| {
+            let split = || [RowKind::Delete, RowKind::Insert].map(|kind| row.mutation(kind));
+            ConvertedRow {
+                mutation: row.mutation(row.kind),
+                split: row.changes_unique_value.then(split),
             }
-        };
-        Ok(Some(ConvertedRow { mutation, split }))
+        }))
     }
 
     /// Reads one signed integer column from a stored row. Returns `None` if the row has no such
     /// value.
     pub fn integer(&self, handle: &[u8], row: Bytes, column_id: i64) -> Option<i64> {
-        let image = self.decode_row(&self.decode_handle(handle).ok()?, row).ok()?;
-        match image.get(self.columns.iter().position(|stored| stored.column.id == column_id)?)? {
-            Some(Datum::Int(number)) => Some(*number),
+        let mut buffer = RowBuffer::default();
+        buffer.convert(self, handle, None, Some(&row)).ok()?;
+        let at = self.columns.iter().position(|stored| stored.column.id == column_id)?;
+        match buffer.new.decoded(at)? {
+            Datum::Int(number) => Some(number),
             _ => None,
         }
     }
 
-    fn decode_handle(&self, handle: &[u8]) -> Result<Vec<Datum>, Error> {
+    fn decode_handle(&self, handle: &[u8], datums: &mut Vec<Datum>) -> Result<(), Error> {
+        datums.clear();
         if !self.is_common_handle {
             let bytes = handle
                 .try_into()
                 .map_err(|_| Error::row("the row's key does not end with an integer"))?;
             // With the sign bit inverted, negative numbers sort before positive ones.
-            return Ok(vec![Datum::Int((u64::from_be_bytes(bytes) ^ 1 << 63) as i64)]);
+            datums.push(Datum::Int((u64::from_be_bytes(bytes) ^ 1 << 63) as i64));
+            return Ok(());
         }
         let mut reader = Reader::new(Bytes::copy_from_slice(handle));
-        let decode = |_| match Datum::decode(&mut reader)? {
-            Datum::Duration(nanos) => Ok(Datum::Int(nanos)),
-            datum => Ok(datum),
-        };
-        self.key_columns.iter().map(decode).collect()
+        for _ in &self.key_columns {
+            datums.push(match Datum::decode(&mut reader)? {
+                Datum::Duration(nanos) => Datum::Int(nanos),
+                datum => datum,
+            });
+        }
+        Ok(())
     }
 
-    fn decode_row(&self, handle: &[Datum], row: Bytes) -> Result<Image, Error> {
-        let mut image: Image = vec![None; self.columns.len()];
+    fn read_row(&self, handle: &[Datum], row: &[u8], image: &mut Image) -> Result<(), Error> {
+        image.reset(self.columns.len());
         let position =
             |id: i64| self.columns.binary_search_by_key(&id, |stored| stored.column.id).ok();
         if row.first() == Some(&format2::FORMAT_BYTE) {
-            format2::for_each_column(&row, |id, data| {
+            format2::for_each_column(row, |id, data| {
                 let Some(at) = position(id) else { return Ok(()) };
                 let column = &self.columns[at].column;
-                let datum = data.map_or(Ok(Datum::Null), |data| datum_of_data(data, &column.ty));
-                image[at] = Some(
-                    datum
-                        .map_err(|source| Error::Column { column: column.name.clone(), source })?,
-                );
-                Ok::<(), Error>(())
+                let Some(data) = data else {
+                    image.set(at, |out| Datum::Null.encode(out));
+                    return Ok(());
+                };
+                let put = image.set(at, |out| put_datum(data, &column.ty, out));
+                put.map_err(|source| Error::Column { column: column.name.clone(), source })
             })?;
         } else {
-            let mut reader = Reader::new(row);
+            let mut reader = Reader::new(Bytes::copy_from_slice(row));
             while let Some(id) = next_id(&mut reader)? {
                 let datum = Datum::decode(&mut reader)?;
                 if let Some(at) = position(id) {
-                    image[at] = Some(datum);
+                    image.set(at, |out| datum.encode(out));
                 }
             }
         }
         // Fill the key columns from the handle. A value in the row takes precedence, because the
         // handle then holds only a sort key.
         for (at, datum) in self.key_columns.iter().zip(handle) {
-            let Some(at) = *at else { continue };
+            let Some(at) = at.filter(|at| image.get(*at).is_none()) else { continue };
             let is_unsigned = !self.is_common_handle && self.columns[at].column.ty.is_unsigned();
-            image[at].get_or_insert_with(|| match datum {
-                Datum::Int(number) if is_unsigned => Datum::UInt(*number as u64),
-                datum => datum.clone(),
+            image.set(at, |out| match datum {
+                Datum::Int(number) if is_unsigned => Datum::UInt(*number as u64).encode(out),
+                datum => datum.encode(out),
             });
         }
         for (at, stored) in self.columns.iter().enumerate() {
-            if image[at].is_none() {
-                image[at] =
-                    self.value_of_replacement(stored, &image).or_else(|| stored.absent.clone());
+            if image.get(at).is_none() {
+                let replaced = self.value_of_replacement(stored, image);
+                if let Some(datum) = replaced.as_ref().or(stored.absent.as_ref()) {
+                    image.set(at, |out| datum.encode(out));
+                }
             }
         }
-        Ok(image)
+        Ok(())
     }
 
     /// Converts the value of the column that has replaced `stored` back to the old type.
     fn value_of_replacement(&self, stored: &StoredColumn, image: &Image) -> Option<Datum> {
         let at = stored.replacement?;
         let new = &self.columns[at].column;
-        let value = value_of(image[at].clone().unwrap_or(Datum::Null), &new.ty);
+        let value = value_of(image.decoded(at).unwrap_or(Datum::Null), &new.ty);
         let converted = value.and_then(|value| {
             datum_of(&cast(&value, new, &stored.column, None)?, &stored.column.ty)
         });
@@ -227,50 +249,109 @@ impl RowConverter {
         };
         converted.inspect_err(warn).ok()
     }
+}
 
-    fn insert(&self, handle: &[Datum], image: &Image) -> Mutation {
-        let mut out = Vec::with_capacity(estimated_len(image));
-        handle.iter().for_each(|datum| datum.encode(&mut out));
-        if image.iter().all(Option::is_none) {
-            out.push(NO_COLUMNS);
+impl RowBuffer {
+    /// Like [`RowConverter::convert`], but lets the caller encode the row where it needs it.
+    ///
+    /// # Errors
+    /// When the handle or a row cannot be decoded.
+    pub fn convert<'a>(
+        &'a mut self,
+        converter: &'a RowConverter,
+        handle: &[u8],
+        old: Option<&[u8]>,
+        new: Option<&[u8]>,
+    ) -> Result<Option<BufferedRow<'a>>, Error> {
+        converter.decode_handle(handle, &mut self.handle)?;
+        self.row_id.clear();
+        Datum::Int(ROW_ID).encode(&mut self.row_id);
+        self.handle_start = self.row_id.len();
+        self.handle.iter().for_each(|datum| datum.encode(&mut self.row_id));
+        if let Some(old) = old {
+            converter.read_row(&self.handle, old, &mut self.old)?;
         }
-        self.encode(image, &mut out);
-        Mutation::Insert(out.into())
-    }
-
-    fn delete(&self, handle: &[Datum], image: &Image) -> Mutation {
-        let mut out = Vec::with_capacity(estimated_len(image));
-        self.encode_with_row_id(handle, image, &mut out);
-        Mutation::Delete(out.into())
-    }
-
-    fn encode_with_row_id(&self, handle: &[Datum], image: &Image, out: &mut Vec<u8>) {
-        self.encode(image, out);
-        if let ([], [row_id]) = (self.key_columns.as_slice(), handle) {
-            Datum::Int(ROW_ID).encode(out);
-            row_id.encode(out);
+        if let Some(new) = new {
+            converter.read_row(&self.handle, new, &mut self.new)?;
         }
-    }
-
-    fn encode(&self, image: &Image, out: &mut Vec<u8>) {
-        for (stored, datum) in self.columns.iter().zip(image) {
-            if let Some(datum) = datum {
-                Datum::Int(stored.column.id).encode(out);
-                datum.encode(out);
+        let kind = match (old, new) {
+            (None, None) => return Ok(None),
+            (None, Some(_)) => RowKind::Insert,
+            (Some(_), None) => RowKind::Delete,
+            (Some(_), Some(_)) => RowKind::Update,
+        };
+        let mut changes_unique_value = false;
+        if kind == RowKind::Update {
+            let mut changes_visible_value = false;
+            for (at, stored) in converter.columns.iter().enumerate() {
+                // Both halves of an update must have the same columns.
+                match (self.old.get(at), self.new.get(at)) {
+                    (old, new) if old == new => continue,
+                    (None, Some(new)) => self.old.set(at, |out| out.extend_from_slice(new)),
+                    (Some(old), None) => self.new.set(at, |out| out.extend_from_slice(old)),
+                    _ => {}
+                }
+                changes_visible_value |= stored.column.public;
+                changes_unique_value |= stored.affects_unique_index;
+            }
+            if !changes_visible_value {
+                return Ok(None);
             }
         }
+        Ok(Some(BufferedRow { kind, changes_unique_value, converter, buffer: self }))
     }
 }
 
-/// Estimates the encoded size of an image, to preallocate its buffer. Growing the buffer would cost
-/// more than the encoding.
-fn estimated_len(image: &Image) -> usize {
-    let len = |datum: &Option<Datum>| match datum {
-        Some(Datum::Bytes(bytes)) => bytes.len(),
-        Some(Datum::Json(json)) => json.body.len(),
-        _ => 0,
-    };
-    16 * (image.len() + 1) + image.iter().map(len).sum::<usize>()
+impl BufferedRow<'_> {
+    /// How many bytes [`BufferedRow::encode`] appends.
+    pub fn encoded_len(&self, kind: RowKind) -> usize {
+        let mut len = 0;
+        self.for_each_part(kind, |part| len += part.len());
+        len
+    }
+
+    /// Appends the row as a binlog has it. Only an update may be encoded as another `kind`.
+    pub fn encode(&self, kind: RowKind, out: &mut Vec<u8>) {
+        self.for_each_part(kind, |part| out.extend_from_slice(part));
+    }
+
+    fn mutation(&self, kind: RowKind) -> Mutation {
+        let mut out = Vec::with_capacity(self.encoded_len(kind));
+        self.encode(kind, &mut out);
+        match kind {
+            RowKind::Delete => Mutation::Delete(out.into()),
+            RowKind::Update => Mutation::Update(out.into()),
+            RowKind::Insert => Mutation::Insert(out.into()),
+        }
+    }
+
+    fn for_each_part(&self, kind: RowKind, mut each: impl FnMut(&[u8])) {
+        debug_assert!(kind == self.kind || self.kind == RowKind::Update);
+        let RowBuffer { handle, row_id, handle_start, old, new } = self.buffer;
+        let images: &[&Image] = match kind {
+            RowKind::Delete => &[old],
+            RowKind::Update => &[old, new],
+            RowKind::Insert => &[new],
+        };
+        if kind == RowKind::Insert {
+            each(&row_id[*handle_start..]);
+            if new.is_empty() {
+                each(&[NO_COLUMNS]);
+            }
+        }
+        let has_row_id = self.converter.key_columns.is_empty() && handle.len() == 1;
+        for image in images {
+            for (at, stored) in self.converter.columns.iter().enumerate() {
+                if let Some(datum) = image.get(at) {
+                    each(&stored.encoded_id);
+                    each(datum);
+                }
+            }
+            if has_row_id && kind != RowKind::Insert {
+                each(row_id);
+            }
+        }
+    }
 }
 
 /// The value that TiDB reads if a stored row lacks the column.
@@ -291,7 +372,7 @@ pub(crate) fn stored_bytes(row: &Bytes, column_id: i64) -> Result<Option<Bytes>,
     if row.first() == Some(&format2::FORMAT_BYTE) {
         format2::for_each_column(row, |id, data| {
             if id == column_id {
-                found = data;
+                found = data.map(|data| row.slice_ref(data));
             }
             Ok::<(), Error>(())
         })?;

@@ -8,9 +8,7 @@
 //! Column ids are u8 and end offsets u16; in large rows, both are u32. Numbers are little-endian.
 //! Ids are sorted within the not-null and the null group.
 
-use bytes::Bytes;
-
-use crate::codec::{CodecError, Datum, JsonBinary, Reader};
+use crate::codec::{CodecError, Datum, Reader, datum, decimal, json, put_varint};
 use crate::{ColumnType, Value, tp};
 
 /// The first byte of a row in this format.
@@ -19,22 +17,23 @@ const LARGE: u8 = 1;
 
 /// Calls `each` with the id and the data of each column. NULLs have no data.
 pub(crate) fn for_each_column<E: From<CodecError>>(
-    row: &Bytes,
-    mut each: impl FnMut(i64, Option<Bytes>) -> Result<(), E>,
+    row: &[u8],
+    mut each: impl FnMut(i64, Option<&[u8]>) -> Result<(), E>,
 ) -> Result<(), E> {
-    let mut reader = Reader::new(row.clone());
-    let head: [u8; 6] = reader.array()?;
+    let head = part(row, 0, 6)?;
     if head[0] != FORMAT_BYTE {
         return Err(CodecError::invalid(format!("unknown row format {:#04x}", head[0])).into());
     }
     let large = head[1] & LARGE != 0;
     let not_null = usize::from(u16::from_le_bytes([head[2], head[3]]));
     let null = usize::from(u16::from_le_bytes([head[4], head[5]]));
-    let ids = read_numbers(row, &mut reader, not_null + null, if large { 4 } else { 1 })?;
-    let mut ends = read_numbers(row, &mut reader, not_null, if large { 4 } else { 2 })?;
-    let data = row.slice(reader.position()..);
+    let (id_width, end_width) = if large { (4, 4) } else { (1, 2) };
+    let ids = part(row, head.len(), (not_null + null) * id_width)?;
+    let ends = part(row, head.len() + ids.len(), not_null * end_width)?;
+    let data = &row[head.len() + ids.len() + ends.len()..];
+    let mut ends = numbers(ends, end_width);
     let mut start = 0;
-    for id in ids {
+    for id in numbers(ids, id_width) {
         let Some(end) = ends.next() else {
             each(id as i64, None)?;
             continue;
@@ -46,56 +45,64 @@ pub(crate) fn for_each_column<E: From<CodecError>>(
             ))
             .into());
         }
-        each(id as i64, Some(data.slice(start..end)))?;
+        each(id as i64, Some(&data[start..end]))?;
         start = end;
     }
     Ok(())
 }
 
-fn read_numbers<'a>(
-    row: &'a [u8],
-    reader: &mut Reader,
-    count: usize,
-    width: usize,
-) -> Result<impl Iterator<Item = usize> + use<'a>, CodecError> {
-    let start = reader.position();
-    reader.slice(count * width)?;
-    Ok(row[start..reader.position()]
-        .chunks_exact(width)
-        .map(|c| c.iter().rev().fold(0, |v, b| v << 8 | usize::from(*b))))
+fn part(bytes: &[u8], at: usize, wanted: usize) -> Result<&[u8], CodecError> {
+    match bytes.get(at..).and_then(|rest| rest.get(..wanted)) {
+        Some(part) => Ok(part),
+        None => Err(CodecError::Truncated { at, wanted }),
+    }
+}
+
+fn numbers(bytes: &[u8], width: usize) -> impl Iterator<Item = usize> {
+    bytes.chunks(width).map(|c| c.iter().rev().fold(0, |v, b| v << 8 | usize::from(*b)))
 }
 
 /// Decodes a column's value.
-pub(crate) fn value_of_data(data: Bytes, ty: &ColumnType) -> Result<Value, CodecError> {
-    super::value_of(datum_of_data(data, ty)?, ty)
+pub(crate) fn value_of_data(data: &[u8], ty: &ColumnType) -> Result<Value, CodecError> {
+    let mut encoded = Vec::new();
+    put_datum(data, ty, &mut encoded)?;
+    super::value_of(Datum::decode(&mut Reader::new(encoded.into()))?, ty)
 }
 
-/// Converts a column's data to the datum that TiDB's old row format has for it.
-pub(super) fn datum_of_data(data: Bytes, ty: &ColumnType) -> Result<Datum, CodecError> {
-    if ty.is_integer() && ty.is_unsigned() {
-        return Ok(Datum::UInt(unsigned(&data)?));
-    }
-    Ok(match ty.tp {
+/// Appends the datum that TiDB's old row format has for a column's data.
+pub(super) fn put_datum(data: &[u8], ty: &ColumnType, out: &mut Vec<u8>) -> Result<(), CodecError> {
+    let mut put_with_flag = |flag: u8, len: usize| {
+        out.push(flag);
+        part(data, 0, len).map(|data| out.extend_from_slice(data))
+    };
+    match ty.tp {
+        _ if ty.is_integer() && ty.is_unsigned() => Datum::UInt(unsigned(data)?).encode(out),
         tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::DURATION => {
-            Datum::Int(signed(&data)?)
+            Datum::Int(signed(data)?).encode(out)
         }
-        tp::FLOAT | tp::DOUBLE => datum_with_flag(5, &data)?,
-        tp::NEW_DECIMAL => datum_with_flag(6, &data)?,
         tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP | tp::ENUM | tp::SET | tp::BIT => {
-            Datum::UInt(unsigned(&data)?)
+            Datum::UInt(unsigned(data)?).encode(out)
         }
-        tp::JSON => Datum::Json(JsonBinary::decode(&mut Reader::new(data))?),
-        tp::VECTOR_FLOAT32 => Datum::Vector(data),
-        _ => Datum::Bytes(data),
-    })
-}
-
-/// Decodes a float or decimal. It has the same form as in a datum, but without the flag byte.
-fn datum_with_flag(flag: u8, data: &[u8]) -> Result<Datum, CodecError> {
-    let mut bytes = Vec::with_capacity(data.len() + 1);
-    bytes.push(flag);
-    bytes.extend_from_slice(data);
-    Datum::decode(&mut Reader::new(bytes.into()))
+        tp::FLOAT | tp::DOUBLE => {
+            let bits = unsigned(part(data, 0, 8)?)?.swap_bytes();
+            Datum::Float(datum::decode_sortable_float(bits)).encode(out);
+        }
+        tp::NEW_DECIMAL => {
+            let head = part(data, 0, 2)?;
+            put_with_flag(datum::DECIMAL, 2 + decimal::binary_size(head[0], head[1])?)?;
+        }
+        tp::JSON => {
+            let body_len = json::body_len(part(data, 0, 1)?[0], &data[1..])?;
+            put_with_flag(datum::JSON, body_len.saturating_add(1))?;
+        }
+        tp::VECTOR_FLOAT32 => put_with_flag(datum::VECTOR, data.len())?,
+        _ => {
+            out.push(datum::BYTES);
+            put_varint(out, data.len() as i64);
+            out.extend_from_slice(data);
+        }
+    }
+    Ok(())
 }
 
 fn unsigned(data: &[u8]) -> Result<u64, CodecError> {
@@ -114,12 +121,13 @@ fn signed(data: &[u8]) -> Result<i64, CodecError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bytes::Bytes;
     use proptest::prelude::*;
 
     fn columns(row: &[u8]) -> Result<Vec<(i64, Option<Bytes>)>, CodecError> {
         let mut out = Vec::new();
-        for_each_column(&Bytes::copy_from_slice(row), |id, data| {
-            out.push((id, data));
+        for_each_column(row, |id, data| {
+            out.push((id, data.map(Bytes::copy_from_slice)));
             Ok::<_, CodecError>(())
         })?;
         Ok(out)
@@ -138,14 +146,29 @@ mod tests {
         );
         let large = [0x80, 1, 1, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 0xff];
         assert_eq!(columns(&large).unwrap(), [(256, Some(Bytes::from_static(&[0xff])))]);
-        assert_eq!(
-            value_of_data(Bytes::from_static(&[0xff]), &ColumnType::bigint()).unwrap(),
-            Value::Int(-1)
-        );
-        assert_eq!(
-            value_of_data(Bytes::from_static(&[0x2c, 1]), &ColumnType::int()).unwrap(),
-            Value::Int(300)
-        );
+        assert_eq!(value_of_data(&[0xff], &ColumnType::bigint()).unwrap(), Value::Int(-1));
+        assert_eq!(value_of_data(&[0x2c, 1], &ColumnType::int()).unwrap(), Value::Int(300));
+    }
+
+    #[test]
+    fn floats_decimals_and_json_get_their_flag_and_must_be_whole() {
+        let digits = decimal::encode_decimal("-12.5", 12, 2).unwrap();
+        let text = json::JsonBinary { type_code: 0x0c, body: Bytes::from_static(b"\x02ab") };
+        for (tp, datum) in [
+            (tp::DOUBLE, Datum::Float(-1.5)),
+            (tp::NEW_DECIMAL, Datum::Decimal { precision: 12, scale: 2, digits }),
+            (tp::JSON, Datum::Json(text)),
+        ] {
+            let ty = ColumnType { tp, ..ColumnType::int() };
+            let mut expected = Vec::new();
+            datum.encode(&mut expected);
+            let mut out = Vec::new();
+            put_datum(&expected[1..], &ty, &mut out).unwrap();
+            assert_eq!(out, expected);
+            for end in 1..expected.len() {
+                assert!(put_datum(&expected[1..end], &ty, &mut out).is_err(), "{datum:?} {end}");
+            }
+        }
     }
 
     proptest! {

@@ -16,6 +16,7 @@ mod convert;
 mod converter;
 mod decode;
 mod format2;
+mod image;
 mod partition_loss;
 mod partitioning;
 mod plan;
@@ -25,7 +26,7 @@ mod usual_form;
 
 pub(crate) use convert::{datum_of, value_of};
 pub(crate) use converter::stored_bytes;
-pub use converter::{ConvertedRow, RowConverter};
+pub use converter::{BufferedRow, ConvertedRow, RowBuffer, RowConverter, RowKind};
 pub(crate) use partition_loss::PartitionLoss;
 pub use partitioning::Partitioning;
 pub(crate) use plan::Plan;

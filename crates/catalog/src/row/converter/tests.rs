@@ -102,6 +102,21 @@ fn rows_keep_their_old_shape_while_a_column_is_converted() {
     assert_eq!(decoded(&before, &converted.unwrap().unwrap().mutation), expected);
 }
 
+#[test]
+fn a_buffer_keeps_nothing_of_an_earlier_row() {
+    let converter = RowConverter::new(&table(), None);
+    let full = stored(&[(2, Datum::Int(1)), (3, Datum::Int(2))]);
+    let images = [full, None, stored(&[(3, Datum::Int(3))]), Some(vec![NO_COLUMNS].into())];
+    let mut buffer = RowBuffer::default();
+    for old in &images {
+        for new in &images {
+            let row = buffer.convert(&converter, HANDLE, old.as_deref(), new.as_deref()).unwrap();
+            let alone = converter.convert(HANDLE, old.clone(), new.clone()).unwrap();
+            assert_eq!(row.map(|row| row.mutation(row.kind)), alone.map(|row| row.mutation));
+        }
+    }
+}
+
 proptest! {
     #[test]
     fn no_bytes_make_it_panic(handle: Vec<u8>, mut row: Vec<u8>, is_format2: bool) {

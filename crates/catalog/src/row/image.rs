@@ -1,0 +1,47 @@
+//! The datums of a row, already encoded for a binlog.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::codec::{Datum, Reader};
+
+/// Encoded datums by their position. It keeps its memory from one row to the next.
+#[derive(Debug, Default)]
+pub(super) struct Image {
+    bytes: Vec<u8>,
+    /// Where each datum is in `bytes`. Empty for a missing one, because a datum has a flag byte.
+    datums: Vec<Range<usize>>,
+}
+
+impl Image {
+    /// Starts again with `count` missing datums.
+    pub(super) fn reset(&mut self, count: usize) {
+        self.bytes.clear();
+        self.datums.clear();
+        self.datums.resize(count, 0..0);
+    }
+
+    /// Sets a datum to what `encode` appends.
+    #[inline]
+    pub(super) fn set<T>(&mut self, at: usize, encode: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+        let start = self.bytes.len();
+        let result = encode(&mut self.bytes);
+        self.datums[at] = start..self.bytes.len();
+        result
+    }
+
+    #[inline]
+    pub(super) fn get(&self, at: usize) -> Option<&[u8]> {
+        Some(&self.bytes[self.datums[at].clone()]).filter(|datum| !datum.is_empty())
+    }
+
+    pub(super) fn decoded(&self, at: usize) -> Option<Datum> {
+        Datum::decode(&mut Reader::new(Bytes::copy_from_slice(self.get(at)?))).ok()
+    }
+
+    /// Whether all datums are missing.
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+}
