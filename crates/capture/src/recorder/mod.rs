@@ -19,6 +19,7 @@ use std::io;
 use std::path::PathBuf;
 
 use binlog_catalog::comment_tidb_clauses;
+use binlog_catalog::internals::RowBuffer;
 use binlog_catalog::meta::{JOB_TABLE_ID, MAX_GLOBAL_ID, Notice, sequence_of_key};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
@@ -59,6 +60,7 @@ pub(crate) struct Recorder {
     pub(crate) early_jobs: EarlyJobs,
     /// The transaction whose changes are being read.
     open: Option<OpenTransaction>,
+    row_buffer: RowBuffer,
     /// Finished records that have not been returned completely.
     ready: VecDeque<ReadyRecord>,
     /// The identity of the last finished record.
@@ -98,6 +100,7 @@ impl Recorder {
             schema,
             early_jobs,
             open: None,
+            row_buffer: RowBuffer::default(),
             ready: VecDeque::new(),
             last_id: None,
             keys_added_by: None,
@@ -225,17 +228,18 @@ impl Recorder {
                     }
                     return Ok(());
                 };
-                let row = target.converter.convert(
+                let row = self.row_buffer.convert(
+                    &target.converter,
                     handle,
-                    images.old.map(Bytes::from),
-                    images.new.map(Bytes::from),
+                    images.old.as_deref(),
+                    images.new.as_deref(),
                 );
                 let row = row.map_err(Error::undecodable(
                     || format!("a row of {}", target.name),
                     id.commit_ts,
                 ))?;
                 let Some(row) = row else { return Ok(()) };
-                let added = open.rows.add(target.id, row, &self.directory);
+                let added = open.rows.add(target.id, &row, &self.directory);
                 added.map_err(|source| self.file_error(source))
             }
         }

@@ -9,7 +9,10 @@ use bytes::{Buf as _, Bytes};
 #[derive(Debug, Default)]
 pub(super) struct Payload {
     pieces: VecDeque<Piece>,
-    len: u64,
+    /// The bytes in `pieces`.
+    pieces_len: u64,
+    /// The bytes after the pieces. Most payloads have no others.
+    pub(super) tail: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -19,40 +22,37 @@ enum Piece {
 }
 
 impl From<Vec<u8>> for Payload {
-    fn from(bytes: Vec<u8>) -> Self {
-        let mut payload = Payload::default();
-        payload.push(bytes);
-        payload
+    fn from(tail: Vec<u8>) -> Self {
+        Payload { tail, ..Payload::default() }
     }
 }
 
 impl Payload {
     /// How many bytes have not been taken yet.
     pub(super) fn len(&self) -> u64 {
-        self.len
-    }
-
-    pub(super) fn push(&mut self, bytes: impl Into<Bytes>) {
-        let bytes = bytes.into();
-        if !bytes.is_empty() {
-            self.len += bytes.len() as u64;
-            self.pieces.push_back(Piece::Memory(bytes));
-        }
+        self.pieces_len + self.tail.len() as u64
     }
 
     pub(super) fn push_span(&mut self, span: Span) {
-        self.len += span.len();
+        self.end_tail();
+        self.pieces_len += span.len();
         self.pieces.push_back(Piece::File(span));
     }
 
-    pub(super) fn append(&mut self, other: Payload) {
-        self.len += other.len;
-        self.pieces.extend(other.pieces);
+    fn end_tail(&mut self) {
+        if !self.tail.is_empty() {
+            self.pieces_len += self.tail.len() as u64;
+            self.pieces.push_back(Piece::Memory(std::mem::take(&mut self.tail).into()));
+        }
     }
 
     /// Removes the first `max_bytes`, or all bytes if there are fewer.
     pub(super) fn take(&mut self, max_bytes: usize) -> io::Result<Bytes> {
-        let wanted = self.len.min(max_bytes as u64) as usize;
+        if self.pieces.is_empty() && self.tail.len() <= max_bytes {
+            return Ok(std::mem::take(&mut self.tail).into());
+        }
+        self.end_tail();
+        let wanted = self.pieces_len.min(max_bytes as u64) as usize;
         let mut out = Vec::with_capacity(wanted);
         while out.len() < wanted
             && let Some(piece) = self.pieces.front_mut()
@@ -75,7 +75,7 @@ impl Payload {
                 self.pieces.pop_front();
             }
         }
-        self.len -= wanted as u64;
+        self.pieces_len -= wanted as u64;
         Ok(out.into())
     }
 }

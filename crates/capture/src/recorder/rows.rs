@@ -7,21 +7,24 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use binlog_catalog::ConvertedRow;
-use binlog_catalog::encode::Mutation;
-use binlog_disk::Spool;
+use binlog_catalog::internals::{BufferedRow, RowKind};
+use binlog_disk::{Span, Spool};
 use binlog_proto::binlog::MutationType;
 use binlog_types::{SchemaVersion, TableId};
-use prost::encoding::{WireType, encode_key, encode_varint};
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, int64, key_len};
 
 use super::payload::Payload;
 
 /// Above this many bytes, the rows move to a temporary file.
 const MEMORY_BYTES: usize = 8 << 20;
-/// The kinds of changes, in the order in which they are applied, and the fields of `TableMutation`
-/// that have their rows.
-const KINDS: [(MutationType, u32); 3] =
-    [(MutationType::DeleteRow, 6), (MutationType::Update, 3), (MutationType::Insert, 2)];
+/// The kinds of changes, in the order in which they are applied.
+const KINDS: [(RowKind, MutationType); 3] = [
+    (RowKind::Delete, MutationType::DeleteRow),
+    (RowKind::Update, MutationType::Update),
+    (RowKind::Insert, MutationType::Insert),
+];
+/// What an update becomes when it is split.
+const SPLIT: [RowKind; 2] = [RowKind::Delete, RowKind::Insert];
 /// `ddl_job_id` and `ddl_schema_state` of a `PrewriteBody`, both 0.
 const NO_DDL: &[u8] = &[7 << 3, 0, 8 << 3, 0];
 
@@ -36,9 +39,9 @@ pub(super) struct TransactionRows {
 /// The fields of a `TableMutation`. Protocol buffers allow the three lists of rows to be mixed.
 #[derive(Debug, Default)]
 struct TableRows {
-    in_file: Payload,
+    in_file: Vec<Span>,
     in_memory: Vec<u8>,
-    /// The number of rows of each of the [`KINDS`].
+    /// The number of rows by their [`RowKind`].
     counts: [usize; 3],
     unique_updates: UniqueUpdates,
 }
@@ -51,9 +54,10 @@ struct TableRows {
 enum UniqueUpdates {
     #[default]
     None,
+    /// The row in both forms, as encoded fields.
     One {
-        update: Mutation,
-        split: [Mutation; 2],
+        update: Vec<u8>,
+        split: Vec<u8>,
     },
     Several,
 }
@@ -62,24 +66,15 @@ impl TransactionRows {
     pub(super) fn add(
         &mut self,
         table: TableId,
-        row: ConvertedRow,
+        row: &BufferedRow<'_>,
         directory: &Path,
     ) -> io::Result<()> {
         let rows = self.tables.entry(table).or_default();
         let before = rows.in_memory.len();
-        match row.split {
-            None => rows.push(&row.mutation),
-            Some(split) => {
-                match std::mem::replace(&mut rows.unique_updates, UniqueUpdates::Several) {
-                    UniqueUpdates::None => {
-                        rows.unique_updates = UniqueUpdates::One { update: row.mutation, split }
-                    }
-                    UniqueUpdates::One { split: first, .. } => {
-                        first.iter().chain(&split).for_each(|row| rows.push(row))
-                    }
-                    UniqueUpdates::Several => split.iter().for_each(|row| rows.push(row)),
-                }
-            }
+        if row.changes_unique_value {
+            rows.push_unique_update(row);
+        } else {
+            rows.push(row, row.kind);
         }
         self.memory += rows.in_memory.len() - before;
         if self.memory > MEMORY_BYTES { self.spool(directory) } else { Ok(()) }
@@ -88,68 +83,107 @@ impl TransactionRows {
     fn spool(&mut self, directory: &Path) -> io::Result<()> {
         let spool = self.spool.get_or_insert_with(|| Spool::new(directory));
         for rows in self.tables.values_mut().filter(|rows| !rows.in_memory.is_empty()) {
-            rows.in_file.push_span(spool.append(&std::mem::take(&mut rows.in_memory))?);
+            rows.in_file.push(spool.append(&std::mem::take(&mut rows.in_memory))?);
         }
         self.memory = 0;
         Ok(())
     }
 
     /// Returns the record's payload, an encoded `PrewriteBody`. `None`: there are no rows.
-    pub(super) fn finish(self, version: SchemaVersion) -> Option<Payload> {
+    pub(super) fn finish(mut self, version: SchemaVersion) -> Option<Payload> {
         if self.tables.is_empty() {
             return None;
         }
-        let mut value = Payload::from(number_field(1, version.0));
-        for (id, rows) in self.tables {
-            append_message(&mut value, 2, rows.finish(id));
+        let mut value_len = int64::encoded_len(1, &version.0) as u64;
+        for (id, rows) in &mut self.tables {
+            rows.finish();
+            value_len += field_len(2, rows.encoded_len(*id));
         }
-        let mut body = Payload::default();
-        append_message(&mut body, 5, value);
-        body.push(NO_DDL);
+        let len = field_len(5, value_len) as usize + NO_DDL.len();
+        let mut body =
+            Payload::from(Vec::with_capacity(if self.spool.is_none() { len } else { 0 }));
+        put_field_head(5, value_len, &mut body.tail);
+        int64::encode(1, &version.0, &mut body.tail);
+        for (id, rows) in self.tables {
+            put_field_head(2, rows.encoded_len(id), &mut body.tail);
+            int64::encode(1, &id.0, &mut body.tail);
+            rows.in_file.into_iter().for_each(|span| body.push_span(span));
+            body.tail.extend_from_slice(&rows.in_memory);
+        }
+        body.tail.extend_from_slice(NO_DDL);
         Some(body)
     }
 }
 
 impl TableRows {
-    fn push(&mut self, mutation: &Mutation) {
-        let (kind, row) = match mutation {
-            Mutation::Delete(row) => (0, row),
-            Mutation::Update(row) => (1, row),
-            Mutation::Insert(row) => (2, row),
-        };
-        self.counts[kind] += 1;
+    fn push(&mut self, row: &BufferedRow<'_>, kind: RowKind) {
+        self.counts[kind as usize] += 1;
         // Room for a small transaction, so that the buffer need not grow row by row.
         if self.in_memory.is_empty() {
-            self.in_memory.reserve((16 * row.len()).min(8 << 10));
+            self.in_memory.reserve((16 * row.encoded_len(kind)).min(8 << 10));
         }
-        prost::encoding::bytes::encode(KINDS[kind].1, row, &mut self.in_memory);
+        put_row(row, kind, &mut self.in_memory);
     }
 
-    fn finish(mut self, id: TableId) -> Payload {
+    fn push_unique_update(&mut self, row: &BufferedRow<'_>) {
+        match std::mem::replace(&mut self.unique_updates, UniqueUpdates::Several) {
+            UniqueUpdates::None => {
+                let mut update = Vec::new();
+                let mut split = Vec::new();
+                put_row(row, RowKind::Update, &mut update);
+                SPLIT.into_iter().for_each(|kind| put_row(row, kind, &mut split));
+                self.unique_updates = UniqueUpdates::One { update, split };
+                return;
+            }
+            UniqueUpdates::One { split, .. } => self.push_encoded(&split, &SPLIT),
+            UniqueUpdates::Several => {}
+        }
+        SPLIT.into_iter().for_each(|kind| self.push(row, kind));
+    }
+
+    fn push_encoded(&mut self, fields: &[u8], kinds: &[RowKind]) {
+        kinds.iter().for_each(|kind| self.counts[*kind as usize] += 1);
+        self.in_memory.extend_from_slice(fields);
+    }
+
+    /// Adds the fields that had to wait for the last row.
+    fn finish(&mut self) {
         if let UniqueUpdates::One { update, .. } = std::mem::take(&mut self.unique_updates) {
-            self.push(&update);
+            self.push_encoded(&update, &[RowKind::Update]);
         }
         // The field `sequence` has the kind of each change.
-        for ((kind, _), count) in KINDS.into_iter().zip(self.counts) {
-            self.in_memory.extend(std::iter::repeat_n([7 << 3, kind as u8], count).flatten());
+        for (kind, number) in KINDS {
+            let count = self.counts[kind as usize];
+            self.in_memory.extend(std::iter::repeat_n([7 << 3, number as u8], count).flatten());
         }
-        let mut mutation = Payload::from(number_field(1, id.0));
-        mutation.append(self.in_file);
-        mutation.push(self.in_memory);
-        mutation
+    }
+
+    fn encoded_len(&self, id: TableId) -> u64 {
+        let in_file: u64 = self.in_file.iter().map(Span::len).sum();
+        in_file + (int64::encoded_len(1, &id.0) + self.in_memory.len()) as u64
     }
 }
 
-fn number_field(field: u32, number: i64) -> Vec<u8> {
-    let mut out = Vec::with_capacity(11);
-    prost::encoding::int64::encode(field, &number, &mut out);
-    out
+/// Appends a row as a field of `TableMutation`.
+fn put_row(row: &BufferedRow<'_>, kind: RowKind, out: &mut Vec<u8>) {
+    let field = match kind {
+        RowKind::Insert => 2,
+        RowKind::Update => 3,
+        RowKind::Delete => 6,
+    };
+    let len = row.encoded_len(kind) as u64;
+    out.reserve(field_len(field, len) as usize);
+    put_field_head(field, len, out);
+    row.encode(kind, out);
 }
 
-fn append_message(out: &mut Payload, field: u32, message: Payload) {
-    let mut head = Vec::with_capacity(11);
-    encode_key(field, WireType::LengthDelimited, &mut head);
-    encode_varint(message.len(), &mut head);
-    out.push(head);
-    out.append(message);
+/// Begins a field whose content has `len` bytes.
+fn put_field_head(field: u32, len: u64, out: &mut Vec<u8>) {
+    encode_key(field, WireType::LengthDelimited, out);
+    encode_varint(len, out);
+}
+
+/// The length of such a field with its head.
+fn field_len(field: u32, len: u64) -> u64 {
+    (key_len(field) + encoded_len_varint(len)) as u64 + len
 }
