@@ -8,33 +8,64 @@
 //! sorted runs to temporary files, and merges the runs when it reads.
 
 use std::cmp::{Ordering, Reverse};
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io;
 
 use binlog_types::{CommitTs, RecordId};
 
-use crate::change::{Change, Images};
+use crate::change::Change;
 use crate::spool::{SortedRun, SpoolFile};
+
+/// The memory that a transaction takes in addition to its changes.
+const TRANSACTION_BYTES: usize = 256;
 
 #[derive(Debug, Default)]
 pub(crate) struct Assembly {
-    in_memory: BTreeMap<(RecordId, Box<[u8]>), Images>,
+    in_memory: BTreeMap<RecordId, Transaction>,
     memory: usize,
     /// The spilled runs, as a min-heap by their first change.
     runs: BinaryHeap<Reverse<Run>>,
     last_run_number: u64,
 }
 
+/// The changes of a transaction, at least one. A region sends them mostly in the order of their
+/// keys, so they are sorted only when they are read.
+#[derive(Debug, Default)]
+struct Transaction {
+    changes: VecDeque<Change>,
+    needs_sort: bool,
+    /// The memory of all changes that were added. It counts until the last one is taken.
+    memory: usize,
+}
+
+impl Transaction {
+    /// The changes in the order of their keys. Of duplicates, the first one stays.
+    fn sorted(&mut self) -> &mut VecDeque<Change> {
+        if std::mem::take(&mut self.needs_sort) {
+            let mut changes = Vec::from(std::mem::take(&mut self.changes));
+            changes.sort_by(|a, b| a.key.cmp(&b.key));
+            changes.dedup_by(|a, b| a.key == b.key);
+            self.changes = changes.into();
+        }
+        &mut self.changes
+    }
+}
+
 impl Assembly {
     /// Adds a change. Ignores a duplicate, because a new subscription repeats changes.
     pub(crate) fn add(&mut self, change: Change) {
-        let Change { transaction, key, images } = change;
-        let memory = images.memory(&key);
-        if let Entry::Vacant(entry) = self.in_memory.entry((transaction, key)) {
-            entry.insert(images);
-            self.memory += memory;
+        let transaction = match self.in_memory.last_entry() {
+            Some(last) if *last.key() == change.transaction => last.into_mut(),
+            _ => self.in_memory.entry(change.transaction).or_default(),
+        };
+        let mut memory = change.images.memory(&change.key);
+        match transaction.changes.back() {
+            Some(last) => transaction.needs_sort |= last.key >= change.key,
+            None => memory += TRANSACTION_BYTES,
         }
+        transaction.changes.push_back(change);
+        transaction.memory += memory;
+        self.memory += memory;
     }
 
     /// Adds a sorted run. If an earlier run has the same change, the images of the new run win.
@@ -44,14 +75,14 @@ impl Assembly {
     }
 
     /// Whether a change is in memory. Does not search the spilled runs.
-    pub(crate) fn contains(&self, transaction: RecordId, key: &[u8]) -> bool {
-        self.in_memory.contains_key(&(transaction, key.into()))
+    pub(crate) fn contains(&mut self, transaction: RecordId, key: &[u8]) -> bool {
+        let Some(transaction) = self.in_memory.get_mut(&transaction) else { return false };
+        transaction.sorted().binary_search_by_key(&key, |change| &change.key).is_ok()
     }
 
     pub(crate) fn writes_in_memory(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.in_memory
-            .iter()
-            .filter_map(|((_, key), images)| Some((&**key, images.new.as_deref()?)))
+        let changes = self.in_memory.values().flat_map(|transaction| &transaction.changes);
+        changes.filter_map(|change| Some((&*change.key, change.images.new.as_deref()?)))
     }
 
     /// The bytes of memory that the changes take.
@@ -62,9 +93,8 @@ impl Assembly {
     /// Moves all changes from memory to a temporary file.
     pub(crate) fn spool(&mut self, file: &mut SpoolFile) -> io::Result<()> {
         self.memory = 0;
-        let changes = std::mem::take(&mut self.in_memory).into_iter();
-        let changes =
-            changes.map(|((transaction, key), images)| Change { transaction, key, images });
+        let transactions = std::mem::take(&mut self.in_memory).into_values();
+        let changes = transactions.flat_map(|mut transaction| std::mem::take(transaction.sorted()));
         if let Some(run) = file.write(changes)? {
             self.add_run(run);
         }
@@ -88,24 +118,21 @@ impl Assembly {
     }
 
     fn take_first(&mut self, resolved: CommitTs) -> io::Result<Option<Change>> {
-        let in_memory =
-            self.in_memory.first_key_value().map(|((transaction, key), _)| (*transaction, &**key));
         let in_runs = self.runs.peek().map(|Reverse(next)| sort_key(next.run.first()));
-        let is_in_runs = match (in_memory, in_runs) {
-            (Some(in_memory), Some(in_runs)) => in_runs < in_memory,
-            (in_memory, _) => in_memory.is_none(),
-        };
-        let first = if is_in_runs { in_runs } else { in_memory };
-        if first.is_none_or(|(transaction, _)| transaction.commit_ts > resolved) {
-            return Ok(None);
+        let in_runs = in_runs.filter(|(transaction, _)| transaction.commit_ts <= resolved);
+        if let Some(mut first) = self.in_memory.first_entry()
+            && first.key().commit_ts <= resolved
+        {
+            let changes = first.get_mut().sorted();
+            if in_runs.is_none_or(|in_runs| sort_key(&changes[0]) <= in_runs) {
+                let change = changes.pop_front();
+                if changes.is_empty() {
+                    self.memory -= first.remove().memory;
+                }
+                return Ok(change);
+            }
         }
-        if is_in_runs {
-            return self.take_first_of_runs();
-        }
-        Ok(self.in_memory.pop_first().map(|((transaction, key), images)| {
-            self.memory -= images.memory(&key);
-            Change { transaction, key, images }
-        }))
+        if in_runs.is_some() { self.take_first_of_runs() } else { Ok(None) }
     }
 
     fn take_first_of_runs(&mut self) -> io::Result<Option<Change>> {
@@ -155,6 +182,7 @@ mod tests {
     use binlog_types::StartTs;
 
     use super::*;
+    use crate::change::Images;
 
     fn change(commit_ts: u64, start_ts: u64, key: &str, new: Option<&str>) -> Change {
         let transaction =

@@ -15,9 +15,9 @@ use crate::coverage::{Action, Coverage, EndReason, Region};
 use crate::error::Error;
 use crate::key_range::{KeyFilter, KeyRange};
 use crate::matching::{Matching, Mismatch};
+use crate::message::{BadRow, FeedMessage, next_row};
 use crate::spool::SpoolFile;
-use binlog_proto::cdcpb::event::{Event as Body, LogType, Row, row::OpType};
-use binlog_proto::cdcpb::{self, ChangeDataEvent};
+use binlog_proto::cdcpb::{self, event::LogType};
 
 /// Turns what TiKV sends into committed changes, and says what to request from TiKV and PD.
 ///
@@ -64,10 +64,13 @@ struct Subscribed {
 
 impl ChangeFeed {
     /// Reads the changes above `after` in `ranges`, which must be sorted and must not overlap.
+    ///
+    /// # Panics
+    /// If the start or the end of a range is not an encoded key.
     pub fn new(ranges: Vec<KeyRange>, after: CommitTs, limit: MemoryLimit) -> Self {
         ChangeFeed {
-            coverage: Coverage::new(ranges.clone(), after),
-            filter: KeyFilter::new(ranges),
+            filter: KeyFilter::new(&ranges),
+            coverage: Coverage::new(ranges, after),
             subscribed: BTreeMap::new(),
             assembly: Assembly::default(),
             limit,
@@ -117,23 +120,21 @@ impl ChangeFeed {
     pub fn receive(
         &mut self,
         store: u64,
-        message: ChangeDataEvent,
+        message: impl Into<FeedMessage>,
         now: Duration,
     ) -> Result<(), Error> {
+        let message: FeedMessage = message.into();
         for event in message.events {
             // A store may still send changes after it has ended the subscription.
             let Some(subscribed) = self.subscribed.get_mut(&event.region_id) else { continue };
             if subscribed.request_id != event.request_id {
                 continue;
             }
-            match event.event {
-                Some(Body::Entries(entries)) => {
-                    self.add_rows(event.region_id, &entries.entries, now)?
-                }
-                Some(Body::Error(error)) => {
-                    self.subscription_ended(store, event.region_id, error, now)?
-                }
-                None => {}
+            for entries in &event.entries {
+                self.add_rows(event.region_id, entries, now)?;
+            }
+            if let Some(error) = event.error {
+                self.subscription_ended(store, event.region_id, *error, now)?;
             }
         }
         if let Some(resolved) = message.resolved_ts {
@@ -199,22 +200,23 @@ impl ChangeFeed {
 
     /// If the changes take too much memory, moves some of them to a temporary file.
     fn limit_memory(&mut self) -> io::Result<()> {
-        // Committed changes and open prewrites each get half of the limit.
-        let max_bytes = self.limit.max_bytes / 2;
+        // Open prewrites get up to half of the limit, and committed changes get what they leave.
+        let max_open = self.limit.max_bytes / 2;
         let mut open: Vec<&mut Matching> =
             self.subscribed.values_mut().map(|s| &mut s.matching).collect();
         let mut open_bytes: usize = open.iter().map(|matching| matching.memory()).sum();
-        if self.assembly.memory() <= max_bytes && open_bytes <= max_bytes {
+        let max_committed = self.limit.max_bytes - open_bytes.min(max_open);
+        if self.assembly.memory() <= max_committed && open_bytes <= max_open {
             return Ok(());
         }
         let mut file = SpoolFile::create(&self.limit.directory)?;
-        if self.assembly.memory() > max_bytes {
+        if self.assembly.memory() > max_committed {
             self.assembly.spool(&mut file)?;
         }
-        if open_bytes > max_bytes {
+        if open_bytes > max_open {
             open.sort_by_key(|matching| Reverse(matching.memory()));
             for matching in open {
-                if open_bytes <= max_bytes / 2 {
+                if open_bytes <= max_open / 2 {
                     break;
                 }
                 let before = matching.memory();
@@ -225,28 +227,36 @@ impl ChangeFeed {
         Ok(())
     }
 
-    fn add_rows(&mut self, region: u64, rows: &[Row], now: Duration) -> Result<(), Error> {
+    fn add_rows(&mut self, region: u64, mut entries: &[u8], now: Duration) -> Result<(), Error> {
         let Some(Subscribed { matching, .. }) = self.subscribed.get_mut(&region) else {
             return Ok(());
         };
-        // The empty rows of TiKV have no start_ts.
-        let start_ts = rows.iter().map(|row| row.start_ts).find(|ts| *ts != 0).unwrap_or(u64::MAX);
-        self.coverage.changes_arrived(region, StartTs::new(start_ts), now);
-        for row in rows {
-            // `LogType::Unknown` (0) passes this check, because TiKV sends empty rows with it.
-            if LogType::try_from(row.r#type).is_err() || OpType::try_from(row.op_type).is_err() {
-                return Err(Error::UnknownChange {
-                    region,
-                    kind: row.r#type,
-                    operation: row.op_type,
-                });
+        let mut has_noted_arrival = false;
+        let reason = loop {
+            let row = match next_row(&mut entries) {
+                Ok(Some(row)) => row,
+                Ok(None) => {
+                    if !has_noted_arrival {
+                        self.coverage.changes_arrived(region, StartTs::new(u64::MAX), now);
+                    }
+                    return Ok(());
+                }
+                Err(BadRow::Unknown { kind, operation }) => {
+                    return Err(Error::UnknownChange { region, kind, operation });
+                }
+                Err(error) => break error.to_string(),
+            };
+            // The empty rows of TiKV have no start_ts.
+            if !has_noted_arrival && row.start_ts != 0 {
+                has_noted_arrival = true;
+                self.coverage.changes_arrived(region, StartTs::new(row.start_ts), now);
             }
-            let matched = if row.r#type() == LogType::Initialized {
+            let matched = if row.kind == LogType::Initialized {
                 self.coverage.scan_ended(region, now);
                 matching.end_scan(&mut self.assembly)
-            } else if self.filter.matches(&row.key) {
+            } else if self.filter.matches(row.key) {
                 self.unmeasured_bytes += row.key.len() + row.value.len() + row.old_value.len();
-                matching.add(row, &mut self.assembly)
+                matching.add(&row, &mut self.assembly)
             } else {
                 Ok(())
             };
@@ -255,14 +265,12 @@ impl ChangeFeed {
                 Err(Mismatch::LateCommit { transaction, resolved }) => {
                     return Err(Error::LateCommit { region, transaction, resolved });
                 }
-                Err(mismatch) => {
-                    tracing::warn!(region, reason = %mismatch, "subscribing a region again");
-                    self.subscribed.remove(&region);
-                    self.coverage.resubscribe(region, now);
-                    return Ok(());
-                }
+                Err(mismatch) => break mismatch.to_string(),
             }
-        }
+        };
+        tracing::warn!(region, %reason, "subscribing a region again");
+        self.subscribed.remove(&region);
+        self.coverage.resubscribe(region, now);
         Ok(())
     }
 

@@ -1,5 +1,7 @@
 //! Ranges of TiDB's keys, in the encoding of region boundaries.
 
+use std::ops::Range;
+
 use binlog_catalog::codec::{Reader, decode_bytes_key, encode_bytes_key};
 use binlog_proto::metapb;
 use bytes::Bytes;
@@ -74,32 +76,33 @@ fn encode(key: &[u8]) -> Bytes {
 /// Selects the keys of rows and schema objects in certain ranges.
 #[derive(Debug)]
 pub(crate) struct KeyFilter {
-    /// Sorted, and without overlaps.
-    ranges: Vec<KeyRange>,
-    /// Reused for each key.
-    encoded: Vec<u8>,
+    /// Sorted, without overlaps, and not encoded. The encoding keeps the order of keys.
+    ranges: Vec<Range<Vec<u8>>>,
 }
 
 impl KeyFilter {
-    pub(crate) fn new(ranges: Vec<KeyRange>) -> Self {
-        KeyFilter { ranges, encoded: Vec::new() }
+    pub(crate) fn new(ranges: &[KeyRange]) -> Self {
+        let mut filter = KeyFilter { ranges: Vec::new() };
+        filter.add(ranges);
+        filter
     }
 
     pub(crate) fn add(&mut self, ranges: &[KeyRange]) {
-        self.ranges.extend_from_slice(ranges);
+        for range in ranges {
+            let (start, end) = range.decode().expect("a wanted range lies between encoded keys");
+            self.ranges.push(start..end);
+        }
         self.ranges.sort_by(|a, b| a.start.cmp(&b.start));
     }
 
     /// Whether to read this key, which is not encoded. Skips index entries, because they only
     /// repeat what is in the rows.
-    pub(crate) fn matches(&mut self, key: &[u8]) -> bool {
+    pub(crate) fn matches(&self, key: &[u8]) -> bool {
         if key.first() == Some(&b't') && key.get(9..11) == Some(b"_i") {
             return false;
         }
-        self.encoded.clear();
-        encode_bytes_key(&mut self.encoded, key);
-        let next = self.ranges.partition_point(|range| range.start <= self.encoded);
-        next.checked_sub(1).is_some_and(|last| self.ranges[last].end > self.encoded)
+        let next = self.ranges.partition_point(|range| range.start.as_slice() <= key);
+        next.checked_sub(1).is_some_and(|last| self.ranges[last].end.as_slice() > key)
     }
 }
 
@@ -109,7 +112,7 @@ mod tests {
 
     #[test]
     fn the_filter_takes_rows_and_schema_objects_but_no_index_entries() {
-        let mut filter = KeyFilter::new(everything());
+        let filter = KeyFilter::new(&everything());
         let key = |separator: &[u8]| {
             [b"t\x80\0\0\0\0\0\0\x05", separator, b"\x80\0\0\0\0\0\0\x01"].concat()
         };
@@ -123,9 +126,9 @@ mod tests {
                 && !filter.matches(b"")
         );
 
-        let mut filter = KeyFilter::new(vec![KeyRange::of_table(4), KeyRange::of_table(6)]);
+        let filter = KeyFilter::new(&[KeyRange::of_table(4), KeyRange::of_table(6)]);
         assert!(!filter.matches(&key(b"_r")));
-        let mut filter = KeyFilter::new(vec![KeyRange::of_table(5)]);
+        let filter = KeyFilter::new(&[KeyRange::of_table(5)]);
         assert!(filter.matches(&key(b"_r")) && !filter.matches(b"mDB:1"));
     }
 

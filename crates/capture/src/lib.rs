@@ -25,6 +25,7 @@ mod key_range;
 mod lock_resolver;
 mod locks;
 mod matching;
+mod message;
 mod recorder;
 mod schema;
 mod spool;
@@ -43,6 +44,7 @@ pub use lock_resolver::resolve_locks;
 pub use locks::{
     AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus,
 };
+pub use message::FeedMessage;
 pub use recorder::Batch;
 pub use schema::Reach;
 pub use store_stream::{Method, StoreStream};

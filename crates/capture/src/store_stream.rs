@@ -4,15 +4,18 @@ use binlog_types::ClusterId;
 use futures::stream::{self, Stream, TryStreamExt as _};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::client::Grpc;
 use tonic::codec::CompressionEncoding;
+use tonic::codegen::http::uri::PathAndQuery;
 use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request as Call, Response, Status};
 
 use crate::coverage::Request;
-use binlog_proto::cdcpb::change_data_client::ChangeDataClient;
+use crate::message::FeedMessage;
+use binlog_proto::SizedCodec;
 use binlog_proto::cdcpb::change_data_request::{Deregister, Register, Request as RequestKind};
-use binlog_proto::cdcpb::{ChangeDataEvent, ChangeDataRequest, ExtraOp, Header};
+use binlog_proto::cdcpb::{ChangeDataRequest, ExtraOp, Header};
 
 /// TiKV asks for TiCDC's version. To clients from 4.0.8 on, TiKV sends one resolved timestamp for
 /// many regions.
@@ -44,24 +47,27 @@ impl StoreStream {
         channel: impl Future<Output = Result<Channel, Status>> + Send + 'static,
         cluster: ClusterId,
         method: Method,
-    ) -> (Self, impl Stream<Item = Result<ChangeDataEvent, Status>> + Send + 'static) {
+    ) -> (Self, impl Stream<Item = Result<FeedMessage, Status>> + Send + 'static) {
         let (requests, receiver) = unbounded_channel();
         let mut call = Call::new(UnboundedReceiverStream::new(receiver));
         // TiKV answers only after the first request, so do not wait for the answer here.
         let answer = async move {
-            let mut client = ChangeDataClient::new(channel.await?)
+            let mut client = Grpc::new(channel.await?)
                 // One message has all changes of a command, whatever their size.
                 .max_decoding_message_size(usize::MAX)
                 .accept_compressed(CompressionEncoding::Gzip)
                 .accept_compressed(CompressionEncoding::Deflate);
-            let answer = match method {
+            let path = match method {
                 Method::V2 => {
                     let features = MetadataValue::from_static("stream-multiplexing");
                     call.metadata_mut().insert("features", features);
-                    client.event_feed_v2(call).await
+                    "/cdcpb.ChangeData/EventFeedV2"
                 }
-                Method::V1 => client.event_feed(call).await,
+                Method::V1 => "/cdcpb.ChangeData/EventFeed",
             };
+            client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+            let codec = SizedCodec::<ChangeDataRequest, FeedMessage>::default();
+            let answer = client.streaming(call, PathAndQuery::from_static(path), codec).await;
             answer.map(Response::into_inner)
         };
         (StoreStream { requests, method, cluster }, stream::once(answer).try_flatten())

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cluster::{PdClient, ROLLBACK_AFTER, TikvClient};
-use binlog_proto::cdcpb::ChangeDataEvent;
 use binlog_types::CommitTs;
 use futures::StreamExt as _;
 use prost::Message as _;
@@ -21,6 +20,7 @@ use crate::change_feed::ChangeFeed;
 use crate::coverage::{Action, Region};
 use crate::error::Error;
 use crate::lock_resolver::resolve_locks;
+use crate::message::FeedMessage;
 use crate::store_stream::{Method, StoreStream};
 
 /// How many bytes of messages may wait in the queue. Above this, TiKV has to wait.
@@ -36,7 +36,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// stream can be ignored.
 #[derive(Debug)]
 enum Input {
-    Message { store: u64, stream: u64, message: ChangeDataEvent, permit: OwnedSemaphorePermit },
+    Message { store: u64, stream: u64, message: FeedMessage, permit: OwnedSemaphorePermit },
     StreamEnded { store: u64, stream: u64, status: Status },
     Regions(Vec<Region>),
     Locks { region: u64, any_alive: Result<bool, binlog_cluster::Error> },

@@ -24,8 +24,9 @@ use binlog_types::{CommitTs, RecordId, StartTs};
 use crate::assembly::Assembly;
 use crate::change::{Change, Images};
 use crate::key_range::split_row_key;
+use crate::message::Row;
 use crate::spool::{SortedRun, SpoolFile};
-use binlog_proto::cdcpb::event::{LogType, Row, row::OpType};
+use binlog_proto::cdcpb::event::{LogType, row::OpType};
 
 /// Why a subscription cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -124,18 +125,18 @@ impl Matching {
     }
 
     /// Adds a row. If this commits a change, adds it to `assembly`.
-    pub(crate) fn add(&mut self, row: &Row, assembly: &mut Assembly) -> Result<(), Mismatch> {
+    pub(crate) fn add(&mut self, row: &Row<'_>, assembly: &mut Assembly) -> Result<(), Mismatch> {
         let start_ts = StartTs::new(row.start_ts);
         let transaction = RecordId { commit_ts: CommitTs::new(row.commit_ts), start_ts };
-        let key = Box::from(&row.key[..]);
-        match row.r#type() {
-            LogType::Prewrite => self.add_prewrite(start_ts, key, images(row), assembly),
+        let key = row.key;
+        match row.kind {
+            LogType::Prewrite => self.add_prewrite(start_ts, key.into(), images(row), assembly),
             LogType::Commit => {
-                let commit = KeyCommit { transaction, key, op: row.op_type() };
-                if let Some(commit) = self.commit(commit, assembly)? {
+                if !self.commit(transaction, key, row.operation, assembly)? {
                     if !self.is_scanning {
                         return Err(Mismatch::MissingPrewrite);
                     }
+                    let commit = KeyCommit { transaction, key: key.into(), op: row.operation };
                     self.early_commits.push(commit);
                 }
                 Ok(())
@@ -146,28 +147,28 @@ impl Matching {
             // `put` in
             // <https://github.com/tikv/tikv/blob/v8.5.0/components/sst_importer/src/sst_writer.rs>.
             LogType::Committed if row.start_ts == row.commit_ts => {
-                let import = split_row_key(&key)
+                let import = split_row_key(key)
                     .map(|(key_id, _)| Import { key_id, commit_ts: transaction.commit_ts });
                 let is_ahead = transaction.commit_ts > self.after.max(self.resolved);
                 if import.is_some() && is_ahead && self.last_import != import {
                     self.last_import = import;
                     let images = Images { new: Some(Box::default()), old: None };
-                    assembly.add(Change { transaction, key, images });
+                    assembly.add(Change { transaction, key: key.into(), images });
                 }
                 Ok(())
             }
             LogType::Committed => {
                 if self.is_new(transaction)? {
-                    assembly.add(Change { transaction, key, images: images(row) });
+                    assembly.add(Change { transaction, key: key.into(), images: images(row) });
                 }
                 Ok(())
             }
             LogType::Rollback if self.is_scanning => {
-                self.early_rollbacks.push((start_ts, key));
+                self.early_rollbacks.push((start_ts, key.into()));
                 Ok(())
             }
             LogType::Rollback => {
-                self.roll_back(start_ts, &key);
+                self.roll_back(start_ts, key);
                 Ok(())
             }
             LogType::Initialized | LogType::Unknown => Ok(()),
@@ -177,12 +178,16 @@ impl Matching {
     /// Ends the scan, and joins the commits that arrived before their prewrites.
     pub(crate) fn end_scan(&mut self, assembly: &mut Assembly) -> Result<(), Mismatch> {
         self.is_scanning = false;
+        let mut unmatched = Vec::new();
         for commit in std::mem::take(&mut self.early_commits) {
-            // Without a prewrite, the scan must have returned the finished change.
-            if let Some(KeyCommit { transaction, key, .. }) = self.commit(commit, assembly)?
-                && transaction.commit_ts > self.after
-                && !assembly.contains(transaction, &key)
-            {
+            if !self.commit(commit.transaction, &commit.key, commit.op, assembly)? {
+                unmatched.push(commit);
+            }
+        }
+        // Without a prewrite, the scan must have returned the finished change. Search only now, so
+        // that the assembly sorts each transaction once.
+        for KeyCommit { transaction, key, .. } in unmatched {
+            if transaction.commit_ts > self.after && !assembly.contains(transaction, &key) {
                 return Err(Mismatch::MissingPrewrite);
             }
         }
@@ -254,26 +259,29 @@ impl Matching {
         Ok(())
     }
 
-    /// Commits a prewrite. Returns the commit if its prewrite is missing.
+    /// Commits a prewrite. Returns false if it is missing.
     fn commit(
         &mut self,
-        commit: KeyCommit,
+        transaction: RecordId,
+        key: &[u8],
+        op: OpType,
         assembly: &mut Assembly,
-    ) -> Result<Option<KeyCommit>, Mismatch> {
-        let start_ts = commit.transaction.start_ts;
+    ) -> Result<bool, Mismatch> {
+        let start_ts = transaction.start_ts;
         if self.spooled.contains_key(&start_ts) {
-            self.commit_spooled(commit.transaction, assembly)?;
-            return Ok(None);
+            self.commit_spooled(transaction, assembly)?;
+            return Ok(true);
         }
-        let prewrite = self.open.get(&start_ts).and_then(|rows| rows.get(&commit.key));
-        if prewrite.is_none_or(|images| commit.op == OpType::Put && lacks_value(images)) {
-            return Ok(Some(commit));
+        let Some((key, images)) = self.take_prewrite(start_ts, key) else { return Ok(false) };
+        if op == OpType::Put && lacks_value(&images) {
+            // The scan may still bring the value.
+            self.add_prewrite(start_ts, key, images, assembly)?;
+            return Ok(false);
         }
-        let images = self.take_prewrite(start_ts, &commit.key).unwrap_or_default();
-        if self.is_new(commit.transaction)? {
-            assembly.add(Change { transaction: commit.transaction, key: commit.key, images });
+        if self.is_new(transaction)? {
+            assembly.add(Change { transaction, key, images });
         }
-        Ok(None)
+        Ok(true)
     }
 
     /// Commits all prewrites of a transaction that has some in files.
@@ -308,14 +316,14 @@ impl Matching {
         }
     }
 
-    fn take_prewrite(&mut self, start_ts: StartTs, key: &[u8]) -> Option<Images> {
+    fn take_prewrite(&mut self, start_ts: StartTs, key: &[u8]) -> Option<(Box<[u8]>, Images)> {
         let Entry::Occupied(mut transaction) = self.open.entry(start_ts) else { return None };
-        let images = transaction.get_mut().remove(key)?;
-        self.memory -= images.memory(key);
+        let (key, images) = transaction.get_mut().remove_entry(key)?;
+        self.memory -= images.memory(&key);
         if transaction.get().is_empty() {
             transaction.remove();
         }
-        Some(images)
+        Some((key, images))
     }
 
     /// Whether a transaction committed after the start of the subscription. Fails if the resolved
@@ -328,9 +336,9 @@ impl Matching {
     }
 }
 
-fn images(row: &Row) -> Images {
-    let old = (!row.old_value.is_empty()).then(|| Box::from(&row.old_value[..]));
-    let new = (row.op_type() != OpType::Delete).then(|| Box::from(&row.value[..]));
+fn images(row: &Row<'_>) -> Images {
+    let old = (!row.old_value.is_empty()).then(|| Box::from(row.old_value));
+    let new = (row.operation != OpType::Delete).then(|| Box::from(row.value));
     Images { new, old }
 }
 

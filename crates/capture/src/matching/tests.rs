@@ -2,22 +2,16 @@
 
 use super::*;
 
+type Row = crate::message::Row<'static>;
+
 fn row(kind: LogType, start_ts: u64, commit_ts: u64, value: Option<&'static str>) -> Row {
     let op = if value.is_some() { OpType::Put } else { OpType::Delete };
-    let value = value.unwrap_or_default().into();
-    Row {
-        start_ts,
-        commit_ts,
-        r#type: kind as i32,
-        op_type: op as i32,
-        key: "k".into(),
-        value,
-        ..Row::default()
-    }
+    let value = value.unwrap_or_default().as_bytes();
+    Row { start_ts, commit_ts, kind, operation: op, key: b"k", value, ..Row::default() }
 }
 
 fn prewrite(start_ts: u64, value: Option<&'static str>) -> Row {
-    Row { old_value: "old".into(), ..row(LogType::Prewrite, start_ts, 0, value) }
+    Row { old_value: b"old", ..row(LogType::Prewrite, start_ts, 0, value) }
 }
 
 /// Commits do not repeat long values.
@@ -93,12 +87,12 @@ fn a_commit_gets_the_images_of_its_prewrite() {
 #[test]
 fn imported_rows_do_not_stop_the_capture() {
     let committed = |start_ts, value| Row {
-        old_value: "old".into(),
+        old_value: b"old",
         ..row(LogType::Committed, start_ts, 20, Some(value))
     };
     let imported = |handle: u8| {
         let key = [&b"t\x80\0\0\0\0\0\0\x0a_r\x80\0\0\0\0\0\0"[..], &[handle]].concat();
-        Row { key: key.into(), ..committed(20, "imported") }
+        Row { key: key.leak(), ..committed(20, "imported") }
     };
     assert_eq!(
         run(&[imported(1), imported(2), committed(19, "new")], &[]),
@@ -121,7 +115,7 @@ fn a_rollback_removes_its_prewrite() {
 fn known_commits_are_ignored() {
     assert_eq!(run(&[], &[prewrite(8, Some("new")), commit(8, 10)]), Ok(Vec::new()));
     assert_eq!(run(&[commit(8, 10)], &[]), Ok(Vec::new()));
-    let finished = Row { old_value: "old".into(), ..row(LogType::Committed, 12, 20, Some("new")) };
+    let finished = Row { old_value: b"old", ..row(LogType::Committed, 12, 20, Some("new")) };
     assert_eq!(run(&[finished, commit(12, 20)], &[]), Ok(vec![(20, "new".to_owned())]));
 }
 
@@ -152,7 +146,7 @@ fn a_commit_below_the_resolved_timestamp_is_an_error() {
 
 #[test]
 fn prewrites_in_files_are_committed_together() {
-    let key = |row: &Row, key: &'static str| Row { key: key.into(), ..row.clone() };
+    let key = |row: &Row, key: &'static str| Row { key: key.as_bytes(), ..row.clone() };
     let put = prewrite(12, Some("new"));
     let commit = commit(12, 20);
     let rows = [

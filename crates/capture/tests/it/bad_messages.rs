@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use binlog_capture::{Action, ChangeFeed, Error, MemoryLimit, Region, everything};
+use binlog_capture::{Action, ChangeFeed, Error, FeedMessage, MemoryLimit, Region, everything};
 use binlog_proto::cdcpb::event::{Entries, Event as Body, LogType, Row, row::OpType};
 use binlog_proto::cdcpb::{ChangeDataEvent, Event, ResolvedTs};
 use binlog_proto::metapb;
 use binlog_types::CommitTs;
+use prost::Message as _;
 
 use crate::support::{limit, take};
 
@@ -106,4 +107,26 @@ fn changes_that_cannot_be_written_to_a_file_are_an_error() {
                 if *named == directory),
         "{result:?}"
     );
+}
+
+#[test]
+fn a_damaged_row_ends_the_subscription() {
+    let mut encoded = message(5, 1, vec![committed(b"value")]).encode_to_vec();
+    let value = encoded.windows(5).position(|bytes| bytes == b"value").unwrap();
+    // The value now ends after its row.
+    encoded[value - 1] += 1;
+    let mut client = subscribed(limit(1000));
+    client.receive(1, FeedMessage::decode(&encoded[..]).unwrap(), NOW).unwrap();
+    let action = client.next_action(NOW);
+    assert!(matches!(action, Some(Action::Unsubscribe { region: 5, .. })), "{action:?}");
+}
+
+#[test]
+fn committed_changes_get_the_memory_that_prewrites_leave() {
+    let directory = tempfile::tempdir().unwrap().path().join("missing");
+    let mut client = subscribed(MemoryLimit { max_bytes: 10_000, directory });
+    client.receive(1, message(5, 1, vec![committed(&[1; 8000])]), NOW).unwrap();
+    let prewrite = row(LogType::Prewrite as i32, OpType::Put as i32, &[1; 3000]);
+    let result = client.receive(1, message(5, 1, vec![prewrite]), NOW);
+    assert!(matches!(result, Err(Error::TemporaryFile { .. })), "{result:?}");
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use binlog_capture::{KeyRange, Method, Request, StoreStream};
+use binlog_capture::{FeedMessage, KeyRange, Method, Request, StoreStream};
 use binlog_proto::cdcpb::change_data_request::Request as Kind;
 use binlog_proto::cdcpb::change_data_server::{ChangeData, ChangeDataServer};
 use binlog_proto::cdcpb::{ChangeDataEvent, ChangeDataRequest, ResolvedTs};
@@ -84,7 +84,7 @@ fn request() -> Request {
 }
 
 async fn next(
-    messages: &mut (impl Stream<Item = Result<ChangeDataEvent, Status>> + Unpin),
+    messages: &mut (impl Stream<Item = Result<FeedMessage, Status>> + Unpin),
 ) -> Result<(Vec<u64>, u64, u64), Code> {
     let message =
         tokio::time::timeout(Duration::from_secs(20), messages.next()).await.unwrap().unwrap();
