@@ -68,6 +68,8 @@ pub struct PumpState {
     pub last_ts: u64,
     /// Number of requests for timestamps.
     pub tso_calls: u64,
+    /// The ends of the scans that were willing to wait. A real pump advances for these.
+    pub awaited_ends: Vec<u64>,
     /// All binlogs that were written, in order of arrival.
     pub writes: Vec<Bytes>,
     /// Unresolved prewrites, by start_ts.
@@ -123,6 +125,7 @@ impl FakePump {
             break_at: None,
             last_ts: 1_000 << 18,
             tso_calls: 0,
+            awaited_ends: Vec::new(),
             writes: Vec::new(),
             open: BTreeMap::new(),
             refusal: None,

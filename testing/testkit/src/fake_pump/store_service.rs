@@ -222,6 +222,9 @@ impl Store for FakePump {
         let request = request.into_inner();
         self.state.lock().check_scan(&request)?;
         let through = request.through;
+        if !request.follow && request.wait_millis > 0 {
+            self.state.lock().awaited_ends.push(through);
+        }
         if !request.follow
             && !wait(request.wait_millis, || *self.watermark.borrow() >= through).await
         {
