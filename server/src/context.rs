@@ -23,6 +23,7 @@ use crate::retention::run_time::RunTime;
 use crate::serving::budget::Budget;
 use crate::settings::checked::Settings;
 use crate::writing::resolver::outcome_client::OutcomeClient;
+use crate::writing::timestamp_request::TimestampRequest;
 use crate::writing::watermark::WatermarkNotifier;
 
 /// The state of a running pump.
@@ -47,8 +48,7 @@ pub(crate) struct Context {
     /// Asks TiKV for the outcome of transactions. None without PD.
     pub(crate) outcomes: Option<OutcomeClient>,
     pub(crate) watermark: WatermarkNotifier,
-    /// Notified when a commit or a reader waits for the watermark to get a fresh timestamp.
-    pub(crate) timestamp_request: Arc<Notify>,
+    pub(crate) timestamp_request: Arc<TimestampRequest>,
     pub(crate) schema: SchemaNotifier,
     pub(crate) captured_tables: binlog_catalog::CapturedTables,
     pub(crate) schema_outline: crate::schema_outline::SchemaOutline,

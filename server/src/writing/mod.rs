@@ -1,12 +1,13 @@
 //! How changes get into the store, and when they are final. Binlogs come through `store_writer`,
 //! and TiKV's changes through `capture`. The `resolver` and `timestamps` let the watermark advance,
-//! and `watermark` then wakes the readers. In the background, `schema_follower` copies the schema
-//! history, and `indexer` indexes new records.
+//! at once after a `timestamp_request`, and `watermark` then wakes the readers. In the background,
+//! `schema_follower` copies the schema history, and `indexer` indexes new records.
 
 pub(crate) mod capture;
 pub(crate) mod indexer;
 pub(crate) mod resolver;
 pub(crate) mod schema_follower;
 pub(crate) mod store_writer;
+pub(crate) mod timestamp_request;
 pub(crate) mod timestamps;
 pub(crate) mod watermark;

@@ -25,14 +25,15 @@ const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(10);
 pub(crate) async fn run(context: SharedContext) {
     let interval =
         if context.is_embedded { EMBEDDED_INTERVAL } else { context.settings.fake_binlog_interval };
-    let notifier = Arc::clone(&context.timestamp_request);
-    let _guard = context.store.on_commit_ahead(Box::new(move |_| notifier.notify_one()));
+    let request = Arc::clone(&context.timestamp_request);
+    let _guard = context.store.on_commit_ahead(Box::new(move |commit_ts| request.add(commit_ts)));
     let offer_repeatedly = async {
         loop {
-            offer(&context).await;
+            let offered = offer(&context).await.unwrap_or(CommitTs::ZERO);
             tokio::time::sleep(MIN_OFFER_INTERVAL).await;
+            let requested = context.timestamp_request.wait_above(offered);
             // An error means that the interval is over.
-            let _ = tokio::time::timeout(interval, context.timestamp_request.notified()).await;
+            let _ = tokio::time::timeout(interval, requested).await;
         }
     };
     context.stop.run_until_cancelled(offer_repeatedly).await;

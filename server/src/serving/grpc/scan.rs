@@ -65,7 +65,7 @@ impl ScanStream {
                 if remaining_wait.is_zero() {
                     return Err(status::not_yet(through, current_watermark));
                 }
-                context.timestamp_request.notify_one();
+                context.timestamp_request.add(through);
             }
         }
         if after < context.history.safe_point() {
