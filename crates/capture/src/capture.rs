@@ -23,6 +23,8 @@ use crate::subscriber::Subscriber;
 pub struct Capture {
     subscriber: Subscriber,
     recorder: Recorder,
+    /// No batch goes beyond this commit_ts.
+    end: CommitTs,
 }
 
 impl Capture {
@@ -102,6 +104,13 @@ impl Capture {
         self
     }
 
+    /// Converts nothing above `end`, so that another capture can continue exactly there. Drop this
+    /// capture when a batch is complete through `end`.
+    #[must_use]
+    pub fn ending_at(self, end: CommitTs) -> Self {
+        Capture { end, ..self }
+    }
+
     fn with_schema(
         pd: PdClient,
         schema: Schema,
@@ -110,7 +119,11 @@ impl Capture {
         limit: MemoryLimit,
     ) -> Self {
         let recorder = Recorder::new(schema, after, limit.directory.clone());
-        Capture { subscriber: Subscriber::new(pd, ChangeFeed::new(ranges, after, limit)), recorder }
+        Capture {
+            subscriber: Subscriber::new(pd, ChangeFeed::new(ranges, after, limit)),
+            recorder,
+            end: CommitTs::MAX,
+        }
     }
 
     /// Waits for the next batch. If nothing commits, batches without records advance the position.
@@ -128,8 +141,8 @@ impl Capture {
         while self.recorder.complete_through() >= self.subscriber.resolved {
             self.subscriber.wait().await?;
         }
-        let batch =
-            self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)?;
+        let through = self.subscriber.resolved.min(self.end);
+        let batch = self.recorder.next_batch(&mut self.subscriber.feed, through)?;
         if self.recorder.schema.has_new_ids() {
             let ids = self.recorder.schema.take_new_ids(self.subscriber.feed.buffered_writes());
             self.subscriber.add_ranges(
