@@ -33,7 +33,15 @@ pub struct System {
 #[derive(Debug)]
 struct Pump {
     port: u16,
+    /// The flags that only this pump gets.
+    flags: Vec<String>,
     process: Option<Process>,
+}
+
+impl Pump {
+    fn new() -> Self {
+        Pump { port: free_port(), flags: Vec::new(), process: None }
+    }
 }
 
 impl System {
@@ -63,7 +71,7 @@ impl System {
     }
 
     fn with_pumps(cluster: FakeCluster, pumps: usize, captures: bool) -> anyhow::Result<Self> {
-        let pumps = (0..pumps).map(|_| Pump { port: free_port(), process: None }).collect();
+        let pumps = (0..pumps).map(|_| Pump::new()).collect();
         let mut system = System {
             cluster,
             syncer: String::new(),
@@ -103,6 +111,7 @@ impl System {
         let port = self.pumps.get(i).context("no such pump")?.port;
         let mut flags = vec![format!("-node-id=pump{i}"), format!("-capture={}", self.captures)];
         flags.extend_from_slice(&self.pump_flags);
+        flags.extend_from_slice(&self.pumps[i].flags);
         let mut process = start_pump(&self.cluster.url(), port, &self.pump_dir(i), &flags)?;
         if self.captures {
             // Until then, the pump may not have chosen where it begins.
@@ -117,8 +126,26 @@ impl System {
     /// # Errors
     /// When the pump ends.
     pub fn add_pump(&mut self) -> anyhow::Result<()> {
-        self.pumps.push(Pump { port: free_port(), process: None });
-        self.start_pump(self.pumps.len() - 1)
+        self.add_pump_with(&[])
+    }
+
+    /// Like [`System::add_pump`], with flags that only this pump gets.
+    ///
+    /// # Errors
+    /// When the pump ends.
+    pub fn add_pump_with(&mut self, flags: &[&str]) -> anyhow::Result<()> {
+        self.pumps.push(Pump::new());
+        self.start_pump_with(self.pumps.len() - 1, flags)
+    }
+
+    /// Like [`System::start_pump`], but first replaces the flags that only this pump gets.
+    ///
+    /// # Errors
+    /// When the pump ends.
+    pub fn start_pump_with(&mut self, i: usize, flags: &[&str]) -> anyhow::Result<()> {
+        let pump = self.pumps.get_mut(i).context("no such pump")?;
+        pump.flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        self.start_pump(i)
     }
 
     /// Waits until pump `i` has logged `text`.

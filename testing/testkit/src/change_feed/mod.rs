@@ -47,6 +47,18 @@ impl Frame {
         entries.flatten()
     }
 
+    /// Cuts the values of a table's rows short, so that nobody can decode them.
+    pub(crate) fn damage_rows(&mut self, table_id: i64) {
+        let Message::Event(message) = &mut self.message else { return };
+        let prefix = [b"t".as_slice(), &(table_id ^ i64::MIN).to_be_bytes(), b"_r"].concat();
+        for event in &mut message.events {
+            let Some(Body::Entries(entries)) = &mut event.event else { continue };
+            for row in entries.entries.iter_mut().filter(|row| row.key.starts_with(&prefix)) {
+                row.value.truncate(3);
+            }
+        }
+    }
+
     /// The resolved timestamp in this message; 0 if there is none.
     pub(crate) fn resolved_ts(&self) -> u64 {
         match &self.message {
@@ -81,12 +93,12 @@ pub fn read(name: &str, file: &str) -> anyhow::Result<Vec<Frame>> {
     Ok(frames)
 }
 
-/// A recording of regions without changes. The first one has the schema and all tables.
-pub(crate) fn idle_regions(count: u64) -> Vec<Frame> {
+/// A recording of regions without changes. Each of the sorted keys begins a further region.
+pub(crate) fn idle_regions(splits: &[Vec<u8>]) -> Vec<Frame> {
+    let count = splits.len() as u64 + 1;
     let boundary = |number: u64| match number % count {
         0 => Bytes::new(),
-        _ => crate::fake_cluster::keys::encode(&[&b"t\x81"[..], &number.to_be_bytes()].concat())
-            .into(),
+        _ => crate::fake_cluster::keys::encode(&splits[number as usize - 1]).into(),
     };
     let messages = (1..=count).flat_map(|region_id| {
         let start_key = boundary(region_id - 1);

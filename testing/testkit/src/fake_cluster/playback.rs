@@ -26,7 +26,20 @@ impl FakeCluster {
     /// # Errors
     /// When the recording cannot be read, or etcd does not start.
     pub fn for_change_feed(name: &str) -> anyhow::Result<Self> {
-        let frames = change_feed::read(name, "feed")?;
+        Self::for_recording(change_feed::read(name, "feed")?)
+    }
+
+    /// Like [`Self::for_change_feed`], but the rows of one table cannot be decoded.
+    ///
+    /// # Errors
+    /// As [`Self::for_change_feed`].
+    pub fn with_damaged_table(name: &str, table_id: i64) -> anyhow::Result<Self> {
+        let mut frames = change_feed::read(name, "feed")?;
+        frames.iter_mut().for_each(|frame| frame.damage_rows(table_id));
+        Self::for_recording(frames)
+    }
+
+    fn for_recording(frames: Vec<Frame>) -> anyhow::Result<Self> {
         let start = change_feed::first_checkpoint(&frames).ts();
         let cluster = Self::with_feed(frames)?;
         cluster.stop_time_at(start);
@@ -46,7 +59,16 @@ impl FakeCluster {
     /// # Errors
     /// When etcd does not start.
     pub fn with_regions(count: u64) -> anyhow::Result<Self> {
-        let cluster = Self::with_feed(change_feed::idle_regions(count))?;
+        let after_tables = |number: u64| [&b"t\x81"[..], &number.to_be_bytes()].concat();
+        Self::split_at(&(1..count).map(after_tables).collect::<Vec<_>>())
+    }
+
+    /// Like [`Self::with_one_region`], but the sorted `keys` begin the regions 2, 3 and so on.
+    ///
+    /// # Errors
+    /// When etcd does not start.
+    pub fn split_at(keys: &[Vec<u8>]) -> anyhow::Result<Self> {
+        let cluster = Self::with_feed(change_feed::idle_regions(keys))?;
         while cluster.play_frame().is_some() {}
         Ok(cluster)
     }
@@ -82,7 +104,8 @@ impl FakeCluster {
         work(self.state.feed.lock().as_mut().expect("the cluster has a change feed"))
     }
 
-    fn stop_time_at(&self, ts: Ts) {
+    /// Sets PD's time without playing anything, so that captures fall behind.
+    pub fn stop_time_at(&self, ts: Ts) {
         self.hold_tso(ts);
         self.set_tso_floor(ts);
     }
@@ -147,17 +170,27 @@ impl FakeCluster {
 
     /// How many clients have subscribed the region of [`Self::with_one_region`].
     pub fn subscribers(&self) -> usize {
-        self.with(|feed| feed.player.subscribers(1, 1).len())
+        self.subscribers_of(1)
     }
 
-    /// Sends changes to those clients. A later scan does not find them.
-    pub fn send_changes(&self, mut rows: Vec<Row>) {
+    /// How many clients have subscribed a region.
+    pub fn subscribers_of(&self, region: u64) -> usize {
+        self.with(|feed| feed.player.subscribers(1, region).len())
+    }
+
+    /// Sends changes to the clients of the first region. A later scan does not find them.
+    pub fn send_changes(&self, rows: Vec<Row>) {
+        self.send_changes_of(1, rows);
+    }
+
+    /// Like [`Self::send_changes`], for any region.
+    pub fn send_changes_of(&self, region: u64, mut rows: Vec<Row>) {
         self.with(|feed| {
-            let mut subscribers = feed.player.subscribers(1, 1);
+            let mut subscribers = feed.player.subscribers(1, region);
             while let Some((client, request_id)) = subscribers.pop() {
                 let rows =
                     if subscribers.is_empty() { std::mem::take(&mut rows) } else { rows.clone() };
-                feed.send(client, change_feed::message_of_rows(1, request_id, rows));
+                feed.send(client, change_feed::message_of_rows(region, request_id, rows));
             }
         });
     }
