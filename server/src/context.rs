@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::membership::drain_status::DrainControl;
 use crate::membership::oracle::TimeSource;
 use crate::membership::registry_copy::RegistryCopy;
+use crate::membership::selections::OtherCaptures;
 use crate::reporting::metrics::Metrics;
 use crate::retention::archive::control::ArchiveControl;
 use crate::retention::run_time::RunTime;
@@ -51,6 +52,8 @@ pub(crate) struct Context {
     pub(crate) timestamp_request: Arc<TimestampRequest>,
     pub(crate) schema: SchemaNotifier,
     pub(crate) captured_tables: binlog_catalog::CapturedTables,
+    /// The other pumps at the last poll of [`crate::membership::known_pumps`].
+    pub(crate) other_captures: Mutex<OtherCaptures>,
     pub(crate) schema_outline: crate::schema_outline::SchemaOutline,
     /// Why the capture does not advance. None if it does, or if the pump receives binlogs.
     pub(crate) capture_problem: Mutex<Option<String>>,

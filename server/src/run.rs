@@ -29,7 +29,7 @@ use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
 use crate::membership::cluster_access::connect_to_cluster;
 use crate::membership::drain_status::{DrainControl, DrainResult};
 use crate::membership::registry_copy::RegistryCopy;
-use crate::membership::{drain, known_pumps, oracle, registrar};
+use crate::membership::{drain, known_pumps, oracle, registrar, selections};
 use crate::reporting::metrics::Metrics;
 use crate::reporting::{accidents, report, status_log};
 use crate::retention::archive::control::ArchiveControl;
@@ -167,7 +167,7 @@ async fn start_unless_shutdown(
         holder,
         NodeState::Offline,
     )
-    .with_capture(settings.capture.is_some(), capture::tables::label(&settings.captured_tables));
+    .with_capture(settings.capture.is_some(), selections::label(&settings.captured_tables));
     let lease = tokio::select! {
         lease = node.claim_name(settings.heartbeat_interval, now) => {
             lease.map_err(Error::cluster(REGISTER_ACTION))?
@@ -183,7 +183,9 @@ async fn start_unless_shutdown(
             return Err(error);
         }
     }
-    let captured_tables = capture::tables::save(&settings.captured_tables, &store, now.into())?;
+    let captured_tables =
+        capture::tables::save(&settings, &store, &node, &cluster_access.registry, now.into())
+            .await?;
     let run_time = RunTime::open(&store, clock.monotonic())
         .map_err(Error::store("read the store's metadata"))?;
     let registry_copy = RegistryCopy::open(cluster_access.registry.clone(), store.clone())
@@ -207,6 +209,7 @@ async fn start_unless_shutdown(
         schema: SchemaNotifier::new(&store, clock.clone()),
         schema_outline: Default::default(),
         captured_tables,
+        other_captures: Mutex::default(),
         capture_problem: Mutex::default(),
         metrics,
         samples: Samples::default(),

@@ -59,9 +59,11 @@ pub(crate) fn check_switch(shared: &Shared) -> Result<(), Error> {
 /// Durably marks the store as captured from `after` on. The writer thread must have ended.
 pub(crate) fn switch(shared: &Shared, db: &Db, after: CommitTs) -> Result<(), Error> {
     let mut batch = db.batch(1 << 10);
-    shared.identity.put_captured_after(after, &mut batch);
-    batch.put(Cf::Meta, meta::WATERMARK, &checked::encode(&meta::encode_number(after.raw())));
-    db.write(batch, Durability::Synced).map_err(|error| shared.health.poison(&error))
+    let after = checked::encode(&meta::encode_number(after.raw()));
+    batch.put(Cf::Meta, meta::CAPTURED_AFTER, &after);
+    batch.put(Cf::Meta, meta::WATERMARK, &after);
+    let written = shared.identity.write_with_features(db, batch, |bits| bits | meta::CAPTURED);
+    written.map_err(|error| shared.health.poison(&error))
 }
 
 /// Deletes the records above `watermark`. The next flush of `log` makes this durable, together with

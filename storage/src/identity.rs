@@ -2,8 +2,10 @@
 //! this before it reads anything else.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use binlog_types::{ClusterId, CommitTs, NodeId, StoreUuid};
+use parking_lot::Mutex;
 
 use crate::format::{checked, meta};
 use crate::rocks::{Batch, Cf, Db, Durability, ReadPattern};
@@ -20,8 +22,8 @@ pub(crate) struct StoreIdentity {
     pub(crate) captured_after: Option<CommitTs>,
     /// The format of the directory, see [`meta::FORMAT`].
     format: u32,
-    /// Whether the store had the feature [`meta::SOME_TABLES`] when it was opened.
-    lacks_tables: bool,
+    /// The required features in the stamp. Locked while the stamp is written.
+    features: Arc<Mutex<u64>>,
 }
 
 /// Reads and decodes an entry of `meta`; `None` if it was never stored.
@@ -62,7 +64,7 @@ impl StoreIdentity {
             incarnation: 0,
             captured_after,
             format: meta::FORMAT,
-            lacks_tables: false,
+            features: Arc::default(),
         }
     }
 
@@ -87,45 +89,39 @@ impl StoreIdentity {
             incarnation,
             captured_after: captured_after(db)?,
             format: stamp.format,
-            lacks_tables: stamp.required_features & meta::SOME_TABLES != 0,
+            features: Arc::new(Mutex::new(stamp.required_features)),
         })
     }
 
-    /// The stamp of a store with this identity, in the newest format.
-    fn stamp(&self) -> meta::Stamp {
-        let mut required_features = 0;
-        if self.captured_after.is_some() {
-            required_features |= meta::CAPTURED;
-        }
-        if self.lacks_tables {
-            required_features |= meta::SOME_TABLES;
-        }
-        meta::Stamp {
+    /// Adds the stamp of a store with this identity to `batch`, in the newest format.
+    fn put_stamp(&self, required_features: u64, batch: &mut Batch<'_>) {
+        let stamp = meta::Stamp {
             format: meta::FORMAT,
             ignorable_features: 0,
             required_features,
             uuid: self.uuid,
             cluster_id: self.cluster_id.0,
-        }
-    }
-
-    /// Adds the entries to `batch` that switch the store to capture for records above `after`.
-    pub(crate) fn put_captured_after(&self, after: CommitTs, batch: &mut Batch<'_>) {
-        let captured = StoreIdentity { captured_after: Some(after), ..self.clone() };
-        batch.put(Cf::Meta, meta::STAMP, &checked::encode(&captured.stamp().encode()));
-        batch.put(
-            Cf::Meta,
-            meta::CAPTURED_AFTER,
-            &checked::encode(&meta::encode_number(after.raw())),
-        );
-    }
-
-    /// Adds the description of the captured tables to `batch`, and sets the feature
-    /// [`meta::SOME_TABLES`].
-    pub(crate) fn put_captured_tables(&self, description: &[u8], batch: &mut Batch<'_>) {
-        let stamp = StoreIdentity { lacks_tables: true, ..self.clone() }.stamp();
+        };
         batch.put(Cf::Meta, meta::STAMP, &checked::encode(&stamp.encode()));
-        batch.put(Cf::Meta, meta::CAPTURED_TABLES, &checked::encode(description));
+    }
+
+    pub(crate) fn has_feature(&self, bit: u64) -> bool {
+        *self.features.lock() & bit != 0
+    }
+
+    /// Writes `batch` durably, together with a change of the required features.
+    pub(crate) fn write_with_features(
+        &self,
+        db: &Db,
+        mut batch: Batch<'_>,
+        change: impl FnOnce(u64) -> u64,
+    ) -> Result<(), Error> {
+        let mut features = self.features.lock();
+        let changed = change(*features);
+        self.put_stamp(changed, &mut batch);
+        db.write(batch, Durability::Synced)?;
+        *features = changed;
+        Ok(())
     }
 
     /// Reads the identity, or creates it in a new store. Also increments the incarnation, and
@@ -141,7 +137,7 @@ impl StoreIdentity {
                 incarnation: 0,
                 captured_after: None,
                 format: 0,
-                lacks_tables: false,
+                features: Arc::default(),
             },
             Err(error) => return Err(error),
         };
@@ -167,7 +163,7 @@ impl StoreIdentity {
             identity.format = meta::FORMAT;
             // Existing entries stay readable. The new format prevents earlier versions, which
             // cannot read the new entries, from opening the store.
-            batch.put(Cf::Meta, meta::STAMP, &checked::encode(&identity.stamp().encode()));
+            identity.put_stamp(*identity.features.lock(), &mut batch);
         }
         identity.incarnation += 1;
         batch.put(Cf::Meta, meta::NODE_ID, &checked::encode(identity.node_id.as_str().as_bytes()));

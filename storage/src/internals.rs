@@ -1,9 +1,10 @@
-//! Exports the pairing state machine, which does no I/O. Only `testing/simulation` may use this
-//! module.
+//! Exports the pairing state machine, which does no I/O, for `testing/simulation`, and the features
+//! that a pump sets in its store.
 //!
 //! This module is internal: its items may change in any release.
 
 pub use crate::format::location::{MarkerLocation, PrewriteLocation};
+pub use crate::format::meta::Feature;
 pub use crate::pairing::Pairing;
 pub use crate::pairing::actions::{
     CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,

@@ -194,7 +194,20 @@ impl NodeStatus {
         self.label.as_ref()?.pointer("/labels/tables")?.as_str()
     }
 
-    /// Whether this pump captures from TiKV. Such pumps are replicas: each has all transactions.
+    /// Marks the entry as that of a pump that serves only readers which can join the parts of a
+    /// transaction.
+    #[must_use]
+    pub fn sharing(mut self) -> Self {
+        self.label.get_or_insert_default()["labels"]["shared"] = "true".into();
+        self
+    }
+
+    /// Whether the entry has the mark of [`NodeStatus::sharing`].
+    pub fn is_sharing(&self) -> bool {
+        self.label.as_ref().is_some_and(|label| label.pointer("/labels/shared").is_some())
+    }
+
+    /// Whether this pump captures from TiKV. Such a pump has all transactions of its tables.
     pub fn captures(&self) -> bool {
         self.label
             .as_ref()

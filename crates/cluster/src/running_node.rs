@@ -5,6 +5,7 @@
 //!                                        └──────────close──────────► closing ──finish──► offline
 //! ```
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use binlog_types::{CommitTs, NodeId, Ts};
@@ -24,6 +25,7 @@ pub struct RunningNode {
     state: watch::Sender<NodeState>,
     captures: bool,
     captured_tables: Option<String>,
+    is_sharing: AtomicBool,
 }
 
 impl RunningNode {
@@ -36,6 +38,7 @@ impl RunningNode {
             state: watch::Sender::new(state),
             captures: false,
             captured_tables: None,
+            is_sharing: AtomicBool::new(false),
         }
     }
 
@@ -44,6 +47,11 @@ impl RunningNode {
     #[must_use]
     pub fn with_capture(self, captures: bool, captured_tables: Option<String>) -> Self {
         RunningNode { captures, captured_tables, ..self }
+    }
+
+    /// Adds the mark of [`NodeStatus::sharing`] to the entries that the node writes from now on.
+    pub fn set_sharing(&self) {
+        self.is_sharing.store(true, Ordering::Relaxed);
     }
 
     /// The node's name.
@@ -101,6 +109,8 @@ impl RunningNode {
         } else {
             status
         };
+        let status =
+            if self.is_sharing.load(Ordering::Relaxed) { status.sharing() } else { status };
         let replaced = self.registry.put(self.kind, &status).await?;
         Ok(replaced.filter(|entry| entry.owner() != Some(owner)))
     }

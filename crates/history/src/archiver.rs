@@ -4,11 +4,14 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_bucket::{Bucket, WriterLock};
+use binlog_storage::internals::Feature;
 use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
 
 use crate::catalog::{self, Catalog, Listed};
 use crate::history::SharedArchive;
-use crate::manifest::{FORMAT, FORMAT_WITH_CAPTURED_TABLES, Manifest, SchemaFile};
+use crate::manifest::{
+    FORMAT, FORMAT_OF_SHARED_CLUSTER, FORMAT_WITH_CAPTURED_TABLES, Manifest, SchemaFile,
+};
 use crate::names::{Kind, Name};
 use crate::schema::SchemaHistory;
 use crate::snapshot::NOT_ARCHIVED;
@@ -144,12 +147,21 @@ impl Archiver {
         let peers = store.get_meta(KnownPumps::STORE_KEY)?;
         let peers = peers.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
         let captured_tables = self.history.captured_tables()?;
-        let mut manifest = Manifest {
-            format: if captured_tables.is_everything() {
+        for lost in self.manifest.ranges_lacking_tables_of(&captured_tables) {
+            tracing::error!(%lost, "the archive has other tables than the store, so the data \
+                directory is an old copy; the archive records a gap");
+            gaps.push(Gap::new(lost, "archived with other tables"));
+        }
+        let format =
+            if store.has_feature(Feature::SharedCluster) || captured_tables.has_exclusions() {
+                FORMAT_OF_SHARED_CLUSTER
+            } else if captured_tables.is_everything() {
                 FORMAT
             } else {
                 FORMAT_WITH_CAPTURED_TABLES
-            },
+            };
+        let mut manifest = Manifest {
+            format: format.max(self.manifest.format),
             captured_tables,
             number: self.manifest.number + 1,
             node_id: store.node_id(),

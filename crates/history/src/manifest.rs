@@ -14,6 +14,9 @@ use crate::names::Name;
 pub(crate) const FORMAT: u32 = 1;
 /// The format of an archive that has `captured_tables`. Readers refuse later formats.
 pub(crate) const FORMAT_WITH_CAPTURED_TABLES: u32 = 2;
+/// The format of the archive of a pump that shares its cluster: `captured_tables` may except
+/// tables, and other archives may have other rows of the same transactions.
+pub(crate) const FORMAT_OF_SHARED_CLUSTER: u32 = 3;
 /// Above this number, neighbouring gaps are merged.
 const MAX_GAPS: usize = 10_000;
 
@@ -69,9 +72,9 @@ impl Manifest {
         binlog_disk::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
         let OnlyFormat { format } =
             serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
-        if format > FORMAT_WITH_CAPTURED_TABLES {
+        if format > FORMAT_OF_SHARED_CLUSTER {
             let problem = format!(
-                "it has format {format}, this version reads up to {FORMAT_WITH_CAPTURED_TABLES}: \
+                "it has format {format}, this version reads up to {FORMAT_OF_SHARED_CLUSTER}: \
                  use the newer version"
             );
             return Err(Error::unusable(bucket, &name, problem));
@@ -82,6 +85,26 @@ impl Manifest {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let text = serde_json::to_string_pretty(self).expect("a manifest has only texts as keys");
         binlog_disk::checksum::add_to_json(&text).into_bytes()
+    }
+
+    /// The archived ranges that lack tables which `stored` says they have. An old copy of a store
+    /// does not know of a later change of its tables.
+    pub(crate) fn ranges_lacking_tables_of(&self, stored: &CapturedTables) -> Vec<Range> {
+        let archived = &self.captured_tables;
+        let mut lacking = Vec::new();
+        let mut after = self.range.after;
+        while archived != stored && after < self.range.through {
+            let list = stored.list_after(after);
+            let through = list.through.min(archived.list_after(after).through);
+            let range = Range { after, through: through.min(self.range.through) };
+            let has_list =
+                |tables: &CapturedTables| tables.check(&list.tables.lists(), range).is_ok();
+            if has_list(stored) && !has_list(archived) {
+                lacking.push(range);
+            }
+            after = through;
+        }
+        lacking
     }
 
     /// Adds gaps, and forgets those before the range.

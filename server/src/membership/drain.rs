@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use crate::context::SharedContext;
 use crate::membership::drain_status::{DrainResult, DrainStatus, LaggingDrainer};
+use crate::membership::selections::{OtherCaptures, uncovered};
 use crate::writing::timestamps;
 
 const CHECKPOINT_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -18,7 +19,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_LISTED_TRANSACTIONS: usize = 10;
 
 /// Waits until all transactions of this pump have ended, every drainer that is not offline has read
-/// them, and the archive has them. Waits at most for `drain-timeout`.
+/// them, and the archive has them. A pump that captures also waits until others have its tables.
+/// Waits at most for `drain-timeout`.
 pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
     *context.drain.status.lock() = Some(DrainStatus::default());
     let time_limit = async {
@@ -29,29 +31,24 @@ pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
     };
     let status = || context.drain.status().unwrap_or_default();
     tokio::select! {
-        () = wait_for_drainers(context) => DrainResult::Complete,
+        () = drain(context) => DrainResult::Complete,
         () = context.drain.forced.cancelled() => DrainResult::Forced(status()),
         () = time_limit => DrainResult::TimedOut(status()),
     }
 }
 
-async fn wait_for_drainers(context: &SharedContext) {
+async fn drain(context: &SharedContext) {
     let mut reporter = StatusReporter::new(context);
-    let final_ts = wait_for_transactions(context, &mut reporter).await;
-    loop {
-        let mut status = DrainStatus { until: final_ts.raw(), ..DrainStatus::default() };
-        match context.registry_copy.drainers().await {
-            Ok(drainers) => {
-                status.drainers = lagging_drainers(&drainers, final_ts);
-                if status.drainers.is_empty() {
-                    break;
-                }
-            }
-            Err(error) => status.error = error.to_string(),
+    let final_ts = loop {
+        // Another pump has this one's tables only from its own start on. So it must have them
+        // before `final_ts` is chosen.
+        let was_replaced = check_successors(context).await.is_ok();
+        let final_ts = wait_for_drainers(context, &mut reporter).await;
+        if was_replaced && check_successors(context).await.is_ok() {
+            break final_ts;
         }
-        reporter.report(context, status);
-        sleep(CHECKPOINT_POLL_INTERVAL).await;
-    }
+        wait_for_successors(context, final_ts).await;
+    };
     if context.settings.archive.is_some() {
         tracing::info!("waiting until the archive has all binlogs");
         let error = "the archive does not have all binlogs yet".to_owned();
@@ -59,6 +56,55 @@ async fn wait_for_drainers(context: &SharedContext) {
             Some(DrainStatus { until: final_ts.raw(), error, ..DrainStatus::default() });
         context.archive.finish().await;
     }
+}
+
+/// Waits until every drainer has read up to the time of the call. Returns that position.
+async fn wait_for_drainers(context: &SharedContext, reporter: &mut StatusReporter) -> CommitTs {
+    let final_ts = wait_for_transactions(context, reporter).await;
+    loop {
+        let mut status = DrainStatus { until: final_ts.raw(), ..DrainStatus::default() };
+        match context.registry_copy.drainers().await {
+            Ok(drainers) => {
+                status.drainers = lagging_drainers(&drainers, final_ts);
+                if status.drainers.is_empty() {
+                    return final_ts;
+                }
+            }
+            Err(error) => status.error = error.to_string(),
+        }
+        reporter.report(context, status);
+        sleep(CHECKPOINT_POLL_INTERVAL).await;
+    }
+}
+
+async fn wait_for_successors(context: &SharedContext, final_ts: CommitTs) {
+    while let Err(error) = check_successors(context).await {
+        let status = DrainStatus { until: final_ts.raw(), error, ..DrainStatus::default() };
+        if context.drain.status().as_ref() != Some(&status) {
+            tracing::warn!(waits_for = status.error, "the pump does not go offline yet");
+            *context.drain.status.lock() = Some(status);
+        }
+        sleep(CHECKPOINT_POLL_INTERVAL).await;
+    }
+}
+
+/// Says what to wait for if drainers would go on with pumps that lack tables of this one. The last
+/// pump of a cluster needs no successor.
+async fn check_successors(context: &SharedContext) -> Result<(), String> {
+    if context.settings.capture.is_none() {
+        return Ok(());
+    }
+    let others = OtherCaptures::read(&context.registry, context.node.id()).await;
+    let others = others.map_err(|error| error.to_string())?.selections();
+    let drainers = context.registry_copy.drainers().await.map_err(|error| error.to_string())?;
+    if others.is_empty() || drainers.iter().all(|drainer| drainer.state == NodeState::Offline) {
+        return Ok(());
+    }
+    let Some(tables) = uncovered(&context.settings.captured_tables, &others) else { return Ok(()) };
+    Err(format!(
+        "another pump that captures {tables}. If no drainer needs them, run offline-pump with \
+         -force"
+    ))
 }
 
 /// Waits until all transactions have an outcome and the watermark has passed the time of the call.

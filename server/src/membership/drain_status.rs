@@ -17,8 +17,8 @@ pub(crate) struct DrainStatus {
     pub(super) until: u64,
     /// The drainers that have not read up to `until`.
     pub(crate) drainers: Vec<LaggingDrainer>,
-    /// A message if the drainers' checkpoints cannot be read, or if the archive is behind.
-    /// Otherwise empty.
+    /// A message if the drainers' checkpoints cannot be read, if the archive is behind, or if no
+    /// other pump has this one's tables. Otherwise empty.
     pub(super) error: String,
 }
 

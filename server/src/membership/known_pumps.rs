@@ -14,6 +14,7 @@ use tonic::metadata::MetadataValue;
 use crate::context::SharedContext;
 use crate::error::Error;
 use crate::membership::node_channel::connect;
+use crate::membership::selections::OtherCaptures;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of polls between two updates of the last-seen times in the store.
@@ -101,6 +102,7 @@ async fn record_pumps(context: &SharedContext, save: Save) -> Result<bool, Error
         .list_readable(NodeKind::Pump)
         .await
         .map_err(Error::cluster("cannot list the pumps"))?;
+    *context.other_captures.lock() = OtherCaptures::among(&nodes, context.node.id());
     let now = if context.stop.is_cancelled() {
         context.time.now_while_stopping().await
     } else {

@@ -3,6 +3,8 @@
 //! At startup, `cluster_access` connects to PD or the embedded cluster, and `oracle` provides
 //! timestamps. `registrar` registers the pump, notifies drainers through `node_channel`, and sends
 //! heartbeats. `registry_copy` and `known_pumps` save facts about the other nodes in the store.
+//! `selections` compares the tables of the pumps that capture.
+//!
 //! Before the pump goes offline, `drain` waits for the drainers, and reports its progress in
 //! `drain_status`.
 
@@ -14,3 +16,4 @@ mod node_channel;
 pub(crate) mod oracle;
 pub(crate) mod registrar;
 pub(crate) mod registry_copy;
+pub(crate) mod selections;

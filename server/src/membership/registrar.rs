@@ -14,6 +14,7 @@ use crate::context::SharedContext;
 use crate::error::{Error, REGISTER_ACTION};
 use crate::membership::known_pumps;
 use crate::membership::node_channel::connect;
+use crate::membership::selections::OtherCaptures;
 use crate::takeover;
 
 /// The timeout for notifying one drainer, including retries.
@@ -49,6 +50,11 @@ pub(crate) async fn register(context: &SharedContext, now: Ts) -> Result<(), Err
     }
     context.node.set_state(NodeState::Online);
     publish(context, now).await?;
+    if context.settings.capture.is_some() {
+        // Two pumps that start together may not have seen each other before. Now at least one does.
+        let others = OtherCaptures::read(&context.registry, context.node.id()).await?;
+        others.mark_if_shared(&context.settings.captured_tables, &context.store, &context.node)?;
+    }
     takeover::record_owner(&context.store).await
 }
 

@@ -19,8 +19,6 @@ pub(super) async fn open_store_for_source(
     let store = open_store(data_dir, settings, options.clone()).await?;
     capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry)
         .await?;
-    capture::tables::check_replicas(&settings.captured_tables, &store, &cluster_access.registry)
-        .await?;
     let (Some(capture), Some(pd), None) =
         (settings.capture, &cluster_access.pd, store.captured_after())
     else {

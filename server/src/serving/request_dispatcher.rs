@@ -10,6 +10,7 @@ use axum::Router;
 use axum::http::{HeaderName, Request, Response};
 use binlog_cli::tls::Caller;
 use binlog_proto::binlog::pump_server::PumpServer;
+use binlog_proto::store::selections_server::SelectionsServer;
 use binlog_proto::store::store_server::StoreServer;
 use binlog_proto::store::tables_server::TablesServer;
 use futures::FutureExt as _;
@@ -37,6 +38,7 @@ pub(crate) struct RequestDispatcher {
     pull: PullService,
     store: StoreServer<StoreService>,
     tables: TablesServer<StoreService>,
+    selections: SelectionsServer<StoreService>,
     http: Router,
     /// The largest gRPC message that is accepted, in bytes.
     max_message_bytes: usize,
@@ -60,6 +62,7 @@ impl RequestDispatcher {
             .max_encoding_message_size(usize::MAX);
         let tables = TablesServer::new(StoreService::new(context.clone()));
         let budget = context.budget.clone();
+        let selections = SelectionsServer::new(StoreService::new(context.clone()));
         let client = Client::default();
         let http = http::router(context).with_state(());
         RequestDispatcher {
@@ -67,6 +70,7 @@ impl RequestDispatcher {
             pull,
             store,
             tables,
+            selections,
             http,
             max_message_bytes,
             budget,
@@ -145,6 +149,8 @@ impl hyper::service::Service<Request<Incoming>> for RequestDispatcher {
             self.call_grpc(self.store.clone().max_decoding_message_size(limit), request)
         } else if is_method_of(&self.tables, path) {
             self.call_grpc(self.tables.clone(), request)
+        } else if is_method_of(&self.selections, path) {
+            self.call_grpc(self.selections.clone(), request)
         } else {
             let mut request = request.map(axum::body::Body::new);
             if let Some(caller) = self.caller {

@@ -28,6 +28,8 @@ pub(crate) struct Settings {
     /// None: the pump receives binlogs from TiDB.
     pub(crate) capture: Option<CaptureSettings>,
     pub(crate) captured_tables: binlog_catalog::TableList,
+    /// While the watermark is below this commit_ts, a start drops unselected tables at once.
+    pub(crate) abandon_old_tables: Option<CommitTs>,
     pub(crate) heartbeat_interval: Duration,
     pub(crate) retention: Retention,
     /// How long GC keeps binlogs that a drainer has not read. None: no limit.
@@ -180,6 +182,7 @@ impl Config {
             )
             .map_err(invalid)?,
             captured_tables: self.captured_tables().map_err(invalid)?,
+            abandon_old_tables: self.abandon_old_tables().map_err(invalid)?,
             heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
             retention,
             retention_limit,
@@ -230,7 +233,17 @@ impl Config {
                 "db or table is set, but capture is not: TiDB sends the binlogs of all tables";
             return Err(problem.to_owned());
         }
-        binlog_catalog::TableList::parse(&self.db, &self.table)
+        if !self.except.is_empty() && !self.capture {
+            return Err("except is set, but capture is not: add -capture".to_owned());
+        }
+        binlog_catalog::TableList::parse(&self.db, &self.table)?.except(&self.except)
+    }
+
+    fn abandon_old_tables(&self) -> Result<Option<CommitTs>, String> {
+        let text = Some(self.abandon_old_tables.trim()).filter(|text| !text.is_empty());
+        text.map(|text| text.parse().map(CommitTs::new)).transpose().map_err(|_| {
+            "abandon-old-tables must be the commit_ts that the capture's error names".to_owned()
+        })
     }
 
     fn metrics_push(&self) -> Result<Option<MetricsPush>, Error> {
@@ -312,6 +325,18 @@ mod tests {
         assert_eq!(settings.advertise_addr.to_string(), "127.0.0.1:8250");
         assert_eq!(settings.retention_limit, Some(settings.retention * 2));
         assert_eq!(settings.heartbeat_interval, Duration::from_secs(2));
+    }
+
+    #[test]
+    fn a_selection_that_cannot_work_is_refused() {
+        assert!(text_of(config(|c| c.except = vec!["a.*".to_owned()])).contains("add -capture"));
+        let database = config(|c| {
+            c.capture = true;
+            c.except = vec!["logs".to_owned()];
+        });
+        assert!(text_of(database).contains("except: \"logs\" is not DB.TABLE"));
+        let switch = config(|c| c.abandon_old_tables = "true".to_owned());
+        assert!(text_of(switch).contains("must be the commit_ts"));
     }
 
     #[test]

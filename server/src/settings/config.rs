@@ -62,6 +62,13 @@ binlog_cli::settings! {
             db: Vec<String> = list("DB,…").repeatable(),
             /// Capture only these tables, for example 'crm.*'.
             table: Vec<String> = list("DB.TABLE,…").repeatable(),
+            /// Do not capture these tables, for example 'logs.*'. Without -db and -table, the pump
+            /// captures all others.
+            except: Vec<String> = list("DB.TABLE,…").repeatable(),
+            /// If the capture is stuck on tables that are no longer selected, give up their
+            /// remaining changes. Copy the commit_ts from the error message.
+            #[serde(deserialize_with = "text_or_number")]
+            abandon_old_tables: String = text("COMMIT_TS"),
             /// The first start captures the transactions after this date or TSO. Default: the
             /// lowest checkpoint of the drainers, or else now.
             #[serde(deserialize_with = "text_or_number")]

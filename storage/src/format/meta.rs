@@ -22,8 +22,21 @@ pub(crate) const CAPTURED: u64 = 1;
 /// Required feature: the records lack some tables, see [`CAPTURED_TABLES`]. Earlier versions would
 /// report the missing tables as unchanged.
 pub(crate) const SOME_TABLES: u64 = 2;
+
+/// The required features that the caller sets, with their bits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// Other pumps may have other rows of the same transactions. Earlier versions would take one
+    /// part for the whole, and do not know excepted tables.
+    SharedCluster = 4,
+    /// The captured tables change above the stored watermark. An earlier pump would capture the new
+    /// tables at once, where readers expect the old ones.
+    PendingChange = 8,
+}
+
 /// The required features that this version knows.
-pub(crate) const KNOWN_FEATURES: u64 = CAPTURED | SOME_TABLES;
+pub(crate) const KNOWN_FEATURES: u64 =
+    CAPTURED | SOME_TABLES | Feature::SharedCluster as u64 | Feature::PendingChange as u64;
 
 pub(crate) const STAMP: &[u8] = b"stamp";
 pub(crate) const INCARNATION: &[u8] = b"incarnation";

@@ -5,6 +5,9 @@ use binlog_types::CommitTs;
 use super::Store;
 use crate::Error;
 use crate::capture::{self, CaptureWriter};
+use crate::format::checked;
+use crate::format::meta::{self, Feature};
+use crate::rocks::Cf;
 
 impl Store {
     /// The commit_ts after which the capture began. `None`: this is a store of binlogs.
@@ -42,11 +45,9 @@ impl Store {
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
     pub fn captured_tables(&self) -> Result<Option<Vec<u8>>, Error> {
-        crate::identity::read_meta(
-            &*self.shared().db()?,
-            crate::format::meta::CAPTURED_TABLES,
-            |body| Ok(body.to_vec()),
-        )
+        crate::identity::read_meta(&*self.shared().db()?, meta::CAPTURED_TABLES, |body| {
+            Ok(body.to_vec())
+        })
     }
 
     /// Stores the caller's description of which tables are captured. From then on, versions without
@@ -58,9 +59,30 @@ impl Store {
         let shared = self.shared();
         let db = self.shared().writable_db()?;
         let mut batch = db.batch(1 << 10);
-        shared.identity.put_captured_tables(description, &mut batch);
-        db.write(batch, crate::rocks::Durability::Synced)
-            .map_err(|error| shared.health.poison(&error))
+        batch.put(Cf::Meta, meta::CAPTURED_TABLES, &checked::encode(description));
+        let written =
+            shared.identity.write_with_features(&db, batch, |bits| bits | meta::SOME_TABLES);
+        written.map_err(|error| shared.health.poison(&error))
+    }
+
+    /// Whether [`Store::set_feature`] has set this feature.
+    #[doc(hidden)]
+    pub fn has_feature(&self, feature: Feature) -> bool {
+        self.shared().identity.has_feature(feature as u64)
+    }
+
+    /// Sets or clears a feature. While it is set, versions that do not know it refuse the store.
+    ///
+    /// # Errors
+    /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
+    #[doc(hidden)]
+    pub fn set_feature(&self, feature: Feature, is_set: bool) -> Result<(), Error> {
+        let shared = self.shared();
+        let db = shared.writable_db()?;
+        let bit = feature as u64;
+        let change = |bits: u64| if is_set { bits | bit } else { bits & !bit };
+        let written = shared.identity.write_with_features(&db, db.batch(0), change);
+        written.map_err(|error| shared.health.poison(&error))
     }
 
     /// Begins to store captured records above `after`.

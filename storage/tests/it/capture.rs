@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use binlog_storage::internals::Feature;
 use binlog_storage::{Error, FailPoint, FailPoints, Store};
 use binlog_testdisk::{Disk, seed};
 use binlog_types::{CommitTs, Fragment, Gap, GapReason, SchemaVersion, StartTs};
@@ -379,4 +380,25 @@ fn records_that_are_out_of_order_are_refused() {
     let mut writer = store.capture_after(CommitTs::new(139)).unwrap();
     writer.write(vec![], CommitTs::new(150)).unwrap();
     assert_eq!(rows(&store).len(), 2);
+}
+
+#[test]
+fn each_feature_stays_until_it_is_cleared() {
+    let dir = TempDir::new().unwrap();
+    let open = || Store::open(dir.path(), options()).unwrap();
+    let features = [Feature::SharedCluster, Feature::PendingChange];
+    let store = open();
+    for feature in features {
+        assert!(!store.has_feature(feature));
+        store.set_feature(feature, true).unwrap();
+    }
+    store.set_captured_tables(b"some").unwrap();
+    store.switch_to_capture(CommitTs::new(START)).unwrap();
+    drop(store);
+    let store = open();
+    assert_eq!(features.map(|feature| store.has_feature(feature)), [true, true]);
+    store.set_feature(Feature::PendingChange, false).unwrap();
+    drop(store);
+    let store = open();
+    assert_eq!(features.map(|feature| store.has_feature(feature)), [true, false]);
 }

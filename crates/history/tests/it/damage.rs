@@ -59,7 +59,7 @@ fn without_the_newest_manifest_the_one_before_counts() {
     let newest = pump.objects("json").pop().unwrap();
     let text = fs::read_to_string(&newest).unwrap();
     for (damaged, reason) in
-        [(&text[..50], "the one before it counts"), ("{\"format\":3}", "use the newer version")]
+        [(&text[..50], "the one before it counts"), ("{\"format\":4}", "use the newer version")]
     {
         fs::write(&newest, damaged).unwrap();
         assert!(pump.archive_alone().unwrap_err().to_string().contains(reason));

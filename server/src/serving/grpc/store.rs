@@ -1,4 +1,4 @@
-//! Our own services, `store.v1.Store` and `store.v1.Tables`.
+//! Our own services: `Store`, `Tables` and `Selections` of `store.v1`.
 
 use std::time::Duration;
 
@@ -6,6 +6,7 @@ use binlog_catalog::CapturedTables;
 use binlog_index::possible_duplicates;
 use binlog_proto::store as wire;
 use binlog_proto::store::store_server::Store as Service;
+use binlog_storage::internals::Feature;
 use binlog_types::{CommitTs, Range, SchemaVersion};
 use futures::stream::{TryStreamExt as _, try_unfold};
 use tonic::{Code, Request, Response, Status};
@@ -108,8 +109,11 @@ impl Service for StoreService {
         }
         let store = &self.context.store;
         let mut features = Vec::from(FEATURES.map(str::to_owned));
-        if !self.context.captured_tables.is_everything() {
+        if !self.context.captured_tables.is_everything()
+            || store.has_feature(Feature::SharedCluster)
+        {
             features.push(CapturedTables::FEATURE.to_owned());
+            features.push(CapturedTables::EXCEPT_FEATURE.to_owned());
         }
         Ok(Response::new(wire::HelloResponse {
             cluster_id: self.context.cluster.0,
@@ -260,6 +264,14 @@ impl wire::tables_server::Tables for StoreService {
         request: Request<wire::CapturedRequest>,
     ) -> Result<Response<wire::CapturedResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
+        // Only earlier readers call this. To refuse their scans would not do: they would go on
+        // with the other pumps, and some of their commands do not check what those have.
+        if self.context.store.has_feature(Feature::SharedCluster) {
+            return Err(Status::failed_precondition(
+                "the pump shares the cluster's tables with other pumps, and this reader cannot \
+                 join their transactions: use a reader that is as new as the pump",
+            ));
+        }
         Ok(Response::new(self.context.captured_tables.clone().into()))
     }
 
@@ -273,6 +285,17 @@ impl wire::tables_server::Tables for StoreService {
         let request = schema.unwrap_or_default();
         self.check_cluster(request.cluster_id)?;
         Ok(Response::new(schema::read(&self.context, &request, Some(table_filter(tables)?)).await?))
+    }
+}
+
+#[tonic::async_trait]
+impl wire::selections_server::Selections for StoreService {
+    async fn periods(
+        &self,
+        request: Request<wire::CapturedRequest>,
+    ) -> Result<Response<wire::PeriodsResponse>, Status> {
+        self.check_cluster(request.into_inner().cluster_id)?;
+        Ok(Response::new(self.context.captured_tables.clone().into()))
     }
 }
 

@@ -9,7 +9,6 @@ pub(crate) mod settings;
 pub(crate) mod start;
 pub(crate) mod tables;
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use binlog_capture::{BatchWriter, Capture, MemoryLimit, everything};
@@ -48,11 +47,12 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureS
     let mut safe_point = SafePoint::new(pd.clone(), context.node.id(), settings.gc_ttl);
     let keep_capturing = async {
         loop {
-            let Err(failure) = capture(&context, &pd, &mut safe_point).await;
+            let Err(failure) = capture(&context, &pd, &mut safe_point).await else { continue };
+            let failure = tables::with_way_out(&context, failure.to_string());
             tracing::error!(error = %failure, watermark = %context.store.watermark(), "the capture \
                 has failed; it begins again at the watermark");
             context.metrics.store_errors.with_label_values(&["capture"]).inc();
-            *context.capture_problem.lock() = Some(failure.to_string());
+            *context.capture_problem.lock() = Some(failure);
             sleep(PAUSE_AFTER_FAILURE).await;
         }
     };
@@ -67,11 +67,12 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureS
     }
 }
 
+/// Captures from the watermark to the next change of the tables.
 async fn capture(
     context: &SharedContext,
     pd: &PdClient,
     safe_point: &mut SafePoint,
-) -> Result<Infallible, Failure> {
+) -> Result<(), Failure> {
     let store = &context.store;
     let after = start_position(context, safe_point).await?;
     check_disk(context)?;
@@ -83,15 +84,25 @@ async fn capture(
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
     context.schema.notify_readers(store);
     let limit = MemoryLimit::new(context.settings.data_dir.clone());
-    let capture = match context.settings.captured_tables.filter() {
+    let list = context.captured_tables.list_after(after);
+    if list.through == CommitTs::MAX {
+        tables::finish_change(store).map_err(binlog_capture::Error::from)?;
+    }
+    let capture = match list.tables.filter() {
         Some(tables) => Capture::of_tables(pd.clone(), &snapshot, tables, limit)?,
         None => Capture::new(pd.clone(), &snapshot, everything(), limit)?,
     };
-    let mut capture = capture.with_rollback_after(rollback_after).continuing(store.clone());
+    let mut capture = capture
+        .with_rollback_after(rollback_after)
+        .continuing(store.clone())
+        .ending_at(list.through);
     drop(snapshot);
-    tracing::info!(%after, time = utc(after.ts()), "capturing the changes from TiKV");
+    tracing::info!(
+        %after, time = utc(after.ts()), tables = %list.tables,
+        "capturing the changes from TiKV"
+    );
     let mut advanced_at = Instant::now();
-    loop {
+    while writer.complete_through() < list.through {
         let batch = timeout(STALL_TIME, capture.next()).await.ok().transpose()?;
         let position = writer.complete_through();
         if safe_point.is_renewal_due() || !safe_point.is_in_force() {
@@ -121,7 +132,7 @@ async fn capture(
             }
             advanced_at = Instant::now();
         } else {
-            let waits_for = capture.waits_for();
+            let waits_for = tables::with_way_out(context, capture.waits_for());
             let seconds = advanced_at.elapsed().as_secs();
             tracing::warn!(
                 seconds, watermark = %position, waits_for,
@@ -130,6 +141,7 @@ async fn capture(
             *context.capture_problem.lock() = Some(format!("it waits for {waits_for}"));
         }
     }
+    Ok(())
 }
 
 /// Returns the watermark if TiKV still has all later versions. Otherwise returns a later position,

@@ -1,63 +1,101 @@
-//! Checks and stores the list of captured tables when the pump starts.
+//! Stores a change of the captured tables when the pump starts.
+//!
+//! A change takes effect at the moment of the start, and the capture finishes the time before it
+//! with the old tables. The watermark would not do: after a crash, readers and the archive are
+//! beyond it, and the pump that takes a table over may have begun later.
 
 use binlog_catalog::{CapturedTables, TableList};
-use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
+use binlog_cluster::{Registry, RunningNode};
 use binlog_storage::Store;
-use binlog_types::CommitTs;
+use binlog_storage::internals::Feature;
+use binlog_types::{CommitTs, SchemaVersion};
 
+use crate::context::Context;
 use crate::error::Error;
+use crate::membership::selections::{OtherCaptures, uncovered};
+use crate::settings::checked::Settings;
 
-/// Formats the list for the pump's entry in the registry. Returns `None` if all tables are
-/// captured.
-pub(crate) fn label(tables: &TableList) -> Option<String> {
-    (*tables != TableList::default()).then(|| tables.to_string())
-}
-
-/// Checks that the running replicas capture the same tables. A paused one is checked when it starts
-/// again.
-pub(crate) async fn check_replicas(
-    tables: &TableList,
+/// Saves the tables of `settings` as those that are captured after `now`. Returns the history of
+/// all lists. Call this before the capture begins.
+pub(crate) async fn save(
+    settings: &Settings,
     store: &Store,
+    node: &RunningNode,
     registry: &Registry,
-) -> Result<(), Error> {
-    let pumps = registry
-        .list_readable(NodeKind::Pump)
-        .await
-        .map_err(Error::cluster("cannot list the pumps"))?;
-    let differs = |pump: &&NodeStatus| {
-        pump.state == NodeState::Online
-            && pump.node_id != store.node_id()
-            && pump.captured_tables() != label(tables).as_deref()
-    };
-    let Some(pump) = pumps.iter().find(differs) else { return Ok(()) };
-    let id = &pump.node_id;
-    let theirs = pump.captured_tables().unwrap_or("all tables");
-    Err(Error::Config(format!(
-        "replicas must capture the same tables, but pump {id} captures {theirs}, and this one \
-         {tables}. To change them, stop all pumps first. If {id} is dead, run: binlogctl \
-         update-pump -node-id {id} -state paused"
-    )))
-}
-
-/// Saves `tables` as the list that is captured from the watermark on. Returns the history of all
-/// lists. Call this before the capture begins.
-pub(crate) fn save(
-    tables: &TableList,
-    store: &Store,
     now: CommitTs,
 ) -> Result<CapturedTables, Error> {
     let stored = binlog_history::captured_tables_of(store)
         .map_err(Error::store("read the store's metadata"))?;
+    if settings.capture.is_none() {
+        return Ok(stored);
+    }
+    let tables = &settings.captured_tables;
+    let watermark = store.watermark();
+    let now = now.max(watermark);
+    // The schema is durable before the first row is stored.
+    let has_begun = store.schema_version() > SchemaVersion(0);
+    let change_at = if has_begun { now } else { watermark };
     let mut captured = stored.clone();
-    captured.switch_to(tables, store.watermark(), now.max(store.watermark()));
+    captured.switch_at(tables, change_at);
+    if let Some(through) = settings.abandon_old_tables.filter(|through| *through > watermark) {
+        if through > now {
+            return Err(Error::Config(format!("abandon-old-tables is in the future: {through}")));
+        }
+        captured.narrow_after(watermark);
+        tracing::warn!(after = %watermark, "because of abandon-old-tables, this pump lacks the \
+            later changes of the tables that it no longer selects");
+    }
+    let others = OtherCaptures::read(registry, node.id()).await?;
+    others.mark_if_shared(tables, store, node)?;
     if captured != stored {
-        store
-            .set_captured_tables(&captured.to_bytes())
-            .map_err(Error::store("store the captured tables"))?;
-        tracing::info!(
-            %tables, after = %store.watermark(),
-            "the pump captures these tables from now on"
-        );
+        write(&captured, store).map_err(Error::store("store the captured tables"))?;
+        tracing::info!(%tables, after = %change_at, "the pump captures these tables from now on");
+        if has_begun {
+            warn_of_dropped_tables(&stored.list_after(now).tables, tables, &others, now);
+        }
     }
     Ok(captured)
+}
+
+fn write(captured: &CapturedTables, store: &Store) -> Result<(), binlog_storage::Error> {
+    if captured.list_after(store.watermark()).through < CommitTs::MAX {
+        store.set_feature(Feature::PendingChange, true)?;
+    }
+    store.set_captured_tables(&captured.to_bytes())
+}
+
+fn warn_of_dropped_tables(old: &TableList, new: &TableList, others: &OtherCaptures, at: CommitTs) {
+    let mut selections = others.selections();
+    selections.push(new.clone());
+    if let Some(dropped) = uncovered(old, &selections) {
+        tracing::error!(
+            "no pump captures {dropped} any more, so their readers stop at TSO {at}. If this is a \
+             mistake, run `binlogctl hold -for 2h` now, and start a new pump for them with \
+             -capture-after {at}"
+        );
+    }
+}
+
+/// Lets earlier versions open the store again. Call this when the watermark has reached the last
+/// change of the tables.
+pub(super) fn finish_change(store: &Store) -> Result<(), binlog_storage::Error> {
+    if store.has_feature(Feature::PendingChange) {
+        store.flush()?;
+        store.set_feature(Feature::PendingChange, false)?;
+        tracing::info!("the capture has reached the change of its tables");
+    }
+    Ok(())
+}
+
+/// Adds the way out to a `problem` of the capture, if tables that are no longer selected may cause
+/// it.
+pub(super) fn with_way_out(context: &Context, problem: String) -> String {
+    let old = context.captured_tables.list_after(context.store.watermark());
+    let selected = std::slice::from_ref(&context.settings.captured_tables);
+    let Some(dropped) = uncovered(&old.tables, selected) else { return problem };
+    let through = old.through;
+    format!(
+        "{problem}. Up to TSO {through}, the pump still captures {dropped}. If it is stuck on \
+         them, give up these changes: restart it with -abandon-old-tables {through}"
+    )
 }

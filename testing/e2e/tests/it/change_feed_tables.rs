@@ -23,7 +23,19 @@ pub(crate) fn capturing_with(name: &str, flags: &[&str]) -> System {
     system
 }
 
-/// The changes up to `stop`, or the error.
+/// Starts a pump for each list of flags.
+pub(crate) fn sharing(name: &str, pumps: &[&[&str]]) -> System {
+    let mut system = capturing(name, 0);
+    system.cluster.wait_for_nobody();
+    // A recording begins at the counter 0, where PD cannot answer a request for several timestamps.
+    system.cluster.stop_time_at(Ts::new(system.cluster.now().raw() + 16));
+    for flags in pumps {
+        system.add_pump_with(flags).unwrap();
+    }
+    system
+}
+
+/// The changes up to `stop`, or the error. `from` has URLs, directories or addresses of pumps.
 pub(crate) fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
     if !flags.is_empty() {
         // Reparo checks names before it waits for the range. The pump may not have seen their
@@ -31,11 +43,19 @@ pub(crate) fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, Strin
         look(from, stop, &[])?;
     }
     let mut command = Command::new(program("reparo"));
-    command.args(["look", "-format=json", "-from", from, &format!("-stop-tso={stop}")]).args(flags);
+    let source = if from.contains('/') { "-from" } else { "-from-pump" };
+    command.args(["look", "-format=json", source, from, &format!("-stop-tso={stop}")]).args(flags);
     output_of(command.output().unwrap()).map(|(changes, _)| changes)
 }
 
-fn pumps(system: &System) -> String {
+/// Prints a restore up to `stop`. Unlike [`look`], it fails if binlogs are missing.
+pub(crate) fn print_restore(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(program("reparo"));
+    command.args(["restore", "-dest-type=print", "-from", from, &format!("-stop-tso={stop}")]);
+    output_of(command.args(flags).output().unwrap()).map(|(changes, _)| changes)
+}
+
+pub(crate) fn pumps(system: &System) -> String {
     system.cluster.url().replace("http://", "pd://")
 }
 
@@ -131,14 +151,12 @@ async fn every_reader_that_asks_for_other_tables_gets_an_error() {
 }
 
 #[test]
-fn replicas_must_agree_and_a_wider_selection_counts_only_from_its_start() {
+fn a_wider_selection_counts_only_from_its_start() {
     let mut system = capturing_with("seed", &[&format!("-db={FIRST}")]);
     let other = format!("-db={SECOND}");
     system.cluster.play_until(point("seed", "before_delete"));
     system.pump_flags.clear();
-    let refused = format!("{:#}", system.add_pump().unwrap_err());
-    assert!(refused.contains("replicas must capture the same tables"), "{refused}");
-
+    look(&pumps(&system), point("seed", "full_backup"), &[]).unwrap();
     system.pause_pump(0).unwrap();
     system.start_pump(0).unwrap();
     system.cluster.play_until(Ts::MAX);

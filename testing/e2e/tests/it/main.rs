@@ -9,6 +9,7 @@ mod backup;
 mod binlog_files;
 mod captures;
 mod change_feed;
+mod change_feed_moves;
 mod change_feed_safety;
 mod change_feed_tables;
 mod chaos;

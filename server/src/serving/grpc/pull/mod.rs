@@ -98,8 +98,11 @@ impl PullService {
             .list_readable(NodeKind::Pump)
             .await
             .map_err(|e| Status::unavailable(e.to_string()))?;
-        let is_replica =
-            |pump: &NodeStatus| pump.node_id != *node.id() && pump.state != NodeState::Offline;
+        let is_replica = |pump: &NodeStatus| {
+            pump.node_id != *node.id()
+                && pump.state != NodeState::Offline
+                && pump.captured_tables().is_none()
+        };
         if settings.purged_pull == PurgedPull::Clamp || pumps.iter().any(is_replica) {
             tracing::warn!(%after, start = %through, "a drainer's checkpoint is before the start \
                 of this pump's capture; it needs the changes in between from another pump");

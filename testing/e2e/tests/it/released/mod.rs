@@ -11,6 +11,7 @@ mod frozen;
 mod mysql_binlog;
 mod reparo;
 mod selected_tables;
+mod shared_cluster;
 mod stores;
 mod surface;
 mod upkeep;
