@@ -1,4 +1,4 @@
-{{/* The Service and the StatefulSet of the pumps, or of one drainer. */}}
+{{/* The Service and the StatefulSet of a group of pumps, or of one drainer. */}}
 {{- define "node" }}
 {{- $values := .root.Values }}
 ---

@@ -11,6 +11,12 @@ data:
     ssl-cert = "/tls/tls.crt"
     ssl-key = "/tls/tls.key"
     {{- end }}
+{{- $config := dict "configMap" (dict "name" $name) }}
+{{- $groups := dict $name .Values.pump }}
+{{- range $key, $group := .Values.pumpGroups }}
+{{- $_ := set $groups (printf "%s-%s" $name $key) (mergeOverwrite (deepCopy $.Values.pump) $group) }}
+{{- end }}
+{{- range $name, $node := $groups }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -20,5 +26,5 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: { app.kubernetes.io/instance: {{ $name }} }
-{{- $config := dict "configMap" (dict "name" $name) }}
-{{- include "node" (dict "root" $ "program" "pump" "name" $name "port" 8250 "replicas" .Values.pump.replicas "node" .Values.pump "config" $config) }}
+{{- include "node" (dict "root" $ "program" "pump" "name" $name "port" 8250 "replicas" $node.replicas "node" $node "config" $config) }}
+{{- end }}
