@@ -50,6 +50,7 @@ mod resume;
 mod resume_sqlite;
 mod resume_steps;
 mod security;
+mod shared_drainer;
 mod slow_destination;
 #[path = "../../../../crates/sink/tests/it/sqlite.rs"]
 mod sqlite;
