@@ -36,6 +36,7 @@ pub(crate) struct Pump {
     server: Server,
     addr: String,
     cluster_id: u64,
+    node_id: String,
 }
 
 impl Pump {
@@ -58,6 +59,16 @@ impl Pump {
         dir: &Path,
         cluster_flags: &[&OsStr],
     ) -> anyhow::Result<Self> {
+        Self::start_as("bench", program, dir, cluster_flags)
+    }
+
+    /// Like [`Self::start_with`], for one of several pumps.
+    pub(crate) fn start_as(
+        node_id: &str,
+        program: &Path,
+        dir: &Path,
+        cluster_flags: &[&OsStr],
+    ) -> anyhow::Result<Self> {
         // Dropping the listener frees the port for the pump. Another process is unlikely to take it
         // in between.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
@@ -65,7 +76,7 @@ impl Pump {
         let file = File::create(&log)?;
         let mut server = Server(
             Command::new(program)
-                .args(["-addr", &addr, "-node-id", "bench", "-L", "warn"])
+                .args(["-addr", &addr, "-node-id", node_id, "-L", "warn"])
                 .args(cluster_flags)
                 .arg("-data-dir")
                 .arg(dir.join("data"))
@@ -81,7 +92,7 @@ impl Pump {
                 bail!("the pump ended with {status}; its log is {}", log.display());
             }
             if let Ok(cluster_id) = rpc::fetch_cluster_id(&addr) {
-                return Ok(Pump { server, addr, cluster_id });
+                return Ok(Pump { server, addr, cluster_id, node_id: node_id.to_owned() });
             }
             ensure!(
                 Instant::now() < deadline,
@@ -98,6 +109,10 @@ impl Pump {
             cluster_id: self.cluster_id,
             pid: Some(self.server.0.id()),
         }
+    }
+
+    pub(crate) fn node_id(&self) -> &str {
+        &self.node_id
     }
 
     /// Stops the pump by SIGTERM, as an operator does.

@@ -18,11 +18,11 @@ use crate::report::Report;
 use crate::rpc::{self, Target};
 use crate::session::Session;
 
-const ROWS_PER_TRANSACTION: u64 = 10;
+pub(super) const ROWS_PER_TRANSACTION: u64 = 10;
 /// The size of a row of sysbench.
-const ROW_BYTES: usize = 190;
+pub(super) const ROW_BYTES: usize = 190;
 /// Transactions between two resolved timestamps, at full speed.
-const ROUND: u64 = 10_000;
+pub(super) const ROUND: u64 = 10_000;
 /// How often TiKV sends a resolved timestamp by default.
 const RESOLVED_INTERVAL: Duration = Duration::from_secs(1);
 /// Transactions a second while the latency is measured.
@@ -150,7 +150,7 @@ fn measure_latency(
             for _ in 0..PACED_RATE {
                 ticks.tick().await;
                 let mut messages = feed.updates(1, ROWS_PER_TRANSACTION);
-                messages.retain(|message| matches!(message, Message::Changes(_)));
+                messages.retain(|message| matches!(message, Message::Changes { .. }));
                 committed.push(Instant::now());
                 feed.send(messages);
             }

@@ -2,6 +2,7 @@
 
 mod capture;
 mod capture_cost;
+mod capture_shared;
 mod decode;
 mod drain;
 mod fillbatch;
@@ -96,6 +97,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "capture-large", run: capture::large, baseline: None,
         about: "a pump captures one transaction with ten times --num rows of --value-size bytes; \
                 shows its memory" },
+    Benchmark { name: "capture-shared", run: capture_shared::run, baseline: None,
+        about: "four pumps each capture a quarter of the tables, and one captures all; compares \
+                their CPU, and the speed of their readers" },
     Benchmark { name: "capture-cost", run: capture_cost::run, baseline: None,
         about: "the CPU that the real TiKV in $BINLOG_CLUSTER needs for --num transactions of 10 \
                 updates, with and without a capture" },

@@ -102,6 +102,17 @@ fn a_pump_captures_a_large_transaction_with_little_memory() {
 }
 
 #[test]
+#[ignore = "slow: ./dev test --long"]
+fn four_pumps_give_the_rows_of_one() {
+    let dir = tempfile::tempdir().unwrap();
+    // The benchmark fails if the readers get different rows.
+    let reports = run(dir.path(), &["--benchmarks=capture-shared", "--num=500"]);
+    for name in ["cpu/one pump", "reader speed/one pump, spanning"] {
+        assert!(figure(&reports[0], name) > 0.0, "{reports:?}");
+    }
+}
+
+#[test]
 fn mysql_and_the_drainer_serve_the_same_file() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmark fails if a client does not get all of it.
