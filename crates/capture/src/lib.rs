@@ -33,6 +33,9 @@ mod store_stream;
 mod stores;
 mod subscriber;
 
+#[doc(hidden)]
+pub mod internals;
+
 pub use batch_writer::{BatchWriter, schema_entry};
 pub use capture::{Capture, ranges_of_tables};
 pub use change::{Change, Images};

@@ -89,7 +89,7 @@ impl Drainer {
                 process.saved = checkpoint;
                 process.is_save_scheduled = false;
                 self.destination
-                    .check(truth, &[self.gaps.as_slice(), &process.reader.gaps].concat());
+                    .check(truth, &[self.gaps.as_slice(), &process.reader.stream.gaps].concat());
             }
         }
         if may_crash && scheduler.chance(scheduler.faults.drainer_crash) {
@@ -134,7 +134,7 @@ impl Drainer {
         } else {
             "an idle drainer crashes"
         });
-        self.gaps.extend(process.reader.gaps);
+        self.gaps.extend(process.reader.stream.gaps);
         scheduler
             .cancel(|event| matches!(event, Event::Drainer(number, _) if *number == self.number));
         let outage = scheduler.up_to(scheduler.faults.max_delay);
@@ -143,7 +143,8 @@ impl Drainer {
 
     /// Compares the destination with the truth, at the end of a schedule.
     pub(crate) fn check(&self, truth: &Truth) {
-        let gaps = self.process.iter().flat_map(|process| &process.reader.gaps).chain(&self.gaps);
+        let gaps =
+            self.process.iter().flat_map(|process| &process.reader.stream.gaps).chain(&self.gaps);
         self.destination.check(truth, &gaps.copied().collect::<Vec<_>>());
     }
 }

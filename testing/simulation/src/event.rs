@@ -17,6 +17,11 @@ pub(crate) enum Event {
     StartReparo,
     /// Reparo's turn to read from this pump.
     ReparoPulls(usize),
+    /// The turn of a reader of sharing pumps.
+    ReaderPulls {
+        reader: usize,
+        pump: usize,
+    },
 }
 
 #[derive(Debug)]

@@ -13,7 +13,7 @@
 //! checked.
 //!
 //! Start reading at `world.rs`. `truth.rs` knows what has committed, and `tests.rs` runs the
-//! schedules.
+//! schedules. Pumps that select different tables have a world of their own, in `sharing`.
 #![cfg(test)]
 
 mod binlogs;
@@ -27,7 +27,9 @@ mod reader;
 mod reparo;
 mod rows;
 mod scheduler;
+mod sharing;
 mod source;
+mod stream;
 mod tests;
 mod truth;
 mod world;

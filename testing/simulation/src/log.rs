@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound::{Excluded, Included};
 
+use binlog_catalog::CapturedTables;
 use binlog_proto::store::{Fragment, ScanResponse};
-use binlog_types::{CommitTs, Gap, Range, RecordId};
+use binlog_types::{CommitTs, Gap, Range, RecordId, SchemaVersion};
 use bytes::Bytes;
 
 /// So small that many records have several fragments.
@@ -15,10 +16,13 @@ pub(crate) struct Log {
     /// Rises with each start of the pump.
     pub(crate) incarnation: u64,
     pub(crate) records: BTreeMap<RecordId, Bytes>,
+    /// Only records of the real recorder have one.
+    pub(crate) schema_versions: BTreeMap<RecordId, SchemaVersion>,
     pub(crate) watermark: CommitTs,
     pub(crate) gaps: Vec<Gap>,
     /// Where the store begins, if the pump captures.
     pub(crate) captured_after: Option<CommitTs>,
+    pub(crate) tables: CapturedTables,
 }
 
 impl Log {
@@ -81,6 +85,7 @@ impl Scan {
                 |(sequence, part)| Fragment {
                     commit_ts: id.commit_ts.raw(),
                     start_ts: id.start_ts.raw(),
+                    schema_version: log.schema_versions.get(id).map_or(0, |version| version.0),
                     sequence: sequence as u32,
                     last: sequence + 1 == count,
                     payload: payload.slice_ref(part),

@@ -60,7 +60,7 @@ impl Reparo {
     /// Compares the net changes with the truth, at the end of a schedule.
     pub(crate) fn check(&self, truth: &Truth) {
         let range = self.range;
-        let gaps = &self.reader.gaps;
+        let gaps = &self.reader.stream.gaps;
         let mut keyed: BTreeMap<Key, [Option<Vec<u8>>; 2]> = BTreeMap::new();
         let mut copies = truth.copies_at(range.after);
         for net in net_changes(&self.transactions).unwrap() {

@@ -20,6 +20,7 @@ const FOUND_SEEDS: &[(Kind, u64)] = &[
     (Kind::Binlogs, 2_446_405_307),
     (Kind::Binlogs, 2_396_783_758),
     (Kind::Capture, 773_296_766),
+    (Kind::Sharing, 89),
 ];
 
 /// How much of the trace a failure prints without `BINLOG_SEED`.
@@ -119,6 +120,29 @@ fn captured_changes_arrive_once_and_in_order_whatever_fails() {
 }
 
 #[test]
+fn sharing_pumps_give_the_stream_of_one_pump_whatever_fails() {
+    let situations = [
+        "a transaction is joined",
+        "the parts of a transaction overlap",
+        "joined transactions share a commit_ts",
+        "a DDL gives a table to another pump",
+        "a pump has exclusions",
+        "a share has moved",
+        "a transaction commits at the end of a selection",
+        "a crash takes a pump back to an earlier selection",
+        "a pump loses records that were not flushed",
+        "a pump loses its store",
+        "other pumps fill a gap",
+        "a gap leaves a part of a transaction",
+        "a reader fails at tables that no pump has",
+        "a reader passes a pump that is down",
+        "a reader waits for a pump that is down",
+        "a reader waits for memory",
+    ];
+    check_schedules(Kind::Sharing, 50, &situations);
+}
+
+#[test]
 fn schedules_that_have_found_a_bug_pass() {
     for (kind, seed) in FOUND_SEEDS {
         check(*kind, std::iter::once(*seed));
@@ -128,7 +152,7 @@ fn schedules_that_have_found_a_bug_pass() {
 /// Each `HashMap` has another order, so this also notices if the product depends on one.
 #[test]
 fn a_seed_always_gives_the_same_trace() {
-    for (kind, count) in [(Kind::Binlogs, 20), (Kind::Capture, 3)] {
+    for (kind, count) in [(Kind::Binlogs, 20), (Kind::Capture, 3), (Kind::Sharing, 2)] {
         let trace = |seed| run(kind, seed, true).0.trace.unwrap();
         let mut previous = Vec::new();
         for seed in 0..count {

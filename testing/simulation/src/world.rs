@@ -11,6 +11,7 @@ use crate::event::Event;
 use crate::faults::GIVES_UP;
 use crate::reparo::Reparo;
 use crate::scheduler::Scheduler;
+use crate::sharing;
 use crate::source::Source;
 use crate::truth::Truth;
 
@@ -22,6 +23,8 @@ const CATCH_UP: Duration = Duration::from_secs(200);
 pub(crate) enum Kind {
     Binlogs,
     Capture,
+    /// Each pump captures only some tables.
+    Sharing,
 }
 
 /// Panics if a check fails.
@@ -30,6 +33,7 @@ pub(crate) fn run(kind: Kind, scheduler: &mut Scheduler) {
     let mut source: Box<dyn Source> = match kind {
         Kind::Binlogs => Box::new(Binlogs::new(scheduler)),
         Kind::Capture => Box::new(Capture::new(scheduler)),
+        Kind::Sharing => return sharing::run(scheduler),
     };
     let drainer_count = scheduler.rng.random_range(1..=2);
     let mut drainers: Vec<Drainer> =

@@ -1,19 +1,19 @@
 //! A cluster whose pumps capture from TiKV, while regions split, merge and move, stores fail, and
 //! messages arrive late.
 
+pub(crate) mod cluster;
 mod replica;
-mod tikv;
+pub(crate) mod subscriber;
+pub(crate) mod tikv;
 
 use std::time::Duration;
 
 use binlog_types::{CommitTs, RecordId, StartTs};
 use rand::Rng as _;
-use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 
+use self::cluster::Cluster;
 use self::replica::Replica;
-use self::tikv::regions::encode;
 use self::tikv::transactions::Sent;
-use self::tikv::{STORES, Tikv};
 use crate::event::Event;
 use crate::log::Log;
 use crate::scheduler::Scheduler;
@@ -24,89 +24,44 @@ const STEPS_WITH_FAULTS: usize = 6_000;
 
 #[derive(Debug)]
 pub(crate) struct Capture {
-    tikv: Tikv,
+    cluster: Cluster,
     replicas: Vec<Replica>,
     steps: usize,
-    /// The probability that PD learns of a region in a step.
-    heartbeat: f64,
 }
 
 impl Capture {
     pub(crate) fn new(scheduler: &mut Scheduler) -> Self {
-        let tikv = Tikv::new(&mut scheduler.rng);
-        let replicas = (0..scheduler.rng.random_range(1..=2))
-            .map(|_| Replica::new(&tikv, scheduler))
-            .collect();
+        let cluster = Cluster::new(1..=2, scheduler);
+        let replicas = cluster.subscribers.iter().map(|_| Replica::new()).collect();
         scheduler.after(Duration::ZERO, Event::CaptureStep);
-        Capture {
-            tikv,
-            replicas,
-            steps: 0,
-            heartbeat: *[0.05, 0.5].choose(&mut scheduler.rng).unwrap(),
-        }
+        Capture { cluster, replicas, steps: 0 }
     }
 
     /// Begins a transaction or a fault, or does nothing.
     fn disturb(&mut self, scheduler: &mut Scheduler) {
         let replica = scheduler.rng.random_range(0..self.replicas.len());
+        let tikv = &mut self.cluster.tikv;
         match scheduler.rng.random_range(0..1000) {
-            0..50 => self.tikv.transactions.begin(&self.tikv.keys, &mut scheduler.rng),
-            50..60 => self.change_region(scheduler),
-            60..62 => {
-                let store = scheduler.rng.random_range(1..=STORES);
-                let now = scheduler.now;
-                self.tikv.down.insert(store, now + scheduler.up_to(Duration::from_secs(5)));
-                self.replicas.iter_mut().for_each(|replica| replica.stream_broken(store, now));
-            }
-            62 => self.replicas[replica].feed.silence(&mut scheduler.rng),
-            63 => self.replicas[replica].crash(scheduler),
+            0..50 => tikv.transactions.begin(&tikv.keys, &mut scheduler.rng),
+            50..60 => self.cluster.change_region(scheduler),
+            60..62 => self.cluster.fail_store(scheduler),
+            62 => self.cluster.subscribers[replica].feed.silence(&mut scheduler.rng),
+            63 => self.replicas[replica].crash(&mut self.cluster.subscribers[replica], scheduler),
             _ => {}
-        }
-    }
-
-    fn change_region(&mut self, scheduler: &mut Scheduler) {
-        let rng = &mut scheduler.rng;
-        let regions = &mut self.tikv.regions;
-        let key = encode(self.tikv.keys.choose(rng).unwrap());
-        let changed: Vec<u64> = match rng.random_range(0..4) {
-            0 | 1 => regions.split(key, rng.random()).into_iter().collect(),
-            2 => regions.merge(&key, rng.random()).into_iter().flatten().collect(),
-            _ => {
-                let region = regions.of_key(&key).id;
-                return self.move_leader(region, scheduler);
-            }
-        };
-        for region in changed {
-            self.replicas.iter_mut().for_each(|replica| replica.feed.region_changed(region, None));
-        }
-    }
-
-    fn move_leader(&mut self, region: u64, scheduler: &mut Scheduler) {
-        let store = scheduler.rng.random_range(1..=STORES);
-        if self.tikv.regions.get(region).is_some_and(|region| region.store != store) {
-            self.tikv.regions.transfer(region, store);
-            self.replicas
-                .iter_mut()
-                .for_each(|replica| replica.feed.region_changed(region, Some(store)));
         }
     }
 
     /// Does what goes on without faults, too.
     fn work(&mut self, scheduler: &mut Scheduler, truth: &mut Truth) {
         if scheduler.chance(0.4) {
-            let sent = self.tikv.transactions.step(&self.tikv.regions, &mut scheduler.rng);
+            let tikv = &mut self.cluster.tikv;
+            let sent = tikv.transactions.step(&tikv.regions, &mut scheduler.rng);
             self.send(sent, scheduler, truth);
         }
-        if scheduler.chance(self.heartbeat) {
-            let region = self.tikv.regions.all().choose(&mut scheduler.rng).unwrap().clone();
-            if self.tikv.down.contains_key(&region.store) {
-                self.move_leader(region.id, scheduler);
-            } else {
-                self.tikv.regions.heartbeat(region.id);
-            }
-        }
+        self.cluster.heartbeat(scheduler);
         for replica in 0..self.replicas.len() {
-            let sent = self.replicas[replica].work(&mut self.tikv, scheduler);
+            let Cluster { tikv, subscribers, .. } = &mut self.cluster;
+            let sent = self.replicas[replica].work(&mut subscribers[replica], tikv, scheduler);
             self.send(sent, scheduler, truth);
         }
     }
@@ -119,27 +74,24 @@ impl Capture {
                 start_ts: StartTs::new(row.start_ts),
             });
             if let Some((id, changes)) =
-                id.and_then(|id| self.tikv.transactions.committed.get_key_value(&id))
+                id.and_then(|id| self.cluster.tikv.transactions.committed.get_key_value(&id))
             {
                 let changes: Vec<_> = changes
                     .iter()
-                    .filter_map(|(key, images)| self.tikv.row_change(key, images))
+                    .filter_map(|(key, images)| self.cluster.tikv.row_change(key, images))
                     .collect();
                 if !changes.is_empty() {
                     truth.commit(*id, &changes);
                 }
             }
-            for replica in &mut self.replicas {
-                replica.feed.send(region, rows.clone(), &self.tikv.regions, &mut scheduler.rng);
-            }
+            self.cluster.send(region, &rows, scheduler);
         }
     }
 }
 
 impl Source for Capture {
     fn handle(&mut self, _: Event, scheduler: &mut Scheduler, truth: &mut Truth) {
-        self.tikv.transactions.set_time(scheduler.now);
-        self.tikv.down.retain(|_, until| *until > scheduler.now);
+        self.cluster.set_time(scheduler.now);
         self.steps += 1;
         if self.steps < STEPS_WITH_FAULTS {
             self.disturb(scheduler);
@@ -176,7 +128,7 @@ impl Source for Capture {
     fn is_finished(&self, truth: &Truth) -> bool {
         let has_passed =
             |pump| self.log(pump).is_some_and(|log| log.watermark >= truth.last_commit_ts());
-        self.tikv.transactions.running() == 0 && (0..self.replicas.len()).all(has_passed)
+        self.cluster.tikv.transactions.running() == 0 && (0..self.replicas.len()).all(has_passed)
     }
 
     fn check(&self, truth: &Truth) {

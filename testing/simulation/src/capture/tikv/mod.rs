@@ -6,7 +6,7 @@
 
 pub(super) mod feed;
 pub(super) mod regions;
-pub(super) mod transactions;
+pub(crate) mod transactions;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,13 +22,13 @@ use crate::rows::{Change, Value};
 pub(super) const STORES: u64 = 3;
 
 #[derive(Debug)]
-pub(super) struct Tikv {
-    pub(super) regions: Regions,
-    pub(super) transactions: Transactions,
+pub(crate) struct Tikv {
+    pub(crate) regions: Regions,
+    pub(crate) transactions: Transactions,
     /// The stores that do not answer, and when they return.
     pub(super) down: BTreeMap<u64, Duration>,
     /// Keys of rows, of indexes and of the schema.
-    pub(super) keys: Vec<Key>,
+    pub(crate) keys: Vec<Key>,
     /// What the pumps capture.
     pub(super) ranges: Vec<KeyRange>,
     /// The keys whose changes the pumps must return, each with its place in `keys`.

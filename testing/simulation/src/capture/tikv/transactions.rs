@@ -16,10 +16,10 @@ use rand::seq::IndexedRandom as _;
 use super::regions::{Regions, encode};
 
 pub(crate) type Key = Vec<u8>;
-type Value = Option<Box<[u8]>>;
+pub(crate) type Value = Option<Box<[u8]>>;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Mode {
+pub(crate) enum Mode {
     OnePhase,
     TwoPhase,
     /// Committed as soon as all keys have a prewrite. The keys' stores choose the commit_ts.
@@ -134,6 +134,20 @@ impl Transactions {
             abandoned: None,
         };
         self.running.insert(start_ts, transaction);
+    }
+
+    /// Begins a transaction with these writes. Returns its start_ts.
+    pub(crate) fn begin_with(&mut self, writes: BTreeMap<Key, Value>, mode: Mode) -> StartTs {
+        let start_ts = self.next_ts();
+        let todo = writes.keys().cloned().collect();
+        let phase = Phase::Prewriting;
+        let transaction = Transaction { mode, phase, writes, todo, commit_ts: 0, abandoned: None };
+        self.running.insert(start_ts, transaction);
+        StartTs::new(start_ts)
+    }
+
+    pub(crate) fn is_running(&self, start_ts: StartTs) -> bool {
+        self.running.contains_key(&start_ts.raw())
     }
 
     /// Executes the next step of a random transaction.
