@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::meta::JOB_TABLE_ID;
+use binlog_catalog::meta::{JOB_TABLE_ID, JobStep, running_jobs_range};
 use binlog_cluster::{FollowError, PdClient, SchemaSnapshot, TikvClient};
 use binlog_types::CommitTs;
 
@@ -51,6 +51,30 @@ impl Capture {
         snapshot.map_err(Error::Snapshot)
     }
 
+    /// Reads the DDL jobs that were running at `after`, for [`Capture::of_tables`].
+    ///
+    /// # Errors
+    /// As [`Capture::read_schema`].
+    pub async fn read_jobs(
+        pd: &PdClient,
+        after: CommitTs,
+        rollback_after: Duration,
+    ) -> Result<Vec<JobStep>, Error> {
+        let tikv = TikvClient::new(pd.clone());
+        let (start, end) = running_jobs_range();
+        let scan = || tikv.scan(&start, &end, u32::MAX, after.ts());
+        let rows = match scan().await {
+            Err(binlog_cluster::Error::KeyLocked { .. }) => {
+                let range = KeyRange::of_table(JOB_TABLE_ID);
+                resolve_locks(pd, &tikv, &range, after.ts(), rollback_after).await?;
+                scan().await?
+            }
+            rows => rows?,
+        };
+        let jobs: Result<_, _> = rows.iter().map(|row| JobStep::of_row(&row.value)).collect();
+        jobs.map_err(Error::undecodable(|| "a DDL job".to_owned(), after))
+    }
+
     /// Creates a capture of the transactions after the moment of `snapshot`. `ranges` come from
     /// [`everything`](crate::everything) or [`ranges_of_tables`].
     ///
@@ -73,10 +97,15 @@ impl Capture {
     pub fn of_tables(
         pd: PdClient,
         snapshot: &SchemaSnapshot,
+        running_jobs: &[JobStep],
         tables: TableFilter,
         limit: MemoryLimit,
     ) -> Result<Self, Error> {
         let mut schema = Schema::of_tables(snapshot, tables)?;
+        for job in running_jobs {
+            let added = schema.add_running_job(job);
+            added.map_err(Error::undecodable(|| "a DDL job".to_owned(), snapshot.ts.into()))?;
+        }
         if schema.selected_count() == 0 {
             tracing::warn!(
                 "no table has a name that -db or -table selects. The pump captures such tables \

@@ -8,9 +8,11 @@
 //! `writes` collects what one transaction has written to the schema. [`Schema::apply`] passes that
 //! to `tables`, which maps the ids in row keys to table definitions. If only some tables are
 //! captured, `only_tables` collects the ids that still need a subscription. For a range that has
-//! ended, `selection` collects them in advance.
+//! ended, `selection` collects them in advance. `renames` finds the old names for a capture that
+//! begins during a RENAME.
 
 mod only_tables;
+mod renames;
 mod selection;
 mod tables;
 #[cfg(test)]
@@ -65,6 +67,14 @@ impl Schema {
         only.add(&[meta::JOB_TABLE_ID]);
         tables.only_tables = Some(only);
         Self::from_snapshot(tables, snapshot)
+    }
+
+    /// Adds a job that was running at the snapshot.
+    pub(crate) fn add_running_job(&mut self, job: &JobStep) -> Result<(), CatalogError> {
+        for old in renames::old_names(job)? {
+            self.tables.keep_if_selected(&old);
+        }
+        Ok(())
     }
 
     /// How many tables have a selected name.
@@ -178,6 +188,10 @@ impl Schema {
             let mut objects = meta::objects_of_job(&json)
                 .unwrap_or_else(|_| vec![meta::unreadable_job(job.id, &json)]);
             let job_version = objects.last().map_or(0, |job| job.schema_version);
+            // The last step of a RENAME writes no table, and `table_id` names only the first one.
+            for table in objects.iter().filter(|object| object.kind() == ObjectKind::Table) {
+                self.tables.end_ddl(table.id);
+            }
             // Some jobs omit a changed table, or the database to which a table has moved.
             for table in written
                 .iter()

@@ -6,10 +6,14 @@
 use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::TableFilter;
+use binlog_types::TableId;
 
 #[derive(Debug)]
 pub(crate) struct OnlyTables {
     pub(super) filter: TableFilter,
+    /// The tables whose selected name a running RENAME has taken. Until its job ends, readers know
+    /// them by that name, and expect their rows from this capture.
+    pub(super) leaving: HashSet<TableId>,
     /// The ids of the tables and partitions that are subscribed, or in `new_ids`.
     known_ids: HashSet<i64>,
     /// The ids that still need a subscription.
@@ -20,7 +24,12 @@ impl OnlyTables {
     pub(super) fn new(filter: TableFilter) -> Self {
         // Without the marks, readers would take an undo for an accident.
         let filter = filter.with_undo_marks();
-        OnlyTables { filter, known_ids: HashSet::new(), new_ids: BTreeSet::new() }
+        OnlyTables {
+            filter,
+            leaving: HashSet::new(),
+            known_ids: HashSet::new(),
+            new_ids: BTreeSet::new(),
+        }
     }
 
     pub(super) fn add(&mut self, key_ids: &[i64]) {

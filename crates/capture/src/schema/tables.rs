@@ -12,6 +12,7 @@ use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 
 use super::only_tables::OnlyTables;
+use super::renames::OldName;
 use super::selection::Selection;
 
 /// TiDB writes to this database all the time, for example statistics. TiDB's binlogs never had
@@ -100,7 +101,9 @@ impl Tables {
         };
         let Entry { database, table, before_ddl, .. } = self.tables.get(&id)?;
         let database = self.database_names.get(database).filter(|name| *name != SYSTEM_DATABASE)?;
-        if self.only_tables.as_ref().is_some_and(|only| !only.filter.allows(database, &table.name))
+        if let Some(only) = &self.only_tables
+            && !only.filter.allows(database, &table.name)
+            && !only.leaving.contains(&id)
         {
             return None;
         }
@@ -181,9 +184,31 @@ impl Tables {
                 let database = self.database_names.get(&database).map_or("", String::as_str);
                 selection.add(database, &table, &key_ids)?;
             }
+            let renamed =
+                old.filter(|old| old.database != database || old.table.name != table.name);
             self.insert(Entry { database, table, before_ddl, key_ids, copy_ids });
+            if let (Some(old), DdlStep::Intermediate) = (renamed, step) {
+                let name = Some(old.table.name.to_string());
+                self.keep_if_selected(&OldName {
+                    table: old.table.id,
+                    database: old.database,
+                    name,
+                });
+            }
         }
         Ok(lost_unique_index)
+    }
+
+    /// Captures a renamed table until its job ends, if its old name may be a selected one.
+    pub(super) fn keep_if_selected(&mut self, old: &OldName) {
+        if let Some(only) = &mut self.only_tables
+            && let Some(entry) = self.tables.get(&old.table)
+            && let Some(database) = self.database_names.get(&old.database)
+            && old.name.as_ref().is_none_or(|name| only.filter.allows(database, name))
+        {
+            only.leaving.insert(old.table);
+            only.add(&entry.key_ids);
+        }
     }
 
     /// Looks ahead at the DDLs in `writes`, and adds the ids of their selected tables. Subscribing
@@ -219,6 +244,9 @@ impl Tables {
 
     /// Notes that the job on this table has ended. From now on, readers know the table as it is.
     pub(super) fn end_ddl(&mut self, table_id: i64) {
+        if self.only_tables.as_mut().is_some_and(|only| only.leaving.remove(&TableId(table_id))) {
+            self.targets.remove(&TableId(table_id));
+        }
         self.in_ddl.retain(|id| {
             let Some(entry) = self.tables.get_mut(id) else { return false };
             if entry.before_ddl.take_if(|before| before.id.0 == table_id).is_some() {

@@ -1,7 +1,7 @@
 //! Which tables a capture of some tables subscribes.
 
 use binlog_catalog::internals::REPARO_SCHEMA;
-use binlog_types::Ts;
+use binlog_types::{TableId, Ts};
 
 use super::*;
 
@@ -50,4 +50,69 @@ fn a_reader_of_tikv_gets_the_marks_and_may_follow_cascades() {
     };
     assert_eq!(ids(Reach::Named), [12, 20]);
     assert_eq!(ids(Reach::Cascades), [10, 11, 12, 20]);
+}
+
+/// See `finishJobRenameTable` in <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
+#[test]
+fn a_renamed_table_is_captured_until_readers_learn_its_new_name() {
+    let mut schema = Schema::of_tables(&snapshot(), customers()).unwrap();
+    let table = r#"{"id": 12, "name": "clients"}"#;
+    let first_step = SchemaWrites {
+        removed: vec![meta::MetaKey::Table { database: 1, id: TableId(12) }],
+        written: vec![SchemaObject {
+            kind: ObjectKind::Table as i32,
+            id: 12,
+            parent_id: 2,
+            json: table.into(),
+            ..SchemaObject::default()
+        }],
+        ..SchemaWrites::default()
+    };
+    schema.apply(first_step, CommitTs::new(6)).unwrap();
+    assert!(schema.target(12).is_some());
+
+    // The job has renamed several tables, and `table_id` is another one.
+    let job = format!(
+        r#"{{"id": 30, "type": 47, "schema_id": 2, "table_id": 13, "state": 4, "binlog": {{
+            "SchemaVersion": 3, "MultipleTableInfos": [{{"id": 13, "name": "fees"}}, {table}]}}}}"#
+    );
+    let ended_jobs = vec![JobStep::parse(job.into()).unwrap()];
+    schema.apply(SchemaWrites { ended_jobs, ..SchemaWrites::default() }, CommitTs::new(7)).unwrap();
+    assert!(schema.target(12).is_none());
+}
+
+#[test]
+fn a_capture_that_begins_during_a_rename_finds_the_old_name_in_the_job() {
+    let job = |job_type: u8, state: u8, args: &str| {
+        let json = format!(
+            r#"{{"id": 30, "type": {job_type}, "table_id": 13, "table_name": "customers",
+                "state": {state}, "schema_state": 5, "raw_args": {args}}}"#
+        );
+        JobStep::parse(json.into()).unwrap()
+    };
+    let named = r#"{"rename_table_infos": [
+        {"table_id": 13, "old_schema_id": 1, "old_table_name": {"O": "Customers"}}]}"#;
+    for (job_type, state, args, is_kept) in [
+        (14, 1, "[1]", true),
+        (14, 1, r#"{"old_schema_id": 1}"#, true),
+        (14, 1, "[2]", false),
+        (14, 4, "[1]", false),
+        (47, 1, r#"[[1], [1], [], [13], [], [{"O": "customers"}]]"#, true),
+        (47, 1, r#"[[1], [1], [], [13], [], [{"O": "fees"}]]"#, false),
+        (47, 1, "[[1], [1], [], [13], []]", true),
+        (47, 1, named, true),
+        (12, 1, "[1]", false),
+    ] {
+        let mut schema = Schema::of_tables(&snapshot(), customers()).unwrap();
+        schema.add_running_job(&job(job_type, state, args)).unwrap();
+        assert_eq!(schema.take_new_ids(std::iter::empty()).contains(&13), is_kept, "{args}");
+        assert_eq!(schema.target(13).is_some(), is_kept, "{args}");
+        let ended_jobs = vec![job(job_type, 3, args)];
+        let last_step = SchemaWrites { ended_jobs, ..SchemaWrites::default() };
+        schema.apply(last_step, CommitTs::new(7)).unwrap();
+        assert!(schema.target(13).is_none());
+    }
+    let mut schema = Schema::of_tables(&snapshot(), customers()).unwrap();
+    let error = schema.add_running_job(&job(47, 1, "{}")).unwrap_err();
+    assert!(error.to_string().contains("unknown arguments"), "{error}");
 }

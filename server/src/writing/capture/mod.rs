@@ -78,18 +78,23 @@ async fn capture(
     check_disk(context)?;
     let rollback_after = context.settings.rollback_after;
     let snapshot = Capture::read_schema(pd, after, rollback_after).await?;
+    let list = context.captured_tables.list_after(after);
+    let jobs = if list.tables.is_all() {
+        Vec::new()
+    } else {
+        Capture::read_jobs(pd, after, rollback_after).await?
+    };
     if safe_point.renew(store.stored_watermark(), after).await? > after {
         return Err(Failure::PassedByGc);
     }
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
     context.schema.notify_readers(store);
     let limit = MemoryLimit::new(context.settings.data_dir.clone());
-    let list = context.captured_tables.list_after(after);
     if list.through == CommitTs::MAX {
         tables::finish_change(store).map_err(binlog_capture::Error::from)?;
     }
     let capture = match list.tables.filter() {
-        Some(tables) => Capture::of_tables(pd.clone(), &snapshot, tables, limit)?,
+        Some(tables) => Capture::of_tables(pd.clone(), &snapshot, &jobs, tables, limit)?,
         None => Capture::new(pd.clone(), &snapshot, everything(), limit)?,
     };
     let mut capture = capture

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use binlog_catalog::meta;
 use binlog_e2e::{System, program, pull_all};
 use binlog_proto::store::CapturedRequest;
 use binlog_proto::store::tables_client::TablesClient;
@@ -171,4 +172,33 @@ fn an_old_copy_of_a_store_does_not_claim_tables_that_its_archive_lacks() {
     let error = || print_restore(&url, stop, &[&first]).unwrap_err();
     assert!(wait_until(LIMIT, || !error().contains("has captured only")), "{}", error());
     assert!(error().contains("gap"), "{}", error());
+}
+
+#[test]
+fn a_pump_that_restarts_during_a_rename_keeps_the_table() {
+    let first = format!("-db={FIRST}");
+    let mut system = sharing("seed", &[&[&first]]);
+    play_first_rows(&system);
+    system.pause_pump(0).unwrap();
+
+    // The first step of a job that moves the table of `FIRST` into `SECOND`.
+    let (from, to, table) = (88, 90, binlog_types::TableId(92));
+    let at = point("seed", "full_backup");
+    let frames = binlog_testkit::change_feed::read("seed", "feed").unwrap();
+    let rows = frames.iter().flat_map(|frame| frame.rows());
+    let key = meta::table_key(from, table);
+    let definition = rows.filter(|row| row.key == key).find(|row| !row.value.is_empty()).unwrap();
+    system.cluster.put(key.clone(), at, None);
+    system.cluster.put(meta::table_key(to, table), at, Some(definition.value.as_ref()));
+    let job = br#"{"id": 999, "type": 14, "table_id": 92, "table_name": "jan_test_1", "state": 1,
+        "schema_state": 5, "raw_args": [88]}"#;
+    // Row format 2, with the job in column 5.
+    let row = [&[128, 0, 1, 0, 0, 0, 5][..], &(job.len() as u16).to_le_bytes(), job].concat();
+    let job_key = [&meta::running_jobs_range().0[..], &[128; 8]].concat();
+    system.cluster.put(bytes::Bytes::from(job_key), at, Some(row.as_slice()));
+
+    system.start_pump(0).unwrap();
+    system.cluster.play_until(Ts::MAX);
+    let changes = look(&pumps(&system), point("seed", "before_drop"), &[&first]).unwrap();
+    assert!(changes.contains("\"delete\""), "{changes}");
 }
