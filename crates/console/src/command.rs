@@ -98,7 +98,7 @@ impl<'a> Command<'a> {
         }
         let feed = Box::pin(RangeFeed::open(&range)).await?;
         let through = feed.newest_commit_ts();
-        Ok(feed.captured_selection(Range { after: range.bounds.after, through }))
+        Ok(feed.captured_selection(Range { after: range.bounds.after, through }).await?)
     }
 
     /// Plans `reparo undo`.
@@ -110,7 +110,7 @@ impl<'a> Command<'a> {
         Ok(Box::pin(binlog_recovery::plan_undo(&settings, &context)).await?)
     }
 
-    fn range(&self) -> Result<RangeSettings, Error> {
+    pub(crate) fn range(&self) -> Result<RangeSettings, Error> {
         self.request.range_settings(&self.console.settings.source)
     }
 

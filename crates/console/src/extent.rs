@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use binlog_monitor::page::Tone;
+use binlog_range::RangeSettings;
 use binlog_recovery::Window;
 use binlog_types::{CommitTs, Range};
 use maud::{Markup, html};
@@ -32,14 +33,18 @@ pub(crate) struct Extent {
 }
 
 impl Extent {
-    pub(crate) async fn read(console: &Console) -> anyhow::Result<Self> {
-        let window = Box::pin(binlog_recovery::window(&console.settings.window.range, &[])).await?;
+    /// Reads the extent of the scope's tables. Pumps that capture other tables do not limit it.
+    pub(crate) async fn read(console: &Console, scope: &Scope) -> anyhow::Result<Self> {
+        let only_tables = Scope { table: scope.table.clone(), ..Scope::default() };
+        let tables = Command::of_range(console, &only_tables).range()?.tables;
+        let range = RangeSettings { tables, ..console.settings.window.range.clone() };
+        let window = Box::pin(binlog_recovery::window(&range, &[])).await?;
         Self::of(console, &window).await
     }
 
     pub(crate) async fn of(console: &Console, window: &Window) -> anyhow::Result<Self> {
         let ranges = || window.holdings.iter().map(|holding| holding.range);
-        // The slowest pump sets the end, unless the pumps are replicas: then the fastest is enough.
+        // The slowest pump sets the end. Of replicas, the fastest one of each table is enough.
         let complete = window.complete_ranges.last().map(|range| range.through);
         let slowest = ranges().map(|range| range.through).min();
         let through = slowest.max(complete).unwrap_or_default().min(window.newest);

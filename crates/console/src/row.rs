@@ -51,7 +51,7 @@ pub(crate) async fn page(
 /// Shows one page of the row's newest changes. To page back, a non-zero `scope.offset` cuts the
 /// history off after that many changes.
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
-    let extent = Extent::read(console).await?;
+    let extent = Extent::read(console, scope).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let end = if scope.offset == 0 { usize::MAX } else { scope.offset };
     let mut last = VecDeque::new();

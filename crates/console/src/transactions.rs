@@ -48,7 +48,7 @@ pub(crate) async fn page(
 }
 
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
-    let extent = Extent::read(console).await?;
+    let extent = Extent::read(console, scope).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let mut entries = BTreeMap::new();
     let mut next = None;

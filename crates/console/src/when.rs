@@ -38,7 +38,7 @@ pub(crate) async fn page(
 }
 
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
-    let extent = Extent::read(console).await?;
+    let extent = Extent::read(console, scope).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let axis = Axis::new(range);
     let histogram = Histogram { interval: axis.interval, top: TOP_TRANSACTIONS };

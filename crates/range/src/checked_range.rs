@@ -91,7 +91,8 @@ impl CheckedRange {
         Self::check_feed(feed, settings).await
     }
 
-    async fn check_feed(feed: RangeFeed, settings: &RangeSettings) -> Result<Self, Error> {
+    async fn check_feed(mut feed: RangeFeed, settings: &RangeSettings) -> Result<Self, Error> {
+        feed.require_tables(&settings.tables);
         let mut checked = Self::of_feed(feed, settings).await?;
         checked.check_and_wait(checked.requested_range.after, settings.allow_gaps).await?;
         Ok(checked)
@@ -106,15 +107,19 @@ impl CheckedRange {
         // With `allow_gaps`, every prewrite without an outcome in a store counts as missing,
         // because its pump may never start again. So do not set it for stores unless the user did.
         let allow_gaps = settings.allow_gaps || !settings.source.has_stores();
-        let mut checked =
-            Self::open_unchecked(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
-        if let RangeFeed::Pumps(pumps) = &mut checked.feed {
+        log_bounds(settings);
+        let mut feed = RangeFeed::open(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
+        if let RangeFeed::Pumps(pumps) = &mut feed {
             pumps.is_display_only = true;
-            if crate::names::to_wire(&settings.tables).is_none() {
-                pumps.notes_on_tables(checked.range).for_each(|note| tracing::warn!("{note}"));
+            pumps.allows_missing_tables = settings.allow_gaps;
+        }
+        let mut checked = Self::of_feed(feed, settings).await?;
+        checked.check_and_wait(checked.requested_range.after, true).await?;
+        if !crate::names::has_names(&settings.tables) {
+            for note in checked.feed.notes_on_tables(checked.range) {
+                tracing::warn!("{note}");
             }
         }
-        checked.check_and_wait(checked.requested_range.after, true).await?;
         if !settings.allow_gaps {
             for gap in &checked.gaps {
                 tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
@@ -130,7 +135,8 @@ impl CheckedRange {
     /// When the source cannot be read.
     pub async fn open_unchecked(settings: &RangeSettings) -> Result<Self, Error> {
         log_bounds(settings);
-        let feed = RangeFeed::open(settings).await?;
+        let mut feed = RangeFeed::open(settings).await?;
+        feed.require_tables(&settings.tables);
         Self::of_feed(feed, settings).await
     }
 
@@ -188,6 +194,9 @@ impl CheckedRange {
             tracing::warn!("nothing to read: the range {} is empty", self.range);
             return Ok(());
         }
+        if let RangeFeed::Pumps(pumps) = &self.feed {
+            pumps.notes_on_ends(self.range).for_each(|note| tracing::warn!("{note}"));
+        }
         self.feed.wait_for_watermark(self.range.through).await
     }
 
@@ -226,9 +235,21 @@ impl CheckedRange {
         Ok(errors)
     }
 
-    /// Sets the table filter for the readers that are opened later.
+    /// Sets the table filter for the later checks and readers.
     pub fn select_tables(&mut self, tables: TableFilter) {
+        if tables.lists() != self.filter.lists() {
+            self.feed.require_tables(&tables);
+        }
         self.filter = tables;
+    }
+
+    /// Lets the later readers number only the selected rows of a large captured transaction. Its
+    /// chunks are then the same, whichever pumps deliver it.
+    #[doc(hidden)]
+    pub fn number_selected_rows(&mut self) {
+        if let RangeFeed::Pumps(pumps) = &mut self.feed {
+            pumps.trims_after = CommitTs::ZERO;
+        }
     }
 
     /// Starts reading the range. Can be called again.

@@ -20,8 +20,11 @@ impl RangeFeed {
     /// binlog, also returns why.
     pub fn complete_after(&self, after: CommitTs) -> (Range, Option<Error>) {
         let ends = self.holdings().into_iter().map(|holding| holding.range.through);
-        let are_replicas = matches!(self, RangeFeed::Pumps(pumps) if pumps.are_replicas());
-        let through = if are_replicas { ends.max() } else { ends.min() }.unwrap_or_default();
+        let through = if self.is_captured() {
+            self.newest_commit_ts()
+        } else {
+            ends.min().unwrap_or_default()
+        };
         let range = Range { after, through: through.max(after) };
         if range.is_empty() {
             return (range, None);
@@ -49,6 +52,13 @@ impl RangeFeed {
             // An offline pump is not read, but has no binlogs after it was last seen. So a complete
             // range can start there.
             starts.extend(pumps.offline.iter().map(|(_, last_seen)| CommitTs::from(*last_seen)));
+        }
+        if self.is_captured() {
+            // A table may be missing for a while, although no pump has a gap.
+            let after = starts.iter().copied().min().unwrap_or_default();
+            let check = self.completeness(Range { after, through: self.newest_commit_ts() });
+            starts
+                .extend(check.missing_binlogs.iter().map(|missing| missing.gap.gap.range.through));
         }
         starts.sort();
         let mut ranges: Vec<Range> = Vec::new();

@@ -13,7 +13,7 @@ pub enum Error {
     /// The settings contradict each other or cannot be read.
     #[error("{0}")]
     InvalidSettings(String),
-    /// The reader needs tables that a pump has not captured.
+    /// The reader needs tables that none of the pumps has captured.
     #[error("{0}")]
     NotCaptured(String),
     /// No binlog mentions a database or table that the user named.

@@ -24,7 +24,7 @@ mod tikv;
 
 use binlog_capture::Reach;
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::Cascade;
+use binlog_catalog::internals::{Cascade, QualifiedName};
 use binlog_index::Selection;
 use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
 
@@ -47,7 +47,8 @@ pub enum RangeFeed {
 }
 
 impl RangeFeed {
-    /// Opens the source that the settings name.
+    /// Opens the source that the settings name. If its pumps capture only some tables, its end and
+    /// its gaps are those of the tables that the settings name, or else of all captured ones.
     ///
     /// # Errors
     /// When a pump, store or file cannot be read, because binlogs of the range would then be
@@ -73,7 +74,7 @@ impl RangeFeed {
         Self::open_reaching(settings, Reach::Cascades).await
     }
 
-    /// `reach` matters only for TiKV. The other sources have whole transactions.
+    /// `reach` matters for TiKV, and for pumps that capture only some tables.
     pub(crate) async fn open_reaching(
         settings: &RangeSettings,
         reach: Reach,
@@ -98,7 +99,11 @@ impl RangeFeed {
                     settings.allow_gaps,
                     &settings.spool_dir,
                 );
-                Ok(Self::of_pumps(Box::pin(pumps).await?, settings))
+                let mut feed = Self::of_pumps(Box::pin(pumps).await?, settings);
+                if let (RangeFeed::Pumps(pumps), Reach::Cascades) = (&mut feed, reach) {
+                    Box::pin(pumps.await_related(&settings.tables, settings.bounds.after)).await?;
+                }
+                Ok(feed)
             }
             Source::Tikv => Self::open_tikv(settings, Keys::Tables(reach)).await,
         }
@@ -116,7 +121,16 @@ impl RangeFeed {
 
     fn of_pumps(mut pumps: Pumps, settings: &RangeSettings) -> Self {
         pumps.unknown_ddl = settings.unknown_ddl;
+        pumps.allows_missing_tables = settings.allow_gaps;
+        pumps.require_named_tables(&settings.tables);
         RangeFeed::Pumps(Box::new(pumps))
+    }
+
+    /// From now on, the source is complete only where it has each table that `tables` can select.
+    pub(crate) fn require_tables(&mut self, tables: &TableFilter) {
+        if let RangeFeed::Pumps(pumps) = self {
+            pumps.require_tables(tables);
+        }
     }
 
     /// The cluster that the binlogs come from. 0: not known, because binlog files do not name it.
@@ -139,19 +153,32 @@ impl RangeFeed {
         matches!(self, RangeFeed::Pumps(pumps) if pumps.are_replicas())
     }
 
-    /// Whether the pumps have left this table out of their capture at some time in `range`.
+    /// Whether transactions in `range` may come without their rows of this table.
     #[doc(hidden)]
     pub fn lacks_table(&self, database: &str, table: &str, range: Range) -> bool {
-        matches!(self, RangeFeed::Pumps(pumps) if pumps.lacks_table(database, table, range))
+        let table = QualifiedName::new(database, table).lists();
+        matches!(self, RangeFeed::Pumps(pumps) if pumps.lacks_tables(&table, range))
     }
 
-    /// The values of `-table` that select what the pumps have captured throughout `range`. Empty if
-    /// the source has all tables.
+    /// Says what each pump has captured, if together they lack tables in `range`.
     #[doc(hidden)]
-    pub fn captured_selection(&self, range: Range) -> Vec<String> {
+    pub fn notes_on_tables(&self, range: Range) -> Vec<String> {
         match self {
-            RangeFeed::Pumps(pumps) => pumps.captured_selection(range),
+            RangeFeed::Pumps(pumps) => pumps.notes_on_tables(range),
             RangeFeed::Files(_) => Vec::new(),
+        }
+    }
+
+    /// The values of `-table` that select what the pumps together have captured throughout `range`.
+    /// Empty if the source has all tables, or a pump that is not read has further ones.
+    ///
+    /// # Errors
+    /// When the schema history cannot be read.
+    #[doc(hidden)]
+    pub async fn captured_selection(&self, range: Range) -> Result<Vec<String>, Error> {
+        match self {
+            RangeFeed::Pumps(pumps) => Box::pin(pumps.captured_selection(range)).await,
+            RangeFeed::Files(_) => Ok(Vec::new()),
         }
     }
 

@@ -58,7 +58,13 @@ impl RequiredNames {
 /// includes no database or table by name.
 pub(crate) fn to_wire(filter: &TableFilter) -> Option<TableSelection> {
     let tables = Selection { tables: filter.clone(), ..Selection::default() }.to_wire().tables;
-    tables.filter(|tables| !tables.do_databases.is_empty() || !tables.do_tables.is_empty())
+    tables.filter(|_| has_names(filter))
+}
+
+/// Whether the filter includes any database or table by name.
+pub(crate) fn has_names(filter: &TableFilter) -> bool {
+    let lists = filter.lists();
+    !lists.do_dbs.is_empty() || !lists.do_tables.is_empty()
 }
 
 /// The tables whose definitions a reader with this filter needs. `None`: all.

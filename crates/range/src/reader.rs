@@ -93,6 +93,11 @@ impl RangeReader {
         }
     }
 
+    /// Adds gaps that were accepted when the reader was opened.
+    pub(crate) fn with_gaps(self, gaps: Vec<SourceGap>) -> Self {
+        RangeReader { gaps, ..self }
+    }
+
     /// Sets the databases to rename.
     pub(crate) fn with_renames(self, renames: Renames) -> Self {
         RangeReader { renames, ..self }

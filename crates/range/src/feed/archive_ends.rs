@@ -53,7 +53,7 @@ pub(super) fn find_end(
     let store = archive.store();
     let id = store.node_id();
     let watermark = store.watermark();
-    // A replica should have every transaction, so its archive is never complete above its
+    // A replica should have every change of its tables, so its archive is never complete above its
     // watermark.
     if store.captured_after().is_some()
         || others.registered.iter().any(|node| archive.is_store_of(node))

@@ -56,9 +56,13 @@ impl PumpInfo {
 
     /// Describes the pump as a replica. Returns `None` if it does not capture from TiKV.
     pub(super) fn as_replica(&self) -> Option<Replica> {
-        let replica =
-            || Replica { holding: self.holding(), safe_point: self.safe_point, is_running: true };
-        self.member.is_replica.then(replica)
+        self.member.is_replica.then(|| Replica {
+            holding: self.holding(),
+            begins_after: self.begins_after,
+            safe_point: self.safe_point,
+            is_running: true,
+            captured: self.captured.clone(),
+        })
     }
 }
 

@@ -2,30 +2,31 @@
 //! others.
 //!
 //! `opening` creates [`Pumps`]. `tables` checks that the wanted tables exist and were captured, and
-//! `watermark` waits for the end of the range. `cascades` reads the foreign keys, and `during_ddl`
-//! the writes into removed data. This file finds missing binlogs, and opens the readers.
+//! `watermark` waits for the end of the range. `related` follows foreign keys and renames, and
+//! `during_ddl` reads the writes into removed data. This file finds missing binlogs, and opens the
+//! readers.
 
-mod cascades;
 mod during_ddl;
 mod opening;
+mod related;
 mod tables;
 mod watermark;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use binlog_catalog::{Start, TableFilter, UnknownDdlPolicy};
+use binlog_catalog::{FilterLists, SchemaHistory, Start, TableFilter, UnknownDdlPolicy};
 use binlog_index::Selection;
 use binlog_pull::{
     ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaFetcher, SchemaSource,
     SchemaStart, StreamOptions,
 };
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts, local_time};
+use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Ts, local_time};
 use tempfile::TempDir;
 
 use super::duplicates::find_duplicates;
 use super::pump_info::{PumpInfo, UnreachablePump};
-use super::replicas::{self, Replica};
+use super::replicas::{Replicas, Wanted};
 use super::stores::Stores;
 use crate::error::Error;
 use crate::holding::Holding;
@@ -55,6 +56,18 @@ pub struct Pumps {
     pub(super) unknown_ddl: UnknownDdlPolicy,
     /// Whether the command only shows changes, and writes them nowhere.
     pub(crate) is_display_only: bool,
+    /// Whether the user lets the command go on without tables that no pump has.
+    pub(crate) allows_missing_tables: bool,
+    /// See [`StreamOptions::trims_after`].
+    pub(crate) trims_after: CommitTs,
+    /// The pumps and stores, if they capture from TiKV.
+    replicas: Replicas,
+    /// The tables that must be complete.
+    wanted: Wanted,
+    /// Whether the command takes the tables that there are, because the user has named none.
+    takes_any_tables: bool,
+    /// For an undo: `wanted` with the related tables, if there are any.
+    with_related: Option<Wanted>,
     /// The directory for the temporary files of large transactions.
     spool_dir: PathBuf,
     /// The stores of pumps that do not run.
@@ -93,14 +106,9 @@ impl Pumps {
         self.stores.unexplained_gaps(pump.gaps.clone(), &pump.member.id, pump.begins_after)
     }
 
-    /// Returns the pumps and stores that capture from TiKV.
-    fn replicas(&self) -> Vec<Replica> {
-        self.running.iter().filter_map(PumpInfo::as_replica).chain(self.stores.replicas()).collect()
-    }
-
-    /// Whether the pumps capture from TiKV, so that one of them is enough.
+    /// Whether the pumps capture from TiKV, so that one of them is enough for a table.
     pub(crate) fn are_replicas(&self) -> bool {
-        !self.replicas().is_empty()
+        !self.replicas.read.is_empty()
     }
 
     /// Tells the user which binlogs of `range` may be in none of the pumps and stores.
@@ -115,6 +123,7 @@ impl Pumps {
                 .map(note)
                 .chain(self.stores.damage_notes())
                 .chain(self.notes_on_tables(range))
+                .chain(self.notes_on_ends(range))
                 .collect();
         }
         let named = "note: only the pumps that were named are read; if the cluster has others, \
@@ -157,14 +166,21 @@ impl Pumps {
             .collect()
     }
 
-    fn stream_options(&self, range: Range) -> StreamOptions {
+    /// Without `needed_tables`, the stream waits for all that any pump has.
+    fn stream_options(&self, range: Range, needed_tables: Option<FilterLists>) -> StreamOptions {
         // The caller has already accepted the gaps that the pumps reported, so the stream must not
         // fail at them.
         let gaps = self.running.iter().map(|pump| (pump.member.id.clone(), pump.gaps.clone()));
         let mut gaps = KnownGaps(gaps.collect());
         if self.are_replicas() {
-            let missing = replicas::missing_ranges(&self.replicas(), range).into_iter();
-            let missing: Vec<Gap> = missing.map(|range| Gap::new(range, "in no pump")).collect();
+            let missing = if needed_tables.is_some() {
+                self.replicas.incomplete_ranges(&self.wanted, range)
+            } else {
+                // Such a stream also meets the gaps of tables that are not wanted.
+                self.replicas.incomplete_ranges(&self.replicas.want_any(), range)
+            };
+            let missing: Vec<Gap> =
+                missing.into_iter().map(|range| Gap::new(range, "in no pump")).collect();
             let ids =
                 self.members().into_iter().map(|member| member.id).chain(self.stores.node_ids());
             gaps = KnownGaps(ids.map(|id| (id, missing.clone())).collect());
@@ -173,7 +189,8 @@ impl Pumps {
             cluster: self.cluster,
             after: range.after,
             through: Some(range.through),
-            needed_tables: None,
+            needed_tables,
+            trims_after: self.trims_after,
             memory_budget: MEMORY_BUDGET,
             unknown_ddl: self.unknown_ddl,
             connect: self.connect.clone(),
@@ -185,8 +202,12 @@ impl Pumps {
     }
 
     /// Like [`Pumps::stream_options`], with the stores' schema history if no running pump has it.
-    fn options_with_schema(&self, range: Range) -> Result<StreamOptions, Error> {
-        let mut options = self.stream_options(range);
+    fn options_with_schema(
+        &self,
+        range: Range,
+        needed_tables: Option<FilterLists>,
+    ) -> Result<StreamOptions, Error> {
+        let mut options = self.stream_options(range, needed_tables);
         if self.running.is_empty() {
             options.schema_source = Some(Arc::new(self.stores.schema_history()?));
         } else if self.are_replicas()
@@ -198,34 +219,51 @@ impl Pumps {
     }
 
     fn schema_fetcher(&self, range: Range) -> Result<SchemaFetcher, Error> {
-        let options = self.options_with_schema(range)?;
+        let options = self.options_with_schema(range, None)?;
         let start = SchemaStart::of(Start::At(range.after));
         Ok(SchemaFetcher::new(self.cluster, self.members())
             .with_options(options.connect, start, options.schema_source)
             .with_stored_histories(options.stored_histories))
     }
 
-    /// Starts reading the events of a range that `selection` needs.
+    /// Fetches the definitions of all tables.
+    async fn schema_history(&self, range: Range) -> Result<SchemaHistory, Error> {
+        let mut fetcher = self.schema_fetcher(range)?;
+        let fetching = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT);
+        let (objects, complete_version) = Box::pin(fetching)
+            .await
+            .map_err(|source| Error::ReadFailed { position: range.after, source })?;
+        names::history_of(objects, complete_version)
+    }
+
+    /// Starts reading the events of a range that `selection` needs. If `filter` is wider than the
+    /// selection, the reader also gets the rows of the `related` tables.
     pub(super) async fn open_reader(
         &self,
         range: Range,
         filter: TableFilter,
         mut selection: Selection,
     ) -> Result<RangeReader, Error> {
-        let needed_tables = self.check_captured(&selection.tables, range)?;
+        let mut needed_tables = self.check_captured(&selection.tables, range)?;
+        let mut gaps = Vec::new();
+        if filter.lists() != selection.tables.lists()
+            && let Some(related) = self.related_tables(&selection.tables, range).await?
+        {
+            gaps = self.check_later_names(&related)?;
+            let tables = related.filter.lists();
+            needed_tables = (!self.lacks_tables(tables, range)).then(|| tables.clone());
+            selection.tables = related.filter;
+        }
         let mut members = self.members();
         let mut reads_stores = true;
-        let has_all = |pump: &&PumpInfo| {
-            let after =
-                if range.after == CommitTs::ZERO { self.begins_after() } else { range.after };
-            pump.as_replica().is_some_and(|replica| replica.has_all(Range { after, ..range }))
-        };
-        if selection.counting.is_some() && self.replicas().len() > 1 {
-            // Every replica would count every change. So read only one replica that has the whole
-            // range. If there is none, turn counting off.
-            match self.running.iter().find(has_all) {
+        if selection.counting.is_some() && self.replicas.read.len() > 1 {
+            // Each replica would count the transactions of which it has a part. So read only one
+            // that has all. If there is none, turn counting off.
+            let counted = self.replicas.want(selection.tables.lists());
+            match self.replicas.sufficient_pump(&counted, range) {
                 Some(pump) => {
-                    members = vec![pump.member.clone()];
+                    members = vec![self.running[pump].member.clone()];
+                    needed_tables = None;
                     reads_stores = false;
                 }
                 None => selection.counting = None,
@@ -240,29 +278,27 @@ impl Pumps {
         let totals = Arc::new(ScanTotals::default());
         let options = StreamOptions {
             selection: selection.as_ref().map(|selection| selection.to_wire()),
-            needed_tables,
             only_schema_of: if self.is_display_only { names::schema_of(&filter) } else { None },
             observer: Some(Arc::<ScanTotals>::clone(&totals)),
-            ..self.options_with_schema(range)?
+            ..self.options_with_schema(range, needed_tables)?
         };
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
         if reads_stores {
             stream.add_feeds(self.stores.open_feeds(range, selection.as_ref()));
         }
         let doubts = self.imports.iter().filter_map(|import| import.doubt_in(range)).collect();
-        Ok(RangeReader::of_pumps(stream, range.after, totals, doubts))
-    }
-
-    /// The commit_ts after which the earliest pump or store begins.
-    fn begins_after(&self) -> CommitTs {
-        self.holdings().iter().map(|holding| holding.range.after).min().unwrap_or_default()
+        Ok(RangeReader::of_pumps(stream, range.after, totals, doubts).with_gaps(gaps))
     }
 
     /// Starts reading the records of a range, without decoding them into events. Call this inside a
     /// Tokio runtime.
     pub fn open_records(&self, range: Range) -> MergedStream {
-        self.notes_on_tables(range).for_each(|note| tracing::warn!("{note}"));
-        let mut stream = MergedStream::new(self.stream_options(range), self.members());
+        self.notes_on_tables(range).iter().for_each(|note| tracing::warn!("{note}"));
+        self.merged_stream(range)
+    }
+
+    fn merged_stream(&self, range: Range) -> MergedStream {
+        let mut stream = MergedStream::new(self.stream_options(range, None), self.members());
         stream.add_feeds(self.stores.open_feeds(range, None));
         stream
     }
@@ -271,7 +307,7 @@ impl Pumps {
     /// of the range that begins after all purged binlogs.
     pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
         if self.are_replicas() {
-            return replicas::completeness(&self.replicas(), range);
+            return self.replicas.completeness(&self.wanted, range);
         }
         let is_running = |id: &NodeId| self.running.iter().any(|pump| pump.member.id == *id);
         let is_offline = |id: &NodeId| self.offline.iter().any(|(pump, _)| pump == id);

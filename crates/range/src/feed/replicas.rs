@@ -1,83 +1,145 @@
-//! Checks a range of pumps that capture from TiKV. They are replicas, so a binlog is missing only
-//! if all of them lack it.
+//! The pumps that capture from TiKV, and their stores. Each has the schema, and the rows of the
+//! tables that it selects. Rows are missing only if all that selected their table lack them.
+//!
+//! `ends` finds where a range begins and ends if the user does not say it, and `missing` what the
+//! replicas lack in a range. No I/O.
 
-use binlog_types::{CommitTs, Gap, GapReason, Range, SourceGap};
+mod ends;
+mod missing;
+#[cfg(test)]
+mod tests;
 
-use crate::error::Error;
+use binlog_catalog::internals::{Coverage, Held, Hole};
+use binlog_catalog::{CapturedTables, FilterLists, TableList};
+use binlog_types::{CommitTs, Range};
+
 use crate::holding::Holding;
-use crate::missing_binlogs::{
-    CompletenessCheck, MissingBinlogs, find_gap, find_purged, find_unknown_start,
-};
 
 /// A pump that captures, or its store.
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) holding: Holding,
+    /// Where the capture began. The `holding` begins later if binlogs are purged.
+    pub(super) begins_after: CommitTs,
     pub(super) safe_point: CommitTs,
     /// Whether its watermark still rises.
     pub(super) is_running: bool,
+    pub(super) captured: CapturedTables,
 }
 
 impl Replica {
-    /// The ranges in which the replica lacks no binlogs. For a running replica, they include the
-    /// future.
+    /// The range of the `holding`. For a running replica, it includes the future.
+    fn extent(&self) -> Range {
+        let range = self.holding.range;
+        if self.is_running { Range { through: CommitTs::MAX, ..range } } else { range }
+    }
+
+    /// The parts of the extent in which the replica lacks no binlogs.
     fn complete_ranges(&self) -> Vec<Range> {
-        let Range { after, through } = self.holding.range;
-        let gaps: Vec<Range> = self.holding.gaps.iter().map(|gap| gap.range).collect();
-        let through = if self.is_running { CommitTs::MAX } else { through };
-        subtract(Range { after, through }, gaps)
+        subtract(self.extent(), self.holding.gaps.iter().map(|gap| gap.range).collect())
     }
 
-    /// Whether the replica has all binlogs of `range` now.
-    pub(super) fn has_all(&self, range: Range) -> bool {
-        range.through <= self.holding.range.through
-            && subtract(range, self.complete_ranges()).is_empty()
+    fn is_purged(&self) -> bool {
+        self.safe_point >= self.begins_after
     }
 }
 
-/// The parts of `range` that none of the replicas has.
-pub(super) fn missing_ranges(replicas: &[Replica], range: Range) -> Vec<Range> {
-    subtract(range, replicas.iter().flat_map(Replica::complete_ranges).collect())
+/// A pump of the cluster that does not answer, or that the user has left out.
+#[derive(Clone, Debug)]
+pub(super) struct UnreadReplica {
+    pub(super) name: String,
+    /// Its present selection. All tables, if that is not known.
+    pub(super) tables: TableList,
 }
 
-/// Finds the binlogs of `range` that all replicas lack. Also returns the part of the range after
-/// all purged binlogs.
-pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCheck {
-    let first = replicas.iter().min_by_key(|replica| replica.holding.range.after);
-    let last = replicas.iter().max_by_key(|replica| replica.holding.range.through);
-    let (Some(first), Some(last)) = (first, last) else {
-        return CompletenessCheck { available: range, missing_binlogs: Vec::new() };
-    };
-    let begins_after = first.holding.range.after;
-    let watermark = last.holding.range.through;
-    let is_purged = first.safe_point >= begins_after;
-    let missing_start = if is_purged {
-        find_purged(&first.holding.name, range, first.safe_point)
-    } else {
-        find_unknown_start([begins_after].into_iter(), range)
-    };
-    let mut missing = Vec::from_iter(missing_start);
-    for part in missing_ranges(replicas, Range { after: range.after.max(begins_after), ..range }) {
-        let holder = last.holding.name.clone();
-        if part.after >= watermark {
-            let error = Error::EndsAboveWatermark {
-                holder: holder.clone(),
-                watermark,
-                through: range.through,
-            };
-            let gap = SourceGap { holder, gap: Gap::new(part, "after the end of the store") };
-            missing.push(MissingBinlogs { gap, error });
-        } else {
-            missing.extend(find_gap(
-                &holder,
-                range,
-                CommitTs::ZERO,
-                &Gap { range: part, reason: GapReason::NotCaptured },
-            ));
-        }
+/// The tables that a command reads, compared with the selections of [`Replicas`]. It has a coverage
+/// for each set of patterns.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Wanted(Vec<Coverage>);
+
+impl Wanted {
+    fn holes(&self, range: Range, held: &[Held]) -> Vec<Hole> {
+        self.0.iter().flat_map(|coverage| coverage.holes(range, held)).collect()
     }
-    let after = if is_purged { range.after.max(begins_after) } else { range.after };
-    CompletenessCheck { available: Range { after, ..range }, missing_binlogs: missing }
+
+    /// The first wanted tables that no replica has selected in a part of `range`.
+    pub(super) fn never_captured(&self, range: Range) -> Option<Hole> {
+        self.0.iter().find_map(|coverage| coverage.never_captured(range))
+    }
+}
+
+/// The replicas of a source. There are none if its pumps receive binlogs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Replicas {
+    /// The running pumps in their order, and then the stores.
+    pub(super) read: Vec<Replica>,
+    pub(super) unread: Vec<UnreadReplica>,
+}
+
+impl Replicas {
+    pub(super) fn have_all_tables(&self) -> bool {
+        self.read.iter().all(|replica| replica.captured.is_everything())
+    }
+
+    /// Wants each table that the lists can select.
+    pub(super) fn want(&self, tables: &FilterLists) -> Wanted {
+        Wanted(vec![self.coverage(tables)])
+    }
+
+    /// Wants the tables in the newest selection of any pump, also of one that is not read. Leaves
+    /// out those that `filter` ignores.
+    pub(super) fn want_captured(&self, filter: &FilterLists) -> Wanted {
+        let newest = |replica: &Replica| {
+            replica.captured.list_after(replica.holding.range.through).tables.lists()
+        };
+        let of_unread = self.unread.iter().map(|pump| pump.tables.lists());
+        let coverages = self.read.iter().map(newest).chain(of_unread).map(|mut tables| {
+            tables.ignore_dbs.extend_from_slice(&filter.ignore_dbs);
+            tables.ignore_tables.extend_from_slice(&filter.ignore_tables);
+            self.coverage(&tables)
+        });
+        Wanted(coverages.collect())
+    }
+
+    /// Wants, at each time, the tables that any replica selects then. Before its start, a replica
+    /// counts as selecting all.
+    pub(super) fn want_any(&self) -> Wanted {
+        Wanted(vec![Coverage::of_captured(&self.selections())])
+    }
+
+    fn coverage(&self, tables: &FilterLists) -> Coverage {
+        Coverage::new(tables, &self.selections())
+    }
+
+    pub(super) fn selections(&self) -> Vec<&CapturedTables> {
+        self.read.iter().map(|replica| &replica.captured).collect()
+    }
+
+    fn held(&self) -> Vec<Held> {
+        let held = self.read.iter().enumerate().flat_map(|(pump, replica)| {
+            replica.complete_ranges().into_iter().map(move |range| Held { pump, range })
+        });
+        held.collect()
+    }
+
+    /// The replicas that have selected the tables of a hole.
+    fn selecting<'a>(&'a self, hole: &'a Hole) -> impl Iterator<Item = &'a Replica> {
+        hole.pumps.iter().map(|pump| &self.read[*pump])
+    }
+
+    /// Finds a running pump that has all of `range` now, and to whose rows of the wanted tables no
+    /// other replica adds any.
+    pub(super) fn sufficient_pump(&self, wanted: &Wanted, range: Range) -> Option<usize> {
+        let range = Range { after: range.after.max(self.earliest_start()), ..range };
+        let is_in_another =
+            |hole: &Hole| self.selecting(hole).any(|replica| replica.extent().overlaps(hole.range));
+        self.read.iter().enumerate().position(|(pump, replica)| {
+            replica.is_running
+                && range.through <= replica.holding.range.through
+                && subtract(range, replica.complete_ranges()).is_empty()
+                && !wanted.holes(range, &[Held { pump, range }]).iter().any(is_in_another)
+        })
+    }
 }
 
 /// The parts of `range` that are in none of `others`.
@@ -92,46 +154,4 @@ fn subtract(range: Range, mut others: Vec<Range>) -> Vec<Range> {
     parts.push(Range { after, through: range.through });
     parts.retain(|part| !part.is_empty());
     parts
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn range(after: u64, through: u64) -> Range {
-        Range { after: CommitTs::new(after), through: CommitTs::new(through) }
-    }
-
-    fn replica(has: Range, safe_point: u64, gaps: &[Range]) -> Replica {
-        let gaps = gaps.iter().map(|gap| Gap::new(*gap, "test")).collect();
-        let holding = Holding { name: "store".to_owned(), range: has, gaps };
-        Replica { holding, safe_point: CommitTs::new(safe_point), is_running: false }
-    }
-
-    #[test]
-    fn only_what_all_replicas_lack_is_missing() {
-        let replicas = [
-            replica(range(10, 80), 10, &[range(30, 50)]),
-            replica(range(40, 100), 0, &[range(70, 90)]),
-        ];
-        let missing = |replicas: &[Replica], wanted| -> Vec<Range> {
-            completeness(replicas, wanted)
-                .missing_binlogs
-                .iter()
-                .map(|missing| missing.gap.gap.range)
-                .collect()
-        };
-        assert_eq!(missing(&replicas, range(40, 80)), []);
-        assert_eq!(
-            missing(&replicas, range(5, 110)),
-            [range(5, 10), range(30, 40), range(80, 90), range(100, 110)]
-        );
-        assert_eq!(completeness(&replicas, range(5, 20)).available, range(10, 20));
-        // A range without a start begins where the capture began.
-        assert_eq!(
-            (missing(&replicas[1..], range(0, 60)), missing(&replicas[1..], range(39, 60))),
-            (vec![], vec![range(39, 40)])
-        );
-        assert!(replicas[1].has_all(range(40, 70)) && !replicas[1].has_all(range(40, 71)));
-    }
 }

@@ -126,10 +126,6 @@ impl Stores {
         self.dirs.iter().map(StoreDir::name)
     }
 
-    pub(super) fn captured_tables(&self) -> impl Iterator<Item = &binlog_catalog::CapturedTables> {
-        self.dirs.iter().map(|dir| &dir.captured)
-    }
-
     /// Tells the user which stores end before the others, and which are corrupt.
     pub(super) fn notes(&self) -> Vec<String> {
         let newest = self.dirs.iter().map(|dir| dir.store().watermark()).max().unwrap_or_default();
@@ -174,8 +170,10 @@ impl Stores {
             .filter(|(dir, _)| dir.store().captured_after().is_some());
         captured.map(|(dir, holding)| Replica {
             holding,
+            begins_after: dir.begins_after,
             safe_point: dir.history.safe_point(),
             is_running: false,
+            captured: dir.captured.clone(),
         })
     }
 

@@ -6,7 +6,7 @@ use binlog_catalog::meta::{JobStep, Notice};
 use binlog_catalog::packed::unpack_json;
 use binlog_catalog::{Start, TableFilter};
 use binlog_proto::store::ObjectKind;
-use binlog_pull::{EventStream, Record, StreamOptions};
+use binlog_pull::{EventStream, Record};
 use binlog_types::{CommitTs, JobId, Range, SchemaVersion};
 use prost::Message as _;
 
@@ -43,10 +43,7 @@ impl Pumps {
         version: SchemaVersion,
     ) -> Result<RangeReader, Error> {
         // The pumps get no selection, because they would apply it with the true schema.
-        let options = StreamOptions {
-            needed_tables: self.check_captured(&tables, range)?,
-            ..self.options_with_schema(range)?
-        };
+        let options = self.options_with_schema(range, self.check_captured(&tables, range)?)?;
         let mut stream =
             EventStream::open(options, self.members(), Start::Version(version), tables);
         stream.add_feeds(self.stores.open_feeds(range, None));
@@ -60,10 +57,10 @@ impl Pumps {
     /// When the range cannot be read.
     pub async fn commits_into(&self, ids: &[i64], range: Range) -> Result<Vec<CommitTs>, Error> {
         let mut commits = Vec::new();
-        if range.is_empty() || self.check_captured(&TableFilter::default(), range).is_err() {
+        if range.is_empty() {
             return Ok(commits);
         }
-        let mut stream = self.open_records(range);
+        let mut stream = self.merged_stream(range);
         loop {
             let batch = stream.next().await;
             let batch =

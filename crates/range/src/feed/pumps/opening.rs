@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use binlog_catalog::UnknownDdlPolicy;
+use binlog_catalog::{FilterLists, TableList, UnknownDdlPolicy};
 use binlog_cluster::{NodeState, NodeStatus};
 use binlog_pull::{ConnectOptions, SchemaSource, TikvSchema};
-use binlog_types::{ClusterId, SystemClock};
+use binlog_types::{ClusterId, CommitTs, SystemClock};
 
 use super::Pumps;
 use crate::error::Error;
@@ -15,6 +15,7 @@ use crate::feed::pump_info::{
     Answer, PumpInfo, PumpResponses, Registered, UnreachablePump, ask_pumps,
     connect_pd_for_original, original_pump_info, read_pump_info, read_registry,
 };
+use crate::feed::replicas::{Replicas, UnreadReplica};
 use crate::feed::store_dir::OpenMode;
 use crate::feed::stores::Stores;
 use crate::settings::{ClusterAccess, RunningPumps};
@@ -119,8 +120,15 @@ impl Pumps {
             running.iter().any(|pump| pump.member.id == node.node_id)
                 || unreachable.iter().any(|pump| pump.host == node.host)
         };
-        let replica_count =
-            running.iter().filter_map(PumpInfo::as_replica).chain(stores.replicas()).count();
+        let replicas = Replicas {
+            read: running
+                .iter()
+                .filter_map(PumpInfo::as_replica)
+                .chain(stores.replicas())
+                .collect(),
+            unread: unread_replicas(&nodes, &running, &unreachable),
+        };
+        let replica_count = replicas.read.len();
         if replica_count > 0 && replica_count < running.len() + stores.names().count() {
             let text = "binlogs of TiDB and changes that were captured from TiKV cannot be read \
                         together. Restore the older ones first, then the newer ones with -continue";
@@ -147,6 +155,12 @@ impl Pumps {
             unreachable,
             unknown_ddl: UnknownDdlPolicy::default(),
             is_display_only: false,
+            allows_missing_tables: false,
+            trims_after: CommitTs::MAX,
+            wanted: replicas.want_captured(&FilterLists::default()),
+            replicas,
+            takes_any_tables: true,
+            with_related: None,
             spool_dir: spool_dir.to_owned(),
             stores,
             has_registry,
@@ -156,4 +170,23 @@ impl Pumps {
             temporary_store: None,
         })
     }
+}
+
+/// The pumps of the registry that are not read, and the other ones that do not answer.
+fn unread_replicas(
+    nodes: &[NodeStatus],
+    running: &[PumpInfo],
+    unreachable: &[UnreachablePump],
+) -> Vec<UnreadReplica> {
+    let is_read = |node: &NodeStatus| running.iter().any(|pump| pump.member.id == node.node_id);
+    let registered = nodes.iter().filter(|node| !is_read(node)).map(|node| UnreadReplica {
+        name: format!("pump {} at {}", node.node_id, node.host),
+        tables: TableList::from_label(node.captured_tables()).unwrap_or_default(),
+    });
+    let others = unreachable.iter().filter(|pump| nodes.iter().all(|node| node.host != pump.host));
+    let others = others.map(|pump| UnreadReplica {
+        name: format!("pump {}", pump.host),
+        tables: TableList::default(),
+    });
+    registered.chain(others).collect()
 }

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use binlog_catalog::{CapturedTables, FilterLists, TableFilter};
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::sql::backtick;
+use binlog_catalog::{CapturedTables, FilterLists, SYSTEM_SCHEMAS, TableFilter};
 use binlog_pull::{SchemaFetcher, SchemaStart};
 use binlog_types::{CommitTs, Range, SchemaVersion};
 use tokio::time::{Instant, sleep};
@@ -26,6 +28,10 @@ impl Pumps {
         let mut fetcher = fetcher
             .with_options(self.connect.clone(), SchemaStart::default(), self.schema_source.clone())
             .with_only_tables(required.to_wire());
+        if self.are_replicas() {
+            // A table may have been dropped before the running pumps began.
+            fetcher = fetcher.with_stored_histories(self.stores.schema_histories()?.into());
+        }
         let started = Instant::now();
         let mut is_last_attempt = false;
         loop {
@@ -46,46 +52,114 @@ impl Pumps {
         }
     }
 
-    fn captured_tables(&self) -> impl Iterator<Item = (String, &CapturedTables)> {
-        let running = self.running.iter().map(|pump| &pump.captured);
-        self.part_names().into_iter().zip(running.chain(self.stores.captured_tables()))
+    /// From now on, the source is complete where it has each table that `tables` can select.
+    pub(crate) fn require_tables(&mut self, tables: &TableFilter) {
+        self.takes_any_tables = false;
+        self.wanted = self.replicas.want(tables.lists());
     }
 
-    /// Whether a pump or a store has not captured the table throughout `range`.
-    pub(crate) fn lacks_table(&self, database: &str, table: &str, range: Range) -> bool {
-        let do_tables = vec![(database.to_owned(), table.to_owned())];
-        let wanted = FilterLists { do_tables, ..FilterLists::default() };
-        self.captured_tables().any(|(_, captured)| captured.check(&wanted, range).is_err())
+    /// Like [`Pumps::require_tables`], but a filter without names requires only the tables that the
+    /// pumps of the cluster select.
+    pub(crate) fn require_named_tables(&mut self, tables: &TableFilter) {
+        if names::has_names(tables) {
+            self.require_tables(tables);
+        } else {
+            self.takes_any_tables = true;
+            self.wanted = self.replicas.want_captured(tables.lists());
+        }
     }
 
-    pub(crate) fn captured_selection(&self, range: Range) -> Vec<String> {
-        let pumps: Vec<_> = self.captured_tables().map(|(_, captured)| captured).collect();
-        CapturedTables::common_entries(&pumps, range)
+    /// Whether transactions in `range` may come without their rows of these tables.
+    pub(crate) fn lacks_tables(&self, tables: &FilterLists, range: Range) -> bool {
+        !self.replicas.have_all_tables()
+            && !self.replicas.missing_tables(&self.replicas.want(tables), range).is_empty()
     }
 
-    /// Tells the user which pumps and stores lack tables in `range`.
-    pub(crate) fn notes_on_tables(&self, range: Range) -> impl Iterator<Item = String> {
-        self.captured_tables().flat_map(move |(name, captured)| {
-            captured.describe(range).map(move |text| format!("note: {name} {text}"))
-        })
+    /// Whether each of the tables was in the selection of some pump throughout `range`.
+    fn have_selected(&self, tables: &FilterLists, range: Range) -> bool {
+        self.replicas.have_all_tables()
+            || self.replicas.want(tables).never_captured(range).is_none()
     }
 
-    /// Checks that every pump and store has captured `tables` in `range`, and returns the filter's
-    /// lists. Returns `None` without a check if the command only displays changes and names no
-    /// tables.
+    /// See [`RangeFeed::captured_selection`](crate::RangeFeed::captured_selection).
+    pub(crate) async fn captured_selection(&self, range: Range) -> Result<Vec<String>, Error> {
+        // An undo must not leave out the rows of a pump only because that is down.
+        let mut unread = self.replicas.unread.iter();
+        let end = Range { after: range.through.ts().prev().into(), ..range };
+        if self.have_selected(&user_tables(), range)
+            || unread.any(|pump| !self.have_selected(&pump.tables.lists(), end))
+        {
+            return Ok(Vec::new());
+        }
+        let pumps = self.replicas.selections();
+        if pumps.iter().any(|pump| pump.has_exclusions()) {
+            return self.captured_names(range).await;
+        }
+        Ok(CapturedTables::common_entries(&pumps, range))
+    }
+
+    /// Lists the captured databases and tables by name, because `-table` has no exclusions.
+    async fn captured_names(&self, range: Range) -> Result<Vec<String>, Error> {
+        let quoted = |name: &str| {
+            let is_plain = name.chars().all(|c| c.is_alphanumeric() || c == '_');
+            if is_plain { name.to_owned() } else { backtick(name) }
+        };
+        let mut values = Vec::new();
+        let mut whole_database = String::new();
+        for (database, table) in self.schema_history(range).await?.names() {
+            let is_system = SYSTEM_SCHEMAS.contains(&database.to_lowercase().as_str());
+            if is_system || table.is_empty() || database == whole_database {
+                continue;
+            }
+            let one = QualifiedName::new(&database, &table).lists();
+            let do_dbs = one.do_tables.iter().map(|(database, _)| database.clone()).collect();
+            if self.have_selected(&FilterLists { do_dbs, ..FilterLists::default() }, range) {
+                values.push(format!("{}.*", quoted(&database)));
+                whole_database = database;
+            } else if self.have_selected(&one, range) {
+                values.push(format!("{}.{}", quoted(&database), quoted(&table)));
+            }
+        }
+        Ok(values)
+    }
+
+    /// Tells the user what each pump and store has captured, if together they lack tables in
+    /// `range`.
+    pub(crate) fn notes_on_tables(&self, range: Range) -> Vec<String> {
+        if !self.lacks_tables(&user_tables(), range) {
+            return Vec::new();
+        }
+        let notes = self.replicas.read.iter().flat_map(|replica| {
+            let name = &replica.holding.name;
+            replica.captured.describe(range).map(move |text| format!("note: {name} {text}"))
+        });
+        notes.collect()
+    }
+
+    /// Checks that the pumps together have selected `tables` in `range`. Returns the tables that a
+    /// stream must insist on. `None`: it takes what there is.
     pub(crate) fn check_captured(
         &self,
         tables: &TableFilter,
         range: Range,
     ) -> Result<Option<FilterLists>, Error> {
-        if self.is_display_only && names::to_wire(tables).is_none() {
+        if self.replicas.have_all_tables() {
+            return Ok(Some(tables.lists().clone()));
+        }
+        if self.is_display_only && self.takes_any_tables {
             return Ok(None);
         }
-        for (name, captured) in self.captured_tables() {
-            captured
-                .check(tables.lists(), range)
-                .map_err(|why| Error::NotCaptured(format!("{name} {why}")))?;
+        if self.allows_missing_tables && self.lacks_tables(tables.lists(), range) {
+            return Ok(None);
         }
-        Ok(Some(tables.lists().clone()))
+        match self.replicas.want(tables.lists()).never_captured(range) {
+            None => Ok(Some(tables.lists().clone())),
+            Some(_) if self.allows_missing_tables => Ok(None),
+            Some(hole) => Err(self.replicas.not_captured(&hole)),
+        }
     }
+}
+
+fn user_tables() -> FilterLists {
+    FilterLists { ignore_dbs: SYSTEM_SCHEMAS.map(str::to_owned).into(), ..FilterLists::default() }
 }

@@ -39,6 +39,12 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         schema_source: None,
         temporary_store: None,
         is_display_only: false,
+        allows_missing_tables: false,
+        trims_after: CommitTs::MAX,
+        replicas: Replicas::default(),
+        wanted: Wanted::default(),
+        takes_any_tables: false,
+        with_related: None,
     }
 }
 

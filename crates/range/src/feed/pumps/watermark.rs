@@ -2,29 +2,45 @@
 
 use std::time::Duration;
 
-use binlog_types::{CommitTs, SystemClock, Ts, local_time};
+use binlog_types::{Backoff, CommitTs, Range, SystemClock, Ts, local_time};
+use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Pumps;
 use crate::error::Error;
 use crate::feed::pump_info::{PumpInfo, unreachable_error};
+use crate::feed::replicas::Wanted;
 use crate::settings::ClusterAccess;
 
-/// How long to wait until all running pumps are complete through the end of the range. Without new
-/// binlogs, a pump advances its watermark only every few seconds.
+/// How long to wait until all running pumps are complete through the end of the range.
 const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for a capture to reach the present. It is usually one or two seconds behind.
 const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this time, log that the command is waiting.
 const LOG_WAIT_AFTER: Duration = Duration::from_secs(1);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const FIRST_POLL_PAUSE: Duration = Duration::from_millis(2);
+const MAX_POLL_PAUSE: Duration = Duration::from_millis(100);
 
 impl Pumps {
+    /// The tables whose replicas must reach the end of a range.
+    fn awaited(&self) -> &Wanted {
+        self.with_related.as_ref().unwrap_or(&self.wanted)
+    }
+
+    /// Tells the user if `range` is shorter than what some replicas have, because of the others.
+    pub(crate) fn notes_on_ends(&self, range: Range) -> impl Iterator<Item = String> {
+        let start = self.replicas.note_on_start(&self.wanted, range);
+        start.into_iter().chain(self.replicas.note_on_end(self.awaited(), range))
+    }
+
     /// Returns where a range ends if the user gave no stop: at the highest watermark of the running
     /// pumps. The other pumps reach it soon. If no pump runs, the stores determine the end.
+    /// Replicas end where they have all wanted tables.
     pub(crate) fn newest_watermark(&self) -> CommitTs {
-        let of_replicas = self.stores.replicas().map(|replica| replica.holding.range.through);
-        let newest = self.running.iter().map(|pump| pump.watermark).chain(of_replicas).max();
+        if self.are_replicas() {
+            return self.replicas.end(&self.wanted).min(self.replicas.end(self.awaited()));
+        }
+        let newest = self.running.iter().map(|pump| pump.watermark).max();
         newest.unwrap_or_else(|| self.stores.lowest_watermark())
     }
 
@@ -36,7 +52,7 @@ impl Pumps {
         through.ts().physical() > now_millis + WATERMARK_TIMEOUT.as_millis() as u64
     }
 
-    /// Waits until a capturing pump has all that has committed so far. A pump that stays behind
+    /// Waits until the capture has all that has committed so far. A pump that stays behind
     /// must not prevent the undo of an older mistake, so that is only a warning.
     ///
     /// # Errors
@@ -63,7 +79,7 @@ impl Pumps {
     }
 
     /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only
-    /// the furthest one counts.
+    /// the furthest one of each wanted table counts.
     ///
     /// # Errors
     /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends
@@ -71,57 +87,89 @@ impl Pumps {
     pub(crate) async fn wait_for_watermark(&self, through: CommitTs) -> Result<(), Error> {
         let started = Instant::now();
         let is_in_future = self.is_in_future(through);
-        let mut late: Vec<&PumpInfo> =
-            self.running.iter().filter(|pump| pump.watermark < through).collect();
-        if self.are_replicas() {
-            if self.newest_watermark() >= through {
-                return Ok(());
-            }
-            let furthest = late.into_iter().max_by_key(|pump| pump.watermark);
-            late = Vec::from_iter(furthest);
-        }
-        for pump in late {
-            let member = &pump.member;
+        let mut watermarks: Vec<CommitTs> =
+            self.running.iter().map(|pump| pump.watermark).collect();
+        let mut backoff = Backoff::new(FIRST_POLL_PAUSE, MAX_POLL_PAUSE);
+        let mut is_announced = false;
+        loop {
+            let late = self.late_pumps(&watermarks, through);
+            let Some(slowest) = self.slowest_pump(&watermarks, &late) else { return Ok(()) };
+            let ends_too_late = |pump: usize| Error::EndsAboveWatermark {
+                holder: format!("pump {}", self.running[pump].member.id),
+                watermark: watermarks[pump],
+                through,
+            };
             // An original pump cannot be polled. Its `watermark` is PD's time when the source was
             // opened, so a range that ends above it ended in the future.
-            if pump.is_original || is_in_future {
-                let holder = format!("pump {}", member.id);
-                let watermark = pump.watermark;
-                return Err(Error::EndsAboveWatermark { holder, watermark, through });
+            let original = late.iter().copied().find(|pump| self.running[*pump].is_original);
+            if is_in_future || original.is_some() {
+                return Err(ends_too_late(original.unwrap_or(slowest)));
             }
-            let mut is_announced = false;
-            while let Some(client) = &pump.client {
-                let hello =
-                    client.hello().await.map_err(|e| unreachable_error(&member.host, &e))?;
-                let watermark = CommitTs::new(hello.watermark);
-                if watermark >= through {
-                    break;
+            let id = &self.running[slowest].member.id;
+            let complete = local_time(watermarks[slowest].ts());
+            if started.elapsed() >= WATERMARK_TIMEOUT {
+                tracing::warn!(
+                    pump = %id,
+                    watermark = %complete,
+                    "stopped waiting: the pump is not complete through the end of the range"
+                );
+                return Err(ends_too_late(slowest));
+            }
+            if !is_announced && started.elapsed() >= LOG_WAIT_AFTER {
+                is_announced = true;
+                tracing::info!(
+                    "the range ends at {}, but pump {id} is complete only up to {complete}: \
+                     waiting for up to {} s",
+                    local_time(through.ts()),
+                    WATERMARK_TIMEOUT.as_secs()
+                );
+            }
+            let pause = backoff.next_pause();
+            let polls = late.iter().map(|pump| poll(&self.running[*pump], through, pause));
+            let answers = join_all(polls).await;
+            // Another replica may have the tables of one that has stopped answering.
+            let may_go_on = self.are_replicas() && answers.iter().any(Result::is_ok);
+            for (pump, answer) in late.into_iter().zip(answers) {
+                match answer {
+                    Ok(watermark) => watermarks[pump] = watermark,
+                    Err(_) if may_go_on => {}
+                    Err(error) => return Err(error),
                 }
-                if !is_announced && started.elapsed() >= LOG_WAIT_AFTER {
-                    is_announced = true;
-                    let complete = local_time(watermark.ts());
-                    let end = local_time(through.ts());
-                    tracing::info!(
-                        "the range ends at {end}, but pump {} is complete only up to {complete}: \
-                         waiting for up to {} s",
-                        member.id,
-                        WATERMARK_TIMEOUT.as_secs()
-                    );
-                }
-                if started.elapsed() >= WATERMARK_TIMEOUT {
-                    tracing::warn!(
-                        pump = %member.id,
-                        watermark = %local_time(watermark.ts()),
-                        "stopped waiting: the pump is not complete through the end of the range"
-                    );
-                    let holder = format!("pump {}", member.id);
-                    return Err(Error::EndsAboveWatermark { holder, watermark, through });
-                }
-                sleep(POLL_INTERVAL).await;
             }
         }
-        Ok(())
     }
+
+    /// The one of the `late` pumps at whose watermark a range could end now.
+    fn slowest_pump(&self, watermarks: &[CommitTs], late: &[usize]) -> Option<usize> {
+        let is_reached = |pump: &&usize| self.late_pumps(watermarks, watermarks[**pump]).is_empty();
+        let slowest = late.iter().filter(is_reached).max_by_key(|pump| watermarks[**pump]);
+        slowest.or(late.first()).copied()
+    }
+
+    /// The running pumps to wait for, if they have these `watermarks`.
+    fn late_pumps(&self, watermarks: &[CommitTs], through: CommitTs) -> Vec<usize> {
+        if !self.are_replicas() {
+            return (0..watermarks.len()).filter(|pump| watermarks[*pump] < through).collect();
+        }
+        let mut replicas = self.replicas.clone();
+        for (replica, watermark) in replicas.read.iter_mut().zip(watermarks) {
+            replica.holding.range.through = *watermark;
+        }
+        let mut late = replicas.behind(self.awaited(), through);
+        late.retain(|pump| replicas.read[*pump].is_running);
+        late
+    }
+}
+
+/// Asks a pump to advance to `through`, and returns the watermark that it has after `pause`.
+async fn poll(pump: &PumpInfo, through: CommitTs, pause: Duration) -> Result<CommitTs, Error> {
+    let Some(client) = &pump.client else { return Ok(pump.watermark) };
+    if !pump.member.is_replica {
+        client.request_advance(through).await;
+    }
+    sleep(pause).await;
+    let hello = client.hello().await.map_err(|e| unreachable_error(&pump.member.host, &e))?;
+    Ok(CommitTs::new(hello.watermark))
 }
 
 /// The time of PD. If the user has named only pumps, it is that of this machine.

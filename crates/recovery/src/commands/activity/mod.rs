@@ -63,7 +63,7 @@ pub struct ActivitySettings {
 /// [`Error`] if the range cannot be read, or a file cannot be written.
 pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<Activity, Error> {
     let mut range = CheckedRange::open_with_gaps(&settings.range).await?;
-    let captured = range.feed.captured_selection(range.range);
+    let captured = range.feed.captured_selection(range.range).await?;
     let mut activity = Activity {
         summary: Summary::new(&range),
         interval: settings.interval,

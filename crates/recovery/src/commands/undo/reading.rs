@@ -2,7 +2,7 @@
 
 use binlog_catalog::{Event, TableFilter};
 use binlog_range::{CheckedRange, RangeSettings, Selection};
-use binlog_types::{ClusterId, CommitTs, Range};
+use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
 
 use super::database::Past;
 use super::planning::builder::UndoBuilder;
@@ -68,7 +68,8 @@ pub(super) async fn read_changes(
     let stream = Stream { source: &source, range, tables, settings, past, context, compares_bytes };
     let mut builder = stream.builder().await?;
     builder.report.gaps = gaps;
-    stream.read("reading", |event| builder.add_event(event)).await?;
+    let later_gaps = stream.read("reading", |event| builder.add_event(event)).await?;
+    builder.report.gaps.extend(later_gaps);
     builder.selector.change_filter.check_changed()?;
     // An interrupted run must be able to finish, or its rows would stay half done.
     if past.conflicts_through.is_none() {
@@ -150,12 +151,12 @@ impl Stream<'_> {
     }
 
     /// Reads the tables that had one of the selected names at any time, because a table may get
-    /// another name later.
+    /// another name later. Returns the gaps that the reader has found and accepted.
     async fn read(
         &self,
         verb: &'static str,
         mut each: impl FnMut(&Event) -> Result<(), Error>,
-    ) -> Result<(), Error> {
+    ) -> Result<Vec<SourceGap>, Error> {
         let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
         let filter = TableFilter::default().with_undo_marks();
         let mut reader =
@@ -163,7 +164,7 @@ impl Stream<'_> {
         let each = |event: &Event| each(event).map(|()| true);
         match read_events(self.range, &mut reader, verb, self.context, each).await {
             Err(Error::Interrupted { .. }) => Err(UndoError::Signal.into()),
-            result => result.map(drop),
+            result => result.map(|_| reader.gaps().to_vec()),
         }
     }
 }

@@ -37,7 +37,16 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
     let complete_ranges = feed.complete_ranges();
     let through = complete_ranges.last().map_or(feed.newest_commit_ts(), |range| range.through);
     let mut notes = feed.notes(Range { after: through, through });
+    let mut newest = feed.newest_commit_ts();
+    let selections =
+        feed.notes_on_tables(Range { after: newest.ts().prev().into(), through: newest });
+    if !selections.is_empty() {
+        notes.extend(selections);
+        notes.push(report::LACKS_TABLES.to_owned());
+    }
     if let RangeFeed::Pumps(pumps) = &feed {
+        // The source ends earlier if the only pump of some tables lags.
+        newest = pumps.running.iter().map(|pump| pump.watermark).fold(newest, Ord::max);
         // An unreachable pump is missing from the report, so say why the ranges are incomplete. If
         // the pumps are replicas, `feed.notes` has already returned this note.
         for UnreachablePump { host, message, .. } in &pumps.unreachable {
@@ -61,7 +70,7 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
         source,
         holdings: feed.holdings(),
         complete_ranges,
-        newest: feed.newest_commit_ts(),
+        newest,
         notes,
         backups: windows,
         names_backups,

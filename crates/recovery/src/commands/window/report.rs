@@ -16,6 +16,9 @@ use crate::advice::suggestions;
 /// normal, because an idle pump advances only every few seconds.
 const MAX_LAG: Duration = Duration::from_secs(60);
 
+/// The note for pumps that together capture only some tables.
+pub(super) const LACKS_TABLES: &str = "note: these pumps do not have all tables";
+
 /// What can be restored.
 #[derive(Clone, Debug)]
 pub struct Window {
@@ -67,6 +70,9 @@ impl Window {
     /// The result in a sentence.
     pub fn verdict(&self) -> &'static str {
         match (self.reaches_present(), self.names_backups) {
+            (true, _) if self.notes.iter().any(|note| note == LACKS_TABLES) => {
+                "a restore up to the present is possible, but only of the captured tables"
+            }
             (true, _) => "a restore up to the present is possible",
             (false, true) => "NO BACKUP can be restored up to the present",
             (false, false) => "BINLOGS ARE MISSING: a restore up to the present is not possible",

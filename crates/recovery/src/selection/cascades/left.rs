@@ -83,8 +83,8 @@ impl LeftRows {
         if self.is_uncaptured {
             return format!(
                 "a foreign key may have changed rows of {table} together with the selected ones, \
-                 but the pump does not capture this table. Add it to this undo and use \
-                 -from tikv://, while TiKV still has the rows"
+                 but the pump does not capture this table. Add it to this undo, and read a pump \
+                 that has it, or use -from tikv://, while TiKV still has the rows"
             );
         }
         let verb = if self.possible == 0 { "has changed" } else { "may have changed" };

@@ -1,0 +1,97 @@
+//! Finds the tables that an undo reads beside the selected ones: their later names, and the tables
+//! that cascades tie to them.
+//!
+//! A pump with all tables sends these rows unasked. If pumps share the cluster, the reader must ask
+//! for them, and wait for their pumps.
+
+use binlog_catalog::TableFilter;
+use binlog_catalog::internals::{
+    Cascade, NameInUse, QualifiedName, cascades_in, later_names, related_tables,
+};
+use binlog_types::{CommitTs, Range, SourceGap};
+
+use super::Pumps;
+use crate::error::Error;
+use crate::names::{self, schema_error};
+
+pub(super) struct RelatedTables {
+    /// The selected tables and the related ones.
+    pub(super) filter: TableFilter,
+    later_names: Vec<NameInUse>,
+}
+
+impl Pumps {
+    /// The foreign keys with CASCADE or SET NULL.
+    pub(crate) async fn cascades(&self, range: Range) -> Result<Vec<Cascade>, Error> {
+        cascades_in(&self.schema_history(range).await?, range).map_err(|error| schema_error(&error))
+    }
+
+    /// Returns `None` if a reader of `selected` gets all that it needs anyway.
+    pub(super) async fn related_tables(
+        &self,
+        selected: &TableFilter,
+        range: Range,
+    ) -> Result<Option<RelatedTables>, Error> {
+        if self.replicas.have_all_tables() {
+            return Ok(None);
+        }
+        let history = self.schema_history(range).await?;
+        let is_selected = |name: &QualifiedName| selected.allows(&name.database, &name.table);
+        let cascades = cascades_in(&history, range).map_err(|error| schema_error(&error))?;
+        let later_names = later_names(&history, range, is_selected);
+        let mut related = related_tables(cascades.iter(), is_selected);
+        related.extend(later_names.iter().map(|later| &later.name));
+        related.retain(|name| !is_selected(name));
+        if related.is_empty() {
+            return Ok(None);
+        }
+        let mut lists = selected.lists().clone();
+        if names::has_names(selected) {
+            lists.do_tables.extend(related.iter().flat_map(|name| name.lists().do_tables));
+        }
+        // The `ignore` lists would win over the added names.
+        let filter = TableFilter::user_tables(&lists.do_dbs, &lists.do_tables, &[], &[])
+            .map_err(|error| Error::InvalidSettings(error.to_string()))?;
+        Ok(Some(RelatedTables { filter, later_names }))
+    }
+
+    /// Makes the end of the source depend on the pumps of the related tables, too.
+    pub(crate) async fn await_related(
+        &mut self,
+        selected: &TableFilter,
+        after: CommitTs,
+    ) -> Result<(), Error> {
+        let range = Range { after, through: CommitTs::MAX };
+        let related = self.related_tables(selected, range).await?;
+        self.with_related = related.map(|related| self.replicas.want(related.filter.lists()));
+        Ok(())
+    }
+
+    /// Checks that the pumps have the rows under the later names, and returns the accepted gaps.
+    /// A table may leave the capture of the whole cluster by a rename: that is only a warning.
+    pub(super) fn check_later_names(
+        &self,
+        related: &RelatedTables,
+    ) -> Result<Vec<SourceGap>, Error> {
+        let mut gaps = Vec::new();
+        for NameInUse { name, period } in &related.later_names {
+            let wanted = self.replicas.want(&name.lists());
+            let may_be_unread = self.replicas.unread.iter().any(|pump| {
+                pump.tables.filter().is_none_or(|only| only.allows(&name.database, &name.table))
+            });
+            for missing in self.replicas.missing_tables(&wanted, *period) {
+                if !may_be_unread && wanted.never_captured(missing.gap.gap.range).is_some() {
+                    tracing::warn!(
+                        "a selected table was renamed, and its later changes are not read: {}",
+                        missing.gap
+                    );
+                } else if self.allows_missing_tables {
+                    gaps.push(missing.gap);
+                } else {
+                    return Err(missing.error);
+                }
+            }
+        }
+        Ok(gaps)
+    }
+}
