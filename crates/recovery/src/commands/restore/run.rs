@@ -82,6 +82,9 @@ pub async fn restore(
     }
     let earlier_gaps = resume_point.map(|point| point.row.gaps.clone()).unwrap_or_default();
     let first_event_restored = resume_point.is_some_and(ResumePoint::is_first_event_restored);
+    if resume_point.is_some_and(ResumePoint::numbers_selected_rows) {
+        checked_range.number_selected_rows();
+    }
     // Do not check binlogs that are already restored. They may have been purged since.
     checked_range
         .check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps)

@@ -58,7 +58,8 @@ impl RestoreState {
         range: &CheckedRange,
     ) -> Option<CommitTs> {
         let last = self.last_restore.as_ref()?;
-        let is_same = last.stage == Stage::Finished && last.identity == identity(settings, range);
+        let is_same = last.stage == Stage::Finished
+            && is_same_restore(&last.identity, &identity(settings, range));
         let starts_anew = settings.restart || settings.is_newly_loaded || settings.continue_last;
         (is_same && !starts_anew).then_some(last.through)
     }
@@ -103,7 +104,7 @@ impl RestoreState {
         if settings.restart || last.stage != Stage::Started {
             return Ok(start_anew(row));
         }
-        if last.identity != row.identity {
+        if !is_same_restore(&last.identity, &row.identity) {
             return Err(Error::OtherRestore {
                 interrupted: last.identity.clone(),
                 requested: row.identity,
@@ -168,7 +169,7 @@ impl RestorePreview {
             return Ok(PlannedResume { resumed_after: None, earlier_gaps: gaps });
         }
         let requested = identity(settings, range);
-        if last.identity != requested {
+        if !is_same_restore(&last.identity, &requested) {
             return Err(Error::OtherRestore { interrupted: last.identity.clone(), requested });
         }
         let position =
@@ -210,6 +211,11 @@ impl ResumePoint {
             self.row.gaps.push(gap);
         }
         is_new
+    }
+
+    /// Whether the row progress counts only the rows of the selected tables.
+    pub(crate) fn numbers_selected_rows(&self) -> bool {
+        self.row.identity.starts_with(CAPTURE_MARK)
     }
 
     pub(crate) fn is_first_event_restored(&self) -> bool {
@@ -255,6 +261,18 @@ async fn open_sink(
 /// Parts of an [`identity`].
 const NO_STOP: &str = "what there is";
 const REPLAY: &str = ", change by change";
+/// Marks a restore whose row progress counts only the selected tables, so that it can resume from
+/// other pumps. Earlier versions count all rows of a record, and refuse such an identity.
+const CAPTURE_MARK: &str = "the capture of ";
+
+fn without_mark(identity: &str) -> &str {
+    identity.strip_prefix(CAPTURE_MARK).unwrap_or(identity)
+}
+
+/// An earlier version has saved the identity without its mark.
+fn is_same_restore(saved: &str, requested: &str) -> bool {
+    saved == requested || saved == without_mark(requested)
+}
 
 /// Whether an earlier restore read the same source and the same tables. Its range and its method
 /// may differ.
@@ -263,7 +281,8 @@ pub(crate) fn has_same_selection(
     settings: &RestoreSettings,
     feed: &RangeFeed,
 ) -> bool {
-    let range = last.identity.strip_prefix(&format!("{}, after ", feed.source_name()));
+    let range =
+        without_mark(&last.identity).strip_prefix(&format!("{}, after ", feed.source_name()));
     let Some((_, stop)) = range.and_then(|range| range.split_once(", through ")) else {
         return false;
     };
@@ -277,13 +296,14 @@ fn identity(settings: &RestoreSettings, range: &CheckedRange) -> String {
     let after = range.requested_range.after;
     let through = range.stop.map_or(NO_STOP.to_owned(), |through| through.to_string());
     let source = range.feed.source_name();
+    let mark = if range.feed.is_captured() { CAPTURE_MARK } else { "" };
     // Include the write method: replay and net changes leave different intermediate states, so one
     // cannot resume the other.
     let is_replay = !settings.writes_net_changes() && !settings.range.source.is_files();
     let method = if is_replay { REPLAY } else { "" };
     // Compare the text in the form in which it is saved.
     without_backslashes(&format!(
-        "{source}, after {after}, through {through}{}{method}",
+        "{mark}{source}, after {after}, through {through}{}{method}",
         settings.tables_text
     ))
 }
