@@ -51,6 +51,7 @@ mod resume_sqlite;
 mod resume_steps;
 mod security;
 mod shared_drainer;
+mod shared_recovery;
 mod slow_destination;
 #[path = "../../../../crates/sink/tests/it/sqlite.rs"]
 mod sqlite;
