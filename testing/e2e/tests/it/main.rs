@@ -18,6 +18,7 @@ mod common_flags;
 mod console;
 mod crashes;
 mod destination;
+mod doctor_tables;
 mod equal_commit_ts;
 mod equivalent_flags;
 mod file_output;
