@@ -16,6 +16,16 @@ pub(crate) struct Percentiles {
     pub(crate) max: u64,
 }
 
+impl Percentiles {
+    pub(crate) fn of(times: impl IntoIterator<Item = Duration>) -> Self {
+        let mut all = histogram(3);
+        for time in times {
+            all.saturating_record(time.as_micros() as u64);
+        }
+        percentiles(&all)
+    }
+}
+
 /// One second of a benchmark.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Second {

@@ -17,6 +17,7 @@ mod grpcpull;
 mod grpcscan;
 mod grpcwrite;
 mod index;
+mod lag;
 mod rawappend;
 mod rawiterate;
 mod readrange;
@@ -103,6 +104,12 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "capture-cost", run: capture_cost::run, baseline: None,
         about: "the CPU that the real TiKV in $BINLOG_CLUSTER needs for --num transactions of 10 \
                 updates, with and without a capture" },
+    Benchmark { name: "lag", run: lag::binlogs, baseline: None,
+        about: "the time from COMMIT in the real cluster in $BINLOG_CLUSTER to the row in MariaDB, \
+                with one pump and three; each for five times --duration or 50 s" },
+    Benchmark { name: "lag-capture", run: lag::capture, baseline: None,
+        about: "like lag, with a pump that captures, and TiKV's cdc.min-ts-interval at 1 s and at \
+                100 ms; a bare subscriber shows TiKV's share" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),
