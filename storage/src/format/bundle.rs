@@ -80,12 +80,14 @@ fn read_start_ts(r: &mut Reader<'_>, last_start_ts: &mut u64) -> Result<StartTs,
 }
 
 impl BundleBuilder {
-    /// Adds a prewrite that is encoded as a [`record`](super::record).
-    pub(crate) fn add_prewrite(&mut self, start_ts: StartTs, record: &[u8]) {
-        let length = u32::try_from(record.len()).expect("only small prewrites are bundled");
+    /// Adds a prewrite that is encoded as a [`record`](super::record): `head`, then `payload`.
+    pub(crate) fn add_prewrite(&mut self, start_ts: StartTs, head: &[u8], payload: &[u8]) {
+        let length =
+            u32::try_from(head.len() + payload.len()).expect("only small prewrites are bundled");
         self.prewrites.add_start_ts(start_ts);
         self.body.extend_from_slice(&length.to_be_bytes());
-        self.body.extend_from_slice(record);
+        self.body.extend_from_slice(head);
+        self.body.extend_from_slice(payload);
     }
 
     pub(crate) fn add_commit(&mut self, start_ts: StartTs, commit_ts: CommitTs, extra: &[u8]) {
@@ -122,7 +124,7 @@ impl BundleBuilder {
         out[4..8].copy_from_slice(&checksum.to_be_bytes());
         self.body.extend_from_slice(&self.extras);
         if !self.body.is_empty() {
-            out.extend_from_slice(compressor.pack(&self.body));
+            compressor.append_packed(&self.body, out);
         }
         self.clear();
         &self.out
@@ -266,7 +268,8 @@ mod tests {
         ) {
             let mut builder = BundleBuilder::default();
             for (start, record) in &records {
-                builder.add_prewrite(StartTs::new(*start), record);
+                let (head, payload) = record.split_at(record.len() / 2);
+                builder.add_prewrite(StartTs::new(*start), head, payload);
             }
             for (start_ts, commit_ts, extra) in &commits {
                 builder.add_commit(*start_ts, *commit_ts, extra);
@@ -309,8 +312,8 @@ mod tests {
     #[test]
     fn a_corrupt_body_leaves_the_directory_readable() {
         let mut builder = BundleBuilder::default();
-        builder.add_prewrite(StartTs::new(7), b"seven");
-        builder.add_prewrite(StartTs::new(5), b"five");
+        builder.add_prewrite(StartTs::new(7), b"se", b"ven");
+        builder.add_prewrite(StartTs::new(5), b"fi", b"ve");
         builder.add_commit(StartTs::new(6), CommitTs::new(8), b"six");
         let mut value = builder.finish(&mut Compressor::default()).to_vec();
         *value.last_mut().unwrap() ^= 1;

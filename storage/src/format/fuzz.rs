@@ -65,7 +65,7 @@ fn no_stored_bytes_make_a_decoder_panic() {
     let range = Range { after: CommitTs::new(5), through: CommitTs::new(9) };
     marker::encode_lost(range, &mut lost);
     let mut bundle = bundle::BundleBuilder::default();
-    bundle.add_prewrite(StartTs::new(300), &prewrite);
+    bundle.add_prewrite(StartTs::new(300), &prewrite, &[]);
     bundle.add_commit(StartTs::new(200), CommitTs::new(400), b"extra");
     let seeds = [
         bundle.finish(&mut compressor).to_vec(),

@@ -57,16 +57,24 @@ impl Default for Compressor {
 impl Compressor {
     /// Encodes `raw` as a value.
     pub(crate) fn pack(&mut self, raw: &[u8]) -> &[u8] {
-        let out = &mut self.out;
+        let mut out = std::mem::take(&mut self.out);
         out.clear();
+        self.append_packed(raw, &mut out);
+        self.out = out;
+        &self.out
+    }
+
+    /// Encodes `raw` as a value, at the end of `out`.
+    pub(crate) fn append_packed(&mut self, raw: &[u8], out: &mut Vec<u8>) {
+        let start = out.len();
         out.extend_from_slice(&[FORMAT, ZSTD, 0, 0, 0, 0, 0, 0]);
         let length = u32::try_from(raw.len()).expect("values are much shorter than 4 GiB");
         out.extend_from_slice(&length.to_be_bytes());
         let codec = compress(&mut self.context, raw, out);
-        out[1] = codec;
-        let checksum = checksum(&out[..4], &out[8..]);
-        out[4..8].copy_from_slice(&checksum.to_be_bytes());
-        &self.out
+        let value = &mut out[start..];
+        value[1] = codec;
+        let checksum = checksum(&value[..4], &value[8..]);
+        value[4..8].copy_from_slice(&checksum.to_be_bytes());
     }
 }
 

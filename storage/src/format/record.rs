@@ -99,6 +99,12 @@ pub(crate) fn fake_header() -> Header {
 
 /// Encodes a value into `out`, which is cleared first.
 pub(crate) fn encode(header: &Header, attachment: &[u8], payload: &[u8], out: &mut Vec<u8>) {
+    encode_head(header, attachment, out);
+    out.extend_from_slice(payload);
+}
+
+/// Encodes the part of a value before the payload into `out`, which is cleared first.
+pub(crate) fn encode_head(header: &Header, attachment: &[u8], out: &mut Vec<u8>) {
     let mut flags = 0;
     for (set, flag) in [(header.ddl, FLAG_DDL), (header.fake, FLAG_FAKE), (header.last, FLAG_LAST)]
     {
@@ -109,7 +115,6 @@ pub(crate) fn encode(header: &Header, attachment: &[u8], payload: &[u8], out: &m
     let attachment_len =
         u32::try_from(attachment.len()).expect("the store refuses attachments this long");
     out.clear();
-    out.reserve(HEADER_LEN + attachment.len() + payload.len());
     out.push(FORMAT);
     out.push(CODEC_PLAIN);
     out.extend_from_slice(&flags.to_be_bytes());
@@ -122,7 +127,6 @@ pub(crate) fn encode(header: &Header, attachment: &[u8], payload: &[u8], out: &m
     out.extend_from_slice(attachment);
     let checksum = checksum(&out[..8], &out[12..]);
     out[8..12].copy_from_slice(&checksum.to_be_bytes());
-    out.extend_from_slice(payload);
 }
 
 /// Verifies both checksums, and returns an owned copy of the decoded value.

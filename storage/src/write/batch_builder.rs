@@ -58,6 +58,13 @@ pub(crate) struct BuiltBatch<'db> {
     pub(crate) must_sync: bool,
 }
 
+/// A part of a prewrite's payload, with its checksum.
+#[derive(Clone, Copy)]
+pub(crate) struct PrewriteFragment<'p> {
+    header: Header,
+    payload: &'p [u8],
+}
+
 /// What to do with a late commit, besides refusing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum IfLate {
@@ -184,13 +191,14 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         } else {
             PrewriteLocation::Fragments(fragments)
         };
+        let first = self.fragment_of(&prewrite, 0);
         let info = PrewriteInfo {
             schema_version: *schema_version,
             ddl: *ddl,
             has_key: !key.is_empty(),
             location,
             payload_len: payload.len() as u64,
-            checksum: record::payload_checksum(&payload[..payload.len().min(fragment_bytes)]),
+            checksum: first.header.payload_checksum,
             cached_payload: (fragments == 1).then(|| payload.clone()),
         };
         let now = self.shared.clock.monotonic();
@@ -207,13 +215,15 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         }
         self.shared.counters.payload_bytes.add(payload.len());
         if let PrewriteLocation::Bundle(id) = location {
-            self.encode_fragment(&prewrite, 0, 1);
-            self.buffers.bundle_builder.add_prewrite(*start_ts, &self.buffers.value);
+            record::encode_head(&first.header, key, &mut self.buffers.value);
+            self.buffers.bundle_builder.add_prewrite(*start_ts, &self.buffers.value, payload);
             self.shared.bundles.lock().count_entry(id);
             return Ok(());
         }
-        for fragment in written_fragments..fragments {
-            self.put_fragment(&prewrite, fragment, fragments);
+        for sequence in written_fragments..fragments {
+            let fragment =
+                if sequence == 0 { first } else { self.fragment_of(&prewrite, sequence) };
+            self.put_fragment(&prewrite, fragment);
         }
         Ok(())
     }
@@ -242,28 +252,34 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         *self.open_bundle.get_or_insert_with(|| self.shared.bundles.lock().begin())
     }
 
-    pub(crate) fn put_fragment(&mut self, prewrite: &Prewrite, fragment: u32, fragments: u32) {
-        self.encode_fragment(prewrite, fragment, fragments);
+    pub(crate) fn put_fragment(&mut self, prewrite: &Prewrite, fragment: PrewriteFragment<'_>) {
+        let PrewriteFragment { header, payload } = fragment;
+        let attachment: &[u8] = if header.sequence == 0 { &prewrite.key } else { &[] };
+        record::encode(&header, attachment, payload, &mut self.buffers.value);
         let value = self.buffers.compressor.pack(&self.buffers.value);
         self.prewrite_bytes += value.len();
-        let key = PendingKey { start_ts: prewrite.start_ts, fragment };
+        let key = PendingKey { start_ts: prewrite.start_ts, fragment: header.sequence };
         self.batch.put(Cf::Pending, &key.encode(), value);
     }
 
-    fn encode_fragment(&mut self, prewrite: &Prewrite, fragment: u32, fragments: u32) {
+    /// Cuts a fragment out of a prewrite, and computes its checksum.
+    pub(crate) fn fragment_of<'p>(
+        &self,
+        prewrite: &'p Prewrite,
+        sequence: u32,
+    ) -> PrewriteFragment<'p> {
         let fragment_bytes = self.shared.tuning.fragment_bytes.max(1);
-        let start = fragment as usize * fragment_bytes;
-        let bytes = &prewrite.payload[start..prewrite.payload.len().min(start + fragment_bytes)];
+        let rest = &prewrite.payload[sequence as usize * fragment_bytes..];
+        let payload = &rest[..rest.len().min(fragment_bytes)];
         let header = Header {
             ddl: prewrite.ddl,
             fake: false,
-            last: fragment + 1 == fragments,
+            last: payload.len() == rest.len(),
             schema_version: prewrite.schema_version,
-            sequence: fragment,
-            payload_checksum: record::payload_checksum(bytes),
+            sequence,
+            payload_checksum: record::payload_checksum(payload),
         };
-        let attachment: &[u8] = if fragment == 0 { &prewrite.key } else { &[] };
-        record::encode(&header, attachment, bytes, &mut self.buffers.value);
+        PrewriteFragment { header, payload }
     }
 
     /// Fails if the store tracks too many transactions: those above the watermark, plus gaps.

@@ -115,7 +115,7 @@ impl Committer {
         };
         let write_fragment = |committer: &mut Self, fragment| {
             let mut builder = BatchBuilder::new(&shared, &db, &mut committer.buffers, 64 << 10);
-            builder.put_fragment(prewrite, fragment, fragments);
+            builder.put_fragment(prewrite, builder.fragment_of(prewrite, fragment));
             let BuiltBatch { batch, prewrite_bytes, .. } = builder.finish();
             committer.prewrite_bytes += prewrite_bytes;
             // The sync of the last fragment covers all fragments, so do not sync here.
