@@ -5,6 +5,7 @@
 //! a length prefix. While a request waits for its permit, HTTP/2 flow control stops the client.
 //! Smaller messages need no permit.
 
+use std::fmt::Display;
 use std::hint::black_box;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -25,8 +26,13 @@ pub(crate) const MAX_DECOMPRESSED: usize = 16 << 20;
 const MAX_DEFLATE_RATIO: u64 = 1032;
 /// The size of a message's prefix: a flag and the length, big-endian.
 const PREFIX_BYTES: usize = 5;
+/// The values of the flag.
+const PLAIN: u8 = 0;
+const COMPRESSED: u8 = 1;
 /// The size from which a message needs a permit.
 const MIN_PERMIT_BYTES: usize = 16 << 10;
+/// The size from which a message is refused if it cannot be allocated.
+const MIN_REFUSED_BYTES: usize = 1 << 20;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A request is refused after more than this many consecutive checks without new data, if others
@@ -64,15 +70,18 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
             }
             first_bytes = joined.freeze();
         }
-        let Some(Prefix { is_compressed, length }) = decode_prefix(&first_bytes) else {
+        let Some(Prefix { flag, length }) = decode_prefix(&first_bytes) else {
             // The request ends within the prefix. The gRPC service returns an error for it.
             let body =
                 RequestBody { first_bytes: Some(first_bytes), body, remaining: 0, arrival: None };
             return Ok((body, None));
         };
         let size = length as u64;
-        let decompressed =
-            if is_compressed { (size * MAX_DEFLATE_RATIO).min(MAX_DECOMPRESSED as u64) } else { 0 };
+        let decompressed = if flag == COMPRESSED {
+            (size * MAX_DEFLATE_RATIO).min(MAX_DECOMPRESSED as u64)
+        } else {
+            0
+        };
         let needed_bytes = size + decompressed;
         let permit = if needed_bytes < MIN_PERMIT_BYTES as u64 {
             None
@@ -82,7 +91,9 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
         };
         // The gRPC service allocates the announced length. If that failed, the process would abort.
         // So check here whether the allocation is possible.
-        if black_box(Vec::<u8>::new()).try_reserve_exact(length).is_err() {
+        if length >= MIN_REFUSED_BYTES
+            && black_box(Vec::<u8>::new()).try_reserve_exact(length).is_err()
+        {
             let text = format!("there is no memory for a request of {length} bytes");
             return Err(Status::resource_exhausted(text).into());
         }
@@ -91,6 +102,33 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
         let arrival = permit.clone().map(|permit| ArrivalCheck::new(permit, CHECK_INTERVAL));
         Ok((RequestBody { first_bytes: Some(first_bytes), body, remaining, arrival }, permit))
     }
+
+    /// Reads an uncompressed message of at most `limit` bytes into a buffer of its size.
+    pub(crate) async fn into_plain_message(mut self, limit: usize) -> Result<Bytes, Status> {
+        let ends_early = || Status::internal("the request ends before its message is complete");
+        let first_bytes = self.first_bytes.take().unwrap_or_default();
+        let Prefix { flag, length } = decode_prefix(&first_bytes).ok_or_else(ends_early)?;
+        if flag != PLAIN {
+            let text = format!("the message has the compression flag {flag}, but no grpc-encoding");
+            return Err(Status::internal(text));
+        }
+        if length > limit {
+            return Err(Status::resource_exhausted(oversize_text(length, limit)));
+        }
+        let mut message = Vec::with_capacity(length);
+        message.extend_from_slice(&first_bytes[PREFIX_BYTES..]);
+        // The connection can reuse its buffer once no frame refers to it.
+        drop(first_bytes);
+        while let Some(data) = next_data(&mut self).await.map_err(Status::from_error)? {
+            message.extend_from_slice(&data);
+        }
+        if message.len() < length { Err(ends_early()) } else { Ok(message.into()) }
+    }
+}
+
+/// What grpc-go says of a message above the limit. TiDB looks for this text.
+pub(crate) fn oversize_text(size: impl Display, limit: impl Display) -> String {
+    format!("grpc: received message larger than max ({size} vs. {limit})")
 }
 
 async fn next_data<B>(body: &mut B) -> Result<Option<Bytes>, Error>
@@ -104,14 +142,14 @@ where
 
 /// The prefix of a gRPC message.
 struct Prefix {
-    is_compressed: bool,
+    flag: u8,
     length: usize,
 }
 
 /// Parses the prefix. Returns `None` if it has not arrived completely.
 fn decode_prefix(first_bytes: &[u8]) -> Option<Prefix> {
     let [flag, a, b, c, d] = *first_bytes.first_chunk::<PREFIX_BYTES>()?;
-    Some(Prefix { is_compressed: flag == 1, length: u32::from_be_bytes([a, b, c, d]) as usize })
+    Some(Prefix { flag, length: u32::from_be_bytes([a, b, c, d]) as usize })
 }
 
 /// Whether enough has arrived to ask for a permit: the first 16 KiB, or the whole message if it is
@@ -178,6 +216,8 @@ impl ArrivalCheck {
     fn is_too_slow(&mut self, cx: &mut Context<'_>, has_data: bool) -> bool {
         if has_data {
             self.checks_without_data = 0;
+            // Only a request that waits can be slow. Most never do, and so register no timer.
+            return false;
         }
         while self.timer.poll_tick(cx).is_ready() {
             self.checks += 1;
@@ -195,16 +235,19 @@ impl ArrivalCheck {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
+    use http_body_util::StreamBody;
     use tokio::time::timeout;
+    use tonic::Code;
 
     use super::*;
 
     const SHORT: Duration = Duration::from_millis(5);
 
-    /// Whether the request is given up soon. `has_data`: data arrives all the time.
+    /// Whether the request is given up soon. `has_data`: some data arrives before each wait.
     async fn is_refused(arrival: &mut ArrivalCheck, has_data: bool) -> bool {
         let slow = poll_fn(|cx| {
-            if arrival.is_too_slow(cx, has_data) { Poll::Ready(()) } else { Poll::Pending }
+            let is_too_slow = arrival.is_too_slow(cx, has_data) || arrival.is_too_slow(cx, false);
+            if is_too_slow { Poll::Ready(()) } else { Poll::Pending }
         });
         timeout(SHORT * (MAX_CHECKS + 10), slow).await.is_ok()
     }
@@ -221,6 +264,43 @@ mod tests {
         assert!(is_refused(&mut arrival, true).await);
         drop(arrival);
         assert!(other.await.is_some());
+    }
+
+    /// Reads a request that arrives in frames of `frame_bytes`.
+    async fn read_plain(request: &[u8], frame_bytes: usize, limit: usize) -> Result<Bytes, Status> {
+        let frames =
+            request.chunks(frame_bytes).map(|data| Frame::data(Bytes::copy_from_slice(data)));
+        let body = StreamBody::new(futures::stream::iter(frames.map(Ok::<_, Error>)));
+        let opened = RequestBody::open(body, &Budget::new(1 << 20), &Client::default()).await;
+        opened.unwrap().0.into_plain_message(limit).await
+    }
+
+    #[tokio::test]
+    async fn a_plain_message_gets_a_buffer_of_its_size() {
+        for length in [0, 3, 16_379, 16_380, 50_000_u32] {
+            let sent: Vec<u8> = (0..length).map(|n| (n % 251) as u8).collect();
+            let request = [&[PLAIN][..], &length.to_be_bytes(), &sent, b"ignored"].concat();
+            for frame_bytes in [3, 16 << 10] {
+                let message = read_plain(&request, frame_bytes, sent.len()).await.unwrap();
+                assert_eq!(message, sent);
+                assert_eq!(Vec::from(message).capacity(), sent.len());
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_plain_message_that_is_cut_flagged_or_too_long_is_refused() {
+        for (request, code, text) in [
+            ("", Code::Internal, "ends before"),
+            ("\0\0", Code::Internal, "ends before"),
+            ("\0\0\0\0\x03ab", Code::Internal, "ends before"),
+            ("\x01\0\0\0\x03abc", Code::Internal, "flag 1"),
+            ("\x02\0\0\0\x03abc", Code::Internal, "flag 2"),
+            ("\0\0\0\0\x04abcd", Code::ResourceExhausted, "larger than max (4 vs. 3)"),
+        ] {
+            let status = read_plain(request.as_bytes(), 2, 3).await.unwrap_err();
+            assert!(status.code() == code && status.message().contains(text), "{status}");
+        }
     }
 
     #[tokio::test]

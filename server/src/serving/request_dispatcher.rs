@@ -5,6 +5,7 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{HeaderName, Request, Response};
@@ -23,7 +24,9 @@ use tonic::server::NamedService;
 
 use crate::context::SharedContext;
 use crate::serving::budget::{Budget, Client};
-use crate::serving::grpc::{PullService, PumpService, StoreService, use_original_oversize_error};
+use crate::serving::grpc::{
+    PlainWriteService, PullService, PumpService, StoreService, use_original_oversize_error,
+};
 use crate::serving::http;
 use crate::serving::request_body::{MAX_DECOMPRESSED, RequestBody};
 use crate::writing::store_writer::StoreWriter;
@@ -34,6 +37,7 @@ const ACCEPT_ENCODING_HEADER: HeaderName = HeaderName::from_static("grpc-accept-
 /// The services behind one connection. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct RequestDispatcher {
+    plain_write: Arc<PlainWriteService>,
     pump: PumpServer<PumpService>,
     pull: PullService,
     store: StoreServer<StoreService>,
@@ -54,18 +58,25 @@ impl RequestDispatcher {
     /// Creates the services. They write through `writer`.
     pub(crate) fn new(context: SharedContext, writer: StoreWriter) -> Self {
         let max_message_bytes = context.settings.max_message_size;
-        let pump = PumpServer::new(PumpService::new(context.clone(), writer))
+        let budget = context.budget.clone();
+        let pump = PumpService::new(context.clone(), writer);
+        let plain_write = Arc::new(PlainWriteService {
+            pump: pump.clone(),
+            budget: budget.clone(),
+            max_message_bytes,
+        });
+        let pump = PumpServer::new(pump)
             .accept_compressed(CompressionEncoding::Gzip)
             .send_compressed(CompressionEncoding::Gzip);
         let pull = PullService::new(context.clone());
         let store = StoreServer::new(StoreService::new(context.clone()))
             .max_encoding_message_size(usize::MAX);
         let tables = TablesServer::new(StoreService::new(context.clone()));
-        let budget = context.budget.clone();
         let selections = SelectionsServer::new(StoreService::new(context.clone()));
         let client = Client::default();
         let http = http::router(context).with_state(());
         RequestDispatcher {
+            plain_write,
             pump,
             pull,
             store,
@@ -140,6 +151,12 @@ impl hyper::service::Service<Request<Incoming>> for RequestDispatcher {
 
     fn call(&self, request: Request<Incoming>) -> ResponseFuture {
         let path = request.uri().path();
+        if path == PlainWriteService::PATH && !request.headers().contains_key(ENCODING_HEADER) {
+            let service = Arc::clone(&self.plain_write);
+            let client = self.client.clone();
+            let body = request.into_body();
+            return Box::pin(async move { Ok(service.answer(body, &client).await) });
+        }
         let limit = self.message_limit(&request);
         if path == PullService::PATH {
             self.call_grpc(self.pull.clone(), request)

@@ -46,7 +46,7 @@ pub(super) enum InvalidBinlog {
 }
 
 impl Request {
-    /// Decodes a request. Large payloads are not copied.
+    /// Decodes a request. The rows of a prewrite are usually not copied.
     pub(super) fn decode(payload: Bytes) -> Result<Self, InvalidBinlog> {
         let undecodable = |error: prost::DecodeError| {
             InvalidBinlog::Undecodable(
@@ -103,18 +103,15 @@ fn outcome(write: Write, ddl_job: Option<JobId>) -> Request {
     Request::Outcome(OutcomeWrite { write, ddl_job })
 }
 
-/// For requests of at least this size, the prewrite's body is a slice of the request. Smaller
-/// bodies are copied, because a slice would keep the whole network buffer in memory.
-const MIN_SLICED_BYTES: usize = 64 << 10;
-
 fn to_prewrite(
     binlog: &Binlog,
     start_ts: StartTs,
     request: &Bytes,
 ) -> Result<Prewrite, prost::DecodeError> {
     let body = prewrite_body(binlog);
-    let slice =
-        if request.len() >= MIN_SLICED_BYTES { slice_of_request(&body, request) } else { None };
+    // A slice keeps the whole request in memory, but the store's cache counts only the body.
+    let is_mostly_body = 2 * body.encoded_len() >= request.len();
+    let slice = if is_mostly_body { slice_of_request(&body, request) } else { None };
     Ok(Prewrite {
         start_ts,
         schema_version: SchemaVersion(body.schema_version()?),
@@ -183,7 +180,7 @@ mod tests {
     #[test]
     fn a_large_body_is_copied_only_if_its_fields_are_out_of_order() {
         let value = PrewriteValue { schema_version: 42, mutations: vec![] }.encode_to_vec();
-        let value = [value, vec![0; MIN_SLICED_BYTES]].concat();
+        let value = [value, vec![0; 1000]].concat();
         let sent =
             Binlog { prewrite_value: Some(value.into()), ..binlog(BinlogType::Prewrite, 5, 0) };
         let expected = prewrite_body(&sent).encode_to_vec();
@@ -200,6 +197,20 @@ mod tests {
         let reordered =
             Bytes::from([&bytes[tail..tail + 2], &bytes[..tail], &bytes[tail + 2..]].concat());
         assert_eq!(decode(&reordered), expected);
+    }
+
+    #[test]
+    fn a_small_body_does_not_keep_a_long_key_in_memory() {
+        let sent = Binlog {
+            prewrite_key: Some(vec![0; 1000].into()),
+            prewrite_value: Some(PrewriteValue::default().encode_to_vec().into()),
+            ..binlog(BinlogType::Prewrite, 5, 0)
+        };
+        let bytes = Bytes::from(sent.encode_to_vec());
+        let Ok(Request::Prewrite(prewrite)) = Request::decode(bytes.clone()) else {
+            panic!("not a prewrite")
+        };
+        assert!(!bytes.as_ptr_range().contains(&prewrite.payload.as_ptr()));
     }
 
     #[test]

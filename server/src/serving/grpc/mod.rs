@@ -4,10 +4,11 @@
 //! `pump` answers `WriteBinlog`: `mapping` decodes the binlog, and `malformed` explains decoding
 //! errors. `pull` answers `PullBinlogs`. `store` implements our own services, with the streams in
 //! `scan` and `schema`; `tables` filters a scan. The streams read the disk through `reader`, and
-//! `status` builds the gRPC errors.
+//! `status` builds the gRPC errors. Uncompressed writes reach `pump` through `plain_write`.
 
 mod malformed;
 mod mapping;
+mod plain_write;
 mod pull;
 mod pump;
 mod reader;
@@ -17,6 +18,7 @@ mod status;
 mod store;
 mod tables;
 
+pub(crate) use plain_write::PlainWriteService;
 pub(crate) use pull::PullService;
 pub(crate) use pump::PumpService;
 pub(crate) use status::use_original_oversize_error;

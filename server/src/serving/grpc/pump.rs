@@ -45,6 +45,35 @@ impl PumpService {
         PumpService { context, writer, resolver }
     }
 
+    /// Stores the binlog of a request, and counts it in the metrics.
+    pub(super) async fn answer_write(
+        &self,
+        request: WriteBinlogReq,
+        permit: Option<RequestPermit>,
+    ) -> Result<(), Status> {
+        let start = self.context.clock.monotonic();
+        let WriteBinlogReq { cluster_id, payload } = request;
+        let metrics = &self.context.metrics;
+        self.context.counts.writes.fetch_add(1, Ordering::Relaxed);
+        metrics.write_size.observe(payload.len() as f64);
+        let result = match self.check_cluster(cluster_id) {
+            Err(status) => Err(status),
+            Ok(()) => self
+                .store_binlog(payload, permit)
+                .await
+                .inspect_err(|_| metrics.failed_binlogs.inc()),
+        };
+        let duration = self.context.elapsed_since(start);
+        let histogram =
+            if result.is_ok() { &metrics.write_succeeded } else { &metrics.write_failed };
+        histogram.observe(duration.as_secs_f64());
+        metrics.write_duration.observe(duration.as_secs_f64());
+        if duration >= self.context.settings.slow_write_threshold {
+            tracing::warn!(taken = ?duration, "slow write binlog RPC response");
+        }
+        result
+    }
+
     /// Decodes, checks and stores one binlog.
     ///
     /// The rare branches are boxed. Otherwise each write would allocate and copy their large
@@ -174,32 +203,15 @@ impl PumpService {
 
 #[tonic::async_trait]
 impl Pump for PumpService {
+    /// Gets only the calls with a `grpc-encoding`. The dispatcher sends the others to
+    /// [`PlainWriteService`](super::PlainWriteService).
     async fn write_binlog(
         &self,
         request: Request<WriteBinlogReq>,
     ) -> Result<Response<WriteBinlogResp>, Status> {
-        let start = self.context.clock.monotonic();
         let permit = request.extensions().get::<RequestPermit>().cloned();
-        let WriteBinlogReq { cluster_id, payload } = request.into_inner();
-        let metrics = &self.context.metrics;
-        self.context.counts.writes.fetch_add(1, Ordering::Relaxed);
-        metrics.write_size.observe(payload.len() as f64);
-        let result = match self.check_cluster(cluster_id) {
-            Err(status) => Err(status),
-            Ok(()) => self
-                .store_binlog(payload, permit)
-                .await
-                .inspect_err(|_| metrics.failed_binlogs.inc()),
-        };
-        let duration = self.context.elapsed_since(start);
-        let histogram =
-            if result.is_ok() { &metrics.write_succeeded } else { &metrics.write_failed };
-        histogram.observe(duration.as_secs_f64());
-        metrics.write_duration.observe(duration.as_secs_f64());
-        if duration >= self.context.settings.slow_write_threshold {
-            tracing::warn!(taken = ?duration, "slow write binlog RPC response");
-        }
-        result.map(|()| Response::new(WriteBinlogResp::default()))
+        self.answer_write(request.into_inner(), permit).await?;
+        Ok(Response::new(WriteBinlogResp::default()))
     }
 
     type PullBinlogsStream = Responses<PullBinlogResp>;

@@ -12,6 +12,8 @@ use binlog_storage::Error;
 use binlog_types::{ClusterId, CommitTs, Gap, SchemaVersion, StartTs, StoreUuid};
 use tonic::{Code, Status};
 
+use crate::serving::request_body::oversize_text;
+
 /// The request is for another cluster. Uses the original's error text.
 pub(super) fn wrong_cluster(requested: u64, own_cluster: ClusterId, code: Code) -> Status {
     let text = format!("cluster ID are mismatch, {requested} vs {own_cluster}");
@@ -110,7 +112,7 @@ pub(crate) fn use_original_oversize_error<B>(mut response: Response<B>) -> Respo
         .and_then(|message| message.to_str().ok())
         .and_then(|message| parse_oversize(&message.replace("%20", " ")));
     if let Some((size, limit)) = sizes {
-        let text = format!("grpc: received message larger than max ({size} vs. {limit})");
+        let text = oversize_text(size, limit);
         if let Ok(value) = HeaderValue::from_str(&text.replace(' ', "%20")) {
             headers.insert("grpc-status", HeaderValue::from_static("8"));
             headers.insert("grpc-message", value);
