@@ -25,6 +25,7 @@
 //! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below
 //! the watermark.
 
+mod allocator;
 mod context;
 mod data_dir;
 mod error;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use binlog_cli::{EarlyExit, LoadedConfig, LogTo, catch_signals, init_logging, log_welcome};
 
+use crate::allocator::keep_freed_pages;
 use crate::{Config, Error, PROGRAM, raise_open_files, run};
 
 /// Runs a pump until it is stopped, and returns the exit code of the process. `args` is the command
@@ -23,6 +24,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         return EarlyExit::Fatal { message, error: format!("{error:#}") }.report(LogTo::Stdout);
     }
     raise_open_files();
+    keep_freed_pages();
     // Connections have their own threads. This runtime runs the background tasks.
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
