@@ -31,6 +31,7 @@ mod replay;
 mod replicate;
 mod scenario;
 mod sessions;
+mod shared_capture;
 mod site;
 mod staged;
 mod under_writes;
@@ -97,6 +98,10 @@ fn main() -> anyhow::Result<ExitCode> {
                 live.trial(mode, "selected_tables", Needs::default(), under_writes::selected_tables)
             }
         });
+        if mode == Mode::Capture {
+            let needs = Needs { version: TidbVersion(6, 6), program: None };
+            trials.push(live.trial(mode, "sharing_pumps", needs, shared_capture::equals_one_pump));
+        }
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         let has_foreign_keys = Needs { version: TidbVersion(6, 6), program: None };
         for (name, test) in console::tests(mode) {

@@ -1,6 +1,7 @@
 //! A pump or a drainer that a test can kill and start again.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -40,6 +41,14 @@ impl Node {
 
     pub(crate) fn port(&self) -> u16 {
         self.port
+    }
+
+    pub(crate) fn id(&self) -> String {
+        format!("{}-{}", self.name, self.port)
+    }
+
+    pub(crate) fn data_dir(&self) -> PathBuf {
+        self.folder.path().join("data")
     }
 
     /// The tables that a drainer names as in doubt, as `database.table` in lower case, and its

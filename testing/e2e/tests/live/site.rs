@@ -214,15 +214,7 @@ impl Site {
 
     /// The end of each pump's log. It says why a pump does not advance.
     pub(crate) fn pump_logs(&self) -> String {
-        let end = |pump: &Node| {
-            let log = pump.process.output();
-            let lines: Vec<&str> = log.lines().collect();
-            format!(
-                "the end of a pump's log:\n{}\n",
-                lines[lines.len().saturating_sub(40)..].join("\n")
-            )
-        };
-        self.pumps.iter().map(end).collect()
+        ends_of_logs(&self.pumps)
     }
 
     /// Stops the drainers, and drops everything that a test has created.
@@ -233,6 +225,18 @@ impl Site {
         clients.extend(self.second_cluster.get().map(TidbCluster::client));
         clients.iter().try_for_each(drop_databases)
     }
+}
+
+pub(crate) fn ends_of_logs(pumps: &[Node]) -> String {
+    let end = |pump: &Node| {
+        let log = pump.process.output();
+        let lines: Vec<&str> = log.lines().collect();
+        format!(
+            "the end of a pump's log:\n{}\n",
+            lines[lines.len().saturating_sub(40)..].join("\n")
+        )
+    };
+    pumps.iter().map(end).collect()
 }
 
 /// Runs reparo. Returns its standard output. An error has its standard error.

@@ -29,7 +29,7 @@ pub(crate) fn seeds(default: Range<u64>) -> Result<Range<u64>> {
     Ok(first.parse()?..end.parse()?)
 }
 
-fn scenario(seed: u64, mode: Mode) -> Result<Scenario> {
+pub(crate) fn scenario(seed: u64, mode: Mode) -> Result<Scenario> {
     Scenario::parse(&format!("seed-{seed}"), &scenario_text(seed, mode))
 }
 
