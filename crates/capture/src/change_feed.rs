@@ -151,7 +151,9 @@ impl ChangeFeed {
                 }
             }
         }
-        if self.unmeasured_bytes > self.limit.max_bytes / 8 {
+        // A small transaction takes many times the bytes that were received for it.
+        let is_full = self.assembly.memory() > self.limit.max_bytes;
+        if is_full || self.unmeasured_bytes > self.limit.max_bytes / 8 {
             self.unmeasured_bytes = 0;
             self.limit_memory().map_err(|source| self.file_error(source))?;
         }

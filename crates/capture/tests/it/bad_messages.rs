@@ -130,3 +130,12 @@ fn committed_changes_get_the_memory_that_prewrites_leave() {
     let result = client.receive(1, message(5, 1, vec![prewrite]), NOW);
     assert!(matches!(result, Err(Error::TemporaryFile { .. })), "{result:?}");
 }
+
+#[test]
+fn small_transactions_do_not_outgrow_the_limit() {
+    let directory = tempfile::tempdir().unwrap().path().join("missing");
+    let mut client = subscribed(MemoryLimit { max_bytes: 10_000, directory });
+    let rows = (20..120).map(|commit_ts| Row { commit_ts, ..committed(b"1") }).collect();
+    let result = client.receive(1, message(5, 1, rows), NOW);
+    assert!(matches!(result, Err(Error::TemporaryFile { .. })), "{result:?}");
+}
