@@ -60,7 +60,11 @@ impl Merge {
             }
             Some(Obstacle::Gap { member, through, reason }) => (member, through, reason),
             Some(Obstacle::NoHolder { member, through, tables }) if through < end => {
-                (member, through, GapReason::Other(format!("no pump has captured {tables}")))
+                let why = format!(
+                    "no pump has captured {tables} (while TiKV has the versions, a new pump with \
+                     -capture-after {after} can fill this gap)"
+                );
+                (member, through, GapReason::Other(why))
             }
             Some(Obstacle::NoHolder { member, tables, .. }) => {
                 return Err(self.not_captured(&self.members[member], &tables));
@@ -203,15 +207,22 @@ impl Merge {
         Some(Obstacle::BeforeAll { member, through: first_start? })
     }
 
+    /// Names the pump that has changed its selection just here, or else `member`.
     fn not_captured(&self, member: &MemberQueue, tables: &str) -> Error {
         let after = self.position();
+        let has_just_changed = |member: &&MemberQueue| {
+            let captured = member.captured_at(self.returned_through);
+            captured.is_some_and(|had| had.list_after(after.ts().prev().into()).through == after)
+        };
+        let member = self.members.iter().find(has_just_changed).unwrap_or(member);
         let range = Range { after, through: CommitTs::MAX };
         let captured = member.captured_at(self.returned_through);
         let period = captured.and_then(|captured| captured.describe(range).next());
         let why = format!(
             "{}, but the reader asks for {tables}, which no pump has after {} (TSO {after}). \
-             Select only captured tables: with -db or -table, or in a drainer with \
-             replicate-do-db or replicate-do-table",
+             If you need these rows, run `binlogctl hold -for 2h` now, and start a new pump for \
+             them with -capture-after {after}. Otherwise select only captured tables: with -db or \
+             -table, or in a drainer with replicate-do-db or replicate-do-table",
             period.as_deref().unwrap_or("has captured other tables"),
             local_time(after.ts()),
         );

@@ -299,6 +299,23 @@ fn a_table_that_moves_to_an_unknown_pump_can_be_read_once_that_is_a_member() {
 }
 
 #[test]
+fn the_error_names_the_pump_that_has_dropped_a_table_and_how_to_get_the_rows() {
+    let mut reader = Reader::new(Some(ALL), &[0b1100]);
+    reader.add_pump().set_captured(switching(0b0011, 20, 0b0010));
+    reader.advance_all(30);
+    let error = reader.read().unwrap_err().to_string();
+    assert!(error.starts_with(&format!("pump {} has captured only d.t1 ", node(1))), "{error}");
+    assert!(error.contains("-capture-after 20."), "{error}");
+    let late = reader.add_pump();
+    late.set_captured(switching(0b0010, 25, 0b0001));
+    late.advance(ts(30));
+    let received = late.take_records(ts(20)).unwrap();
+    reader.merge.add_received(&node(2), received).unwrap();
+    let (_, gap) = reader.merge.next_gap().unwrap().unwrap();
+    assert!(gap.reason.to_string().contains("-capture-after 20 "), "{gap}");
+}
+
+#[test]
 fn the_tables_of_a_new_store_do_not_count_for_the_records_of_the_old_one() {
     let mut reader = Reader::new(Some(ALL), &[0b0001, 0b1110]);
     reader.pumps[0].advance(ts(20));
