@@ -3,6 +3,7 @@
 //!
 //! That sink has a checkpoint of its own, so each change takes effect once, also after a crash.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use binlog_catalog::{Event, FilterLists, Start};
@@ -234,8 +235,10 @@ impl Feed {
     async fn read(&mut self, access: &Access) -> Result<(), Failure> {
         // Release the memory of the last batch, for which the stream may be waiting.
         self.batch = EventBatch::default();
+        // Keep one call: a new one would begin the fetch of the schema again, and might never end.
+        let mut next = pin!(self.stream.next());
         loop {
-            let error = match timeout(MEMBERS_INTERVAL, self.stream.next()).await {
+            let error = match timeout(MEMBERS_INTERVAL, &mut next).await {
                 Ok(Ok(batch)) => {
                     self.batch = batch;
                     return Ok(());
