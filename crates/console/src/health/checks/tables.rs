@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use binlog_cluster::NodeState;
+
 use crate::health::finding::Findings;
 use crate::health::finding::Severity::{Note, Problem};
 use crate::health::selections::selection;
@@ -13,6 +15,8 @@ use crate::health::words::{counted, first_few};
 enum Risk<'a> {
     /// These pumps select it, but none of them records.
     AllDown(Vec<&'a str>),
+    /// The pump that selects it is going offline.
+    Closing(&'a str),
     NotSelected,
     /// Of the pumps that select it, only this one records.
     OnePump(&'a str),
@@ -47,6 +51,12 @@ pub(super) fn check(state: &State, findings: &mut Findings<'_>) {
                     pumps.join(" or ")
                 ),
             ),
+            Risk::Closing(pump) => findings.add(
+                Problem,
+                "tables-stopped",
+                format!("Pump {pump} is going offline, and no working pump takes over {tables}."),
+                "Give them to another pump. If no drainer needs them, add -force to offline-pump.",
+            ),
             Risk::NotSelected => findings.add(
                 Note,
                 "tables-no-pump",
@@ -66,13 +76,18 @@ pub(super) fn check(state: &State, findings: &mut Findings<'_>) {
 
 fn risk<'a>(selecting: impl Iterator<Item = &'a Node<Pump>>) -> Option<Risk<'a>> {
     let (mut recording, mut down) = (Vec::new(), Vec::new());
+    let mut closing = None;
     for node in selecting {
+        if node.entry.state == NodeState::Closing && node.server.answer.given().is_some() {
+            closing = Some(Risk::Closing(node.entry.node_id.as_str()));
+            continue;
+        }
         let records = node.server.answer.given().is_some_and(|pump| pump.records(&node.entry));
         let names = if records { &mut recording } else { &mut down };
         names.push(node.entry.node_id.as_str());
     }
     match recording[..] {
-        [] if down.is_empty() => Some(Risk::NotSelected),
+        [] if down.is_empty() => closing.or(Some(Risk::NotSelected)),
         [] => Some(Risk::AllDown(down)),
         [pump] => Some(Risk::OnePump(pump)),
         _ => None,

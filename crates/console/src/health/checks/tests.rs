@@ -325,6 +325,16 @@ fn a_pump_that_is_down_is_a_problem_unless_others_have_all_its_tables() {
 }
 
 #[test]
+fn the_tables_of_a_closing_pump_need_another_one() {
+    let rest = "all tables, except shop.big";
+    let mut state = sharing(&["shop.big", rest, rest]);
+    state.pumps[0].entry.state = NodeState::Closing;
+    let text = expect(&state, Verdict::Yes, &[(Problem, "tables-stopped"), (Note, "closing")]);
+    assert!(text.contains("takes over 1 table: shop.big."), "{text}");
+    assert!(!text.contains("Bring back"), "{text}");
+}
+
+#[test]
 fn a_pump_with_other_tables_does_not_help_a_drainer() {
     let mut state = sharing(&["shop.*", "shop.*", "crm.*", "crm.*"]);
     state.drainers[0].entry.max_commit_ts = ago(40).as_i64();
