@@ -91,25 +91,25 @@ fn a_file_of_an_earlier_version_is_read_and_gets_a_checksum() {
     let text = r#"{
   "cluster": 5,
   "stores": {
-"host:8250": {
-  "uuid": "07070707070707070707070707070707",
-  "incarnation": 3,
-  "watermark": 9
-}
+    "host:8250": {
+      "uuid": "07070707070707070707070707070707",
+      "incarnation": 3,
+      "watermark": 9
+    }
   },
   "accepted": [
-{
-  "pump": "host:8250",
-  "after": 10,
-  "through": 20,
-  "reason": "purged"
-}
+    {
+      "pump": "host:8250",
+      "after": 10,
+      "through": 20,
+      "reason": "purged"
+    }
   ],
   "skips": [
-{
-  "commit_ts": 30,
-  "asked_at": 5
-}
+    {
+      "commit_ts": 30,
+      "asked_at": 5
+    }
   ]
 }"#;
     fs::write(&path, text).unwrap();

@@ -75,7 +75,7 @@ fn the_session_at_the_destination_is_configured() {
         to.security.ssl_ca = "/ca.pem".to_owned();
         to.checkpoint.kind = "mysql".to_owned();
         to.checkpoint.table = "cp".to_owned();
-        to.checkpoint.encrypted_password = key.encrypt("other");
+        to.checkpoint.encrypted_password = key.encrypt("0ther");
         c.syncer.sql_mode = Some("ansi_quotes,STRICT_TRANS_TABLES".to_owned());
     })
     .unwrap();
@@ -87,9 +87,9 @@ fn the_session_at_the_destination_is_configured() {
     assert_eq!(mysql.read_timeout, Some(Duration::from_secs(60)));
     let checkpoint = settings.checkpoint_destination.as_ref().unwrap();
     assert_eq!((checkpoint.host.as_str(), checkpoint.port), ("127.0.0.1", 3306));
-    assert_eq!((checkpoint.password.as_str(), settings.checkpoint_table.as_str()), ("other", "cp"));
+    assert_eq!((checkpoint.password.as_str(), settings.checkpoint_table.as_str()), ("0ther", "cp"));
     let shown = format!("{settings:?}");
-    assert!(!shown.contains("s3cret") && !shown.contains("other"), "{shown}");
+    assert!(!shown.contains("s3cret") && !shown.contains("0ther"), "{shown}");
     let bad = config(|c| {
         c.syncer.to.params.insert("a = 1; drop".to_owned(), String::new());
     });
