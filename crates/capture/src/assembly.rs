@@ -52,7 +52,7 @@ impl Transaction {
 }
 
 impl Assembly {
-    /// Adds a change. Ignores a duplicate, because a new subscription repeats changes.
+    /// Adds a change. A new subscription repeats changes: these take room until they are read.
     pub(crate) fn add(&mut self, change: Change) {
         let transaction = match self.in_memory.last_entry() {
             Some(last) if *last.key() == change.transaction => last.into_mut(),
