@@ -62,7 +62,9 @@ pub(super) fn check(state: &State, findings: &mut Findings<'_>) {
                 "tables-no-pump",
                 format!("No pump selects {tables}."),
                 "To replicate or restore them, add them to a pump with -db or -table. A pump with \
-                 only -except also takes the tables of new databases.",
+                 only -except also takes the tables of new databases. If a pump has just dropped \
+                 them by mistake, run `binlogctl hold -for 2h` now: its log names the \
+                 -capture-after with which a new pump fills the hole.",
             ),
             Risk::OnePump(pump) => findings.add(
                 Note,
