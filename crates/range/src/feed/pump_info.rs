@@ -8,6 +8,7 @@ use binlog_cluster::{
 use binlog_proto::store::{HelloResponse, StatsResponse};
 use binlog_pull::{ConnectOptions, Member, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid, Ts};
+use futures::future::join_all;
 
 use super::archive_ends::RunningPump;
 use super::replicas::Replica;
@@ -18,6 +19,7 @@ use crate::missing_binlogs::MissingBinlogs;
 use crate::settings::ClusterAccess;
 
 const OLDEST_RECORD_TIMEOUT: Duration = Duration::from_secs(10);
+const SILENT_WAIT: Duration = Duration::from_secs(5);
 
 /// What a running pump reports about itself.
 #[derive(Clone, Debug)]
@@ -154,20 +156,31 @@ pub(super) struct PumpResponses {
     pub(super) stats: StatsResponse,
 }
 
-/// Asks each pump for its state. Returns the answers by host, and the pumps that did not answer.
+/// Asks all pumps at once. Returns the answers by host, and the pumps that did not answer.
 pub(super) async fn ask_pumps(
     hosts: Vec<String>,
     connect: &ConnectOptions,
 ) -> (Vec<(String, Answer)>, Vec<UnreachablePump>) {
     let mut answers = Vec::with_capacity(hosts.len());
     let mut unreachable = Vec::new();
-    for host in hosts {
-        match ask_pump(&host, connect).await {
+    let results = join_all(hosts.iter().map(|host| ask_and_report_wait(host, connect))).await;
+    for (host, result) in hosts.into_iter().zip(results) {
+        match result {
             Ok(answer) => answers.push((host, answer)),
             Err(message) => unreachable.push(UnreachablePump { host, message }),
         }
     }
     (answers, unreachable)
+}
+
+/// Like [`ask_pump`]. Tells the user if the pump hangs, because the call then takes long to fail.
+async fn ask_and_report_wait(host: &str, connect: &ConnectOptions) -> Result<Answer, String> {
+    let mut asking = Box::pin(ask_pump(host, connect));
+    if let Ok(result) = tokio::time::timeout(SILENT_WAIT, &mut asking).await {
+        return result;
+    }
+    tracing::warn!(host, "waiting for a pump that does not answer");
+    asking.await
 }
 
 /// Asks one pump for its state. The error is a message without the pump's address.

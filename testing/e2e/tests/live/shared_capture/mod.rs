@@ -3,6 +3,7 @@
 //!
 //! That pump is the site's. It is down while the three run, so no reader can take anything from it.
 
+pub(crate) mod hung_pump;
 mod plan;
 mod pumps;
 mod streams;
