@@ -6,7 +6,7 @@ use std::process::Command;
 use binlog_e2e::{Manual, installed_programs};
 
 use crate::change_feed::{LIMIT, capturing, point};
-use crate::change_feed_tables::{FIRST, look};
+use crate::change_feed_tables::{FIRST, SECOND, look};
 use crate::support::output_of;
 
 /// The command without pipes, comments and omissions.
@@ -80,9 +80,29 @@ fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()>
         assert!(pump.stop(LIMIT)?.success());
         std::fs::remove_dir_all(manual.path("data"))?;
     }
+    share_a_cluster(&mut manual)?;
     assert!(
         manual.commands.iter().all(|(page, _)| page != "README" && page != "capture"),
         "{manual:?}"
     );
+    Ok(())
+}
+
+fn share_a_cluster(manual: &mut Manual) -> anyhow::Result<()> {
+    let system = capturing("seed", 0);
+    let pd = system.cluster.url().replace("http://", "");
+    system.cluster.wait_for_nobody();
+    manual.replace("10.0.0.1:2379", &pd);
+    manual.replace("shop.*", format!("{FIRST}.*"));
+    let _first = manual.start("capture", "-db shop", "pump is online")?;
+    manual.replace("/data/pump", "/data/rest");
+    let _rest = manual.start("capture", "-except", "pump is online")?;
+    let end = point("seed", "before_drop");
+    system.cluster.play_until(end);
+    let changes = look(&format!("pd://{pd}"), end, &["-db", FIRST, "-db", SECOND]).unwrap();
+    for database in [FIRST, SECOND] {
+        let is_row = |line: &str| line.contains(database) && line.contains("\"insert\"");
+        assert!(changes.lines().any(is_row), "no rows of {database}");
+    }
     Ok(())
 }
