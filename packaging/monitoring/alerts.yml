@@ -1,4 +1,4 @@
-# Prometheus rules for TiDB Binlog. docs/monitoring.md explains them.
+# Prometheus rules for TiDB Binlog. docs/operate/monitoring.md explains them.
 groups:
   - name: tidb-binlog
     rules:

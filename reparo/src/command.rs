@@ -193,7 +193,7 @@ mod tests {
         let commands: Vec<_> =
             shown_commands().into_iter().map(|(name, command)| (name, command.program())).collect();
         let text = binlog_cli::markdown_reference(&commands);
-        binlog_testkit::docs::check_generated("configuration.md", "reparo", &text);
+        binlog_testkit::docs::check_generated("reference/configuration.md", "reparo", &text);
     }
 
     #[test]

@@ -100,7 +100,7 @@ pub(crate) const TLS: Group = Group::new(
 /// The flags that predate `-from`, `-start`, `-stop`, `-into`, `-format` and `-out`. They still
 /// work as before.
 pub(crate) const OLDER_NAMES: Group = Group::new("Older names", &[])
-    .note("These work, too. docs/configuration.md explains them:")
+    .note("These work, too. docs/reference/configuration.md explains them:")
     .names_only();
 
 pub(crate) const COMPATIBILITY: Group = Group::compatibility(&[Flag::switch(

@@ -1,4 +1,5 @@
-//! The reports of `activity` and `check` as JSON objects. `docs/output.md` describes them.
+//! The reports of `activity` and `check` as JSON objects. `docs/reference/output.md` describes
+//! them.
 
 use std::collections::BTreeMap;
 

@@ -143,7 +143,10 @@ const FILTER: Group = Group::new(
 const OUTPUT: Group = Group::new(
     "Output",
     &[
-        Flag::switch("json", "Print one JSON object a line. docs/output.md describes it."),
+        Flag::switch(
+            "json",
+            "Print one JSON object a line. docs/reference/output.md describes it.",
+        ),
         Flag::switch("raw", "Print the records as they are stored, without decoding rows."),
     ],
 );
@@ -203,6 +206,6 @@ mod tests {
     #[test]
     fn the_configuration_reference_is_current() {
         let text = binlog_cli::markdown_reference(&COMMANDS);
-        binlog_testkit::docs::check_generated("configuration.md", "tools", &text);
+        binlog_testkit::docs::check_generated("reference/configuration.md", "tools", &text);
     }
 }

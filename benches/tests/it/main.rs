@@ -134,7 +134,7 @@ fn restores_and_the_undo_give_the_right_rows() {
 }
 
 /// The lowest speed in relation to a baseline that this test accepts: about half of what an
-/// undisturbed machine with two cores measures. `docs/benchmarks.md` has the figures.
+/// undisturbed machine with two cores measures. `docs/reference/benchmarks.md` has the figures.
 const LOWEST_RATIOS: &[(&str, &str, &str, f64)] = &[
     ("fillsync,rawappend", "rawappend", "speed of fillsync/this", 0.4),
     ("readseq,rawiterate", "rawiterate", "speed of readseq/this", 0.4),

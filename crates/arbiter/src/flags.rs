@@ -33,6 +33,6 @@ mod tests {
     #[test]
     fn the_configuration_reference_is_current() {
         let text = binlog_cli::markdown_reference(&[("arbiter", &PROGRAM)]);
-        binlog_testkit::docs::check_generated("configuration.md", "arbiter", &text);
+        binlog_testkit::docs::check_generated("reference/configuration.md", "arbiter", &text);
     }
 }

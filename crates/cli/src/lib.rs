@@ -5,9 +5,9 @@
 //!
 //! [`settings!`] declares each setting of a [`Program`] once. That gives the command line, the keys
 //! of the file, the variables of the environment, the help, the manual page, the completions and
-//! `docs/configuration.md`. [`Program::load`] reads the settings into the program's own `Config`.
-//! The command line overrides the environment, the environment overrides the file, and the file
-//! overrides the defaults.
+//! `docs/reference/configuration.md`. [`Program::load`] reads the settings into the program's own
+//! `Config`. The command line overrides the environment, the environment overrides the file, and
+//! the file overrides the defaults.
 //!
 //! The macro in [`declare`] turns each field into a [`Flag`]. `arguments.rs` parses the command
 //! line by these flags, `load.rs` merges all sources, and `refusals.rs` rejects harmful values.

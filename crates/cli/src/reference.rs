@@ -1,4 +1,4 @@
-//! Writes the settings of programs as Markdown tables, for `docs/configuration.md`.
+//! Writes the settings of programs as Markdown tables, for `docs/reference/configuration.md`.
 
 use crate::{Flag, Group, Program};
 

@@ -1,4 +1,5 @@
-//! Writes events as text, JSON and CSV. `docs/output.md` describes JSON and CSV for users.
+//! Writes events as text, JSON and CSV. `docs/reference/output.md` describes JSON and CSV for
+//! users.
 //!
 //! - [`Format`]: the formats. Start here.
 //! - [`csv_field`], [`hex`], [`shown`], [`images`]: parts of these formats, for programs that write

@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn the_configuration_reference_is_current() {
         let text = binlog_cli::markdown_reference(&[("drainer", &PROGRAM)]);
-        binlog_testkit::docs::check_generated("configuration.md", "drainer", &text);
+        binlog_testkit::docs::check_generated("reference/configuration.md", "drainer", &text);
     }
 
     #[test]

@@ -49,7 +49,7 @@ mod tests {
     #[test]
     fn the_configuration_reference_is_current() {
         let text = binlog_cli::markdown_reference(&[("pump", &PROGRAM)]);
-        binlog_testkit::docs::check_generated("configuration.md", "pump", &text);
+        binlog_testkit::docs::check_generated("reference/configuration.md", "pump", &text);
     }
 
     #[test]

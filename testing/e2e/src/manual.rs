@@ -12,6 +12,8 @@ use tempfile::TempDir;
 use crate::program;
 
 const PROGRAMS: [&str; 6] = ["pump", "drainer", "arbiter", "reparo", "binlogctl", "binlog-tools"];
+/// The folders of the manual in `docs/`.
+const CHAPTERS: [&str; 6] = ["start", "recover", "replicate", "operate", "migrate", "reference"];
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Makes a directory like `/usr/bin` after the installation of a package.
@@ -38,8 +40,13 @@ impl Manual {
     pub fn read() -> Result<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut commands = Vec::new();
-        let pages = root.join("docs").read_dir()?.flatten().map(|entry| entry.path());
-        for page in pages.filter(|path| path.is_file()).chain([root.join("README.md")]) {
+        let mut pages = vec![root.join("README.md")];
+        for chapter in CHAPTERS {
+            for entry in root.join("docs").join(chapter).read_dir()? {
+                pages.push(entry?.path());
+            }
+        }
+        for page in pages {
             let name = page.file_stem().unwrap_or_default().display().to_string();
             commands.extend(
                 commands_of(&fs::read_to_string(page)?)

@@ -1,4 +1,4 @@
-//! `docs/errors.md` must name errors that exist.
+//! `docs/operate/errors.md` must name errors that exist.
 
 use crate::sources;
 
@@ -15,7 +15,7 @@ fn joined(text: &str) -> String {
 
 #[test]
 fn documented_errors_exist() {
-    let page = std::fs::read_to_string(sources::root().join("docs/errors.md")).unwrap();
+    let page = std::fs::read_to_string(sources::root().join("docs/operate/errors.md")).unwrap();
     let files = sources::with_extension("rs");
     let code: Vec<String> = files
         .iter()
@@ -28,8 +28,8 @@ fn documented_errors_exist() {
         let exists = code.iter().any(|text| parts.iter().all(|part| text.contains(part)));
         assert!(
             exists,
-            "docs/errors.md names {message:?}, which no program says: use the new text, or delete \
-             the row"
+            "docs/operate/errors.md names {message:?}, which no program says: use the new text, or \
+             delete the row"
         );
     }
 }

@@ -30,7 +30,7 @@ fn only_the_store_names_the_rocksdb_crate() {
 /// A longer file contains more than one thing.
 const MAX_LINES: usize = 500;
 /// The reference of all settings. Its tables are generated.
-const GENERATED: &str = "docs/configuration.md";
+const GENERATED: &str = "docs/reference/configuration.md";
 /// What earlier releases had.
 const FROZEN: &str = "testdata/released/";
 

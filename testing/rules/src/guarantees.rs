@@ -1,4 +1,4 @@
-//! Each row of `docs/guarantees.md` must name a test that exists.
+//! Each row of `docs/reference/guarantees.md` must name a test that exists.
 
 use std::fs::read_to_string;
 
@@ -6,7 +6,7 @@ use crate::sources;
 
 #[test]
 fn each_guarantee_names_a_test() {
-    let page = read_to_string(sources::root().join("docs/guarantees.md")).unwrap();
+    let page = read_to_string(sources::root().join("docs/reference/guarantees.md")).unwrap();
     let table = page.lines().skip_while(|line| !line.starts_with("| fault |")).skip(2);
     let rows: Vec<&str> = table.take_while(|line| line.starts_with('|')).collect();
     assert!(!rows.is_empty());

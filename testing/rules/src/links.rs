@@ -1,15 +1,51 @@
-//! Documents must not point to files that are gone.
+//! Documents must not point to files or headings that are gone.
 
-use std::path::Path;
+use std::fs::read_to_string;
 
 use crate::sources::{self, Source};
 
-/// The targets of all Markdown links to files, without web addresses and anchors.
-fn links(text: &str) -> impl Iterator<Item = &str> {
+/// The paths that released programs and alerts print, and the pages that have their content.
+const PRINTED_BY_RELEASES: [(&str, &str); 5] = [
+    ("docs/configuration.md", "reference/configuration.md"),
+    ("docs/monitoring.md", "operate/monitoring.md"),
+    ("docs/moving.md", "migrate/moving.md"),
+    ("docs/mysql-replicas.md", "replicate/mysql-replicas.md"),
+    ("docs/output.md", "reference/output.md"),
+];
+
+/// The target of a Markdown link.
+struct Link<'a> {
+    /// Empty for a link inside the page.
+    file: &'a str,
+    /// Empty for a link to the whole file.
+    anchor: &'a str,
+}
+
+/// All links, except those to web addresses.
+fn links(text: &str) -> impl Iterator<Item = Link<'_>> {
     text.split("](").skip(1).filter_map(|rest| {
-        let target = rest.split(')').next()?.split('#').next()?;
-        (!target.is_empty() && !target.contains("://")).then_some(target)
+        let target = rest.split(')').next()?;
+        let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
+        (!target.contains("://")).then_some(Link { file, anchor })
     })
+}
+
+/// The anchors that GitHub gives to the headings of a page.
+fn anchors(text: &str) -> Vec<String> {
+    let outside_code = text.split("```").step_by(2).flat_map(str::lines);
+    let headings = outside_code.filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()
+    };
+    headings.map(anchor).collect()
+}
+
+/// All `docs/….md` in a text.
+fn page_paths(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"/_-.".contains(c));
+    let paths = words.map(|word| word.trim_end_matches('.').trim_start_matches(['.', '/']));
+    paths.filter(|path| path.starts_with("docs/") && path.ends_with(".md"))
 }
 
 /// All `name.rs` and `folder/name.rs` in backquotes.
@@ -21,12 +57,36 @@ fn source_paths(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn links_lead_to_files() {
+fn links_lead_to_files_and_headings() {
+    let mut broken = Vec::new();
     for Source { path, text } in sources::with_extension("md") {
-        let folder = sources::root().join(Path::new(&path).parent().unwrap());
-        for link in links(&text) {
-            assert!(folder.join(link).exists(), "{path} links to {link}, which does not exist");
+        let page = sources::root().join(&path);
+        for Link { file, anchor } in links(&text) {
+            let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+            let has_heading =
+                || anchors(&read_to_string(&target).unwrap()).iter().any(|found| found == anchor);
+            if !target.exists() || !(anchor.is_empty() || has_heading()) {
+                broken.push(format!("{path} links to {file}#{anchor}"));
+            }
         }
+    }
+    assert!(broken.is_empty(), "these links lead nowhere: {broken:#?}");
+}
+
+#[test]
+fn programs_and_alerts_name_existing_pages() {
+    for Source { path, text } in ["rs", "yml"].into_iter().flat_map(sources::with_extension) {
+        for page in page_paths(&text) {
+            assert!(sources::root().join(page).exists(), "{path} names {page}, which is gone");
+        }
+    }
+}
+
+#[test]
+fn paths_that_releases_print_lead_to_their_pages() {
+    for (printed, page) in PRINTED_BY_RELEASES {
+        let text = read_to_string(sources::root().join(printed)).expect(printed);
+        assert!(links(&text).any(|link| link.file == page), "{printed} must link to {page}");
     }
 }
 

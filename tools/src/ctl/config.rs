@@ -313,6 +313,6 @@ mod tests {
     #[test]
     fn the_configuration_reference_is_current() {
         let text = binlog_cli::markdown_reference(&[("binlogctl", &PROGRAM)]);
-        binlog_testkit::docs::check_generated("configuration.md", "binlogctl", &text);
+        binlog_testkit::docs::check_generated("reference/configuration.md", "binlogctl", &text);
     }
 }

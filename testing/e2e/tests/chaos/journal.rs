@@ -80,7 +80,8 @@ impl Journal {
         text.extend(self.faults.lock().iter().map(|(kind, count)| format!("{count:>7}  {kind}\n")));
         let ends = self.ends.lock();
         if !ends.is_empty() {
-            text += "Programs that ended for a reason in docs/errors.md, and were started again:\n";
+            text += "Programs that ended for a reason in docs/operate/errors.md, and were started \
+                     again:\n";
             text.extend(
                 ends.iter()
                     .map(|((part, reason), count)| format!("{count:>7}  {part}: {reason}\n")),

@@ -3,7 +3,7 @@
 
 use anyhow::ensure;
 
-const ERROR_REFERENCE: &str = include_str!("../../../../docs/errors.md");
+const ERROR_REFERENCE: &str = include_str!("../../../../docs/operate/errors.md");
 
 /// `…` stands for any text.
 const OF_ALL: [&str; 3] = ["no PD leader found at …", "Tso at … failed", "etcd at …: … failed"];
@@ -33,10 +33,10 @@ const OF_REPARO: [&str; 7] = [
 const DESTINATION_FAILED: &str = "the destination failed at position …";
 const CONNECTION_LOST: &str = "error communicating with database";
 
-/// Fails unless docs/errors.md has each reason.
+/// Fails unless docs/operate/errors.md has each reason.
 pub(crate) fn check_documentation() -> anyhow::Result<()> {
     for reason in [&OF_ALL[..], &OF_PUMP, &OF_DRAINER, &OF_TWO_DRAINERS, &OF_REPARO].concat() {
-        ensure!(ERROR_REFERENCE.contains(reason), "docs/errors.md lacks {reason:?}");
+        ensure!(ERROR_REFERENCE.contains(reason), "docs/operate/errors.md lacks {reason:?}");
     }
     Ok(())
 }

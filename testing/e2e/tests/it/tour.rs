@@ -1,4 +1,4 @@
-//! Runs the commands of docs/tour.md in an empty directory.
+//! Runs the commands of docs/start/tour.md in an empty directory.
 
 use std::fs;
 use std::path::Path;
@@ -6,14 +6,14 @@ use std::process::Command;
 
 #[test]
 fn the_commands_of_the_tour_work() {
-    let tour = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/tour.md");
+    let tour = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/start/tour.md");
     let text = fs::read_to_string(&tour).unwrap();
     let blocks: Vec<&str> = text
         .split("```sh\n")
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap_or_default())
         .collect();
-    assert!(!blocks.is_empty(), "docs/tour.md has no sh block");
+    assert!(!blocks.is_empty(), "docs/start/tour.md has no sh block");
     let folder = tempfile::tempdir().unwrap();
     let programs = binlog_e2e::installed_programs().unwrap();
     let path =

@@ -1,5 +1,6 @@
 //! Brings rows back after a mistaken DELETE and two DROP DATABASE statements, only with commands of
-//! docs/recovery.md. The test types them as a reader does: with other addresses, names and times.
+//! docs/recover/recovery.md. The test types them as a reader does: with other addresses, names and
+//! times.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -30,7 +31,7 @@ const REPLACEMENTS: [(&str, &str); 8] = [
     ("2026-11-22 12:31", "2026-11-22 13:57:51"),
 ];
 
-/// Somebody who follows docs/recovery.md in an empty directory.
+/// Somebody who follows docs/recover/recovery.md in an empty directory.
 struct Reader {
     page: String,
     directory: TempDir,
@@ -38,7 +39,7 @@ struct Reader {
 
 impl Reader {
     fn new(system: &System, live: &SqlServer, restored: &SqlServer) -> Self {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/recovery.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/recover/recovery.md");
         let directory = tempfile::tempdir().unwrap();
         let pd = system.cluster.url().replace("http://", "");
         let addresses = [
@@ -67,7 +68,7 @@ impl Reader {
     }
 
     fn replace(&mut self, old: &str, new: &str) {
-        assert!(self.page.contains(old), "docs/recovery.md has no {old:?}");
+        assert!(self.page.contains(old), "docs/recover/recovery.md has no {old:?}");
         self.page = self.page.replace(old, new);
     }
 
@@ -76,8 +77,8 @@ impl Reader {
         let mut sections = self.page.split("\n##");
         let section = sections
             .find(|section| section.lines().next().is_some_and(|line| line.ends_with(heading)));
-        let section =
-            section.unwrap_or_else(|| panic!("docs/recovery.md has no section {heading:?}"));
+        let section = section
+            .unwrap_or_else(|| panic!("docs/recover/recovery.md has no section {heading:?}"));
         let blocks = section
             .split("```sh\n")
             .skip(1)

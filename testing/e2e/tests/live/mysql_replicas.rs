@@ -1,5 +1,5 @@
-//! Replicas start from the dumps of five tools, as in docs/mysql-replicas.md, and follow a real
-//! TiDB through writes, DDL and restarts.
+//! Replicas start from the dumps of five tools, as in docs/replicate/mysql-replicas.md, and follow
+//! a real TiDB through writes, DDL and restarts.
 
 use std::path::Path;
 use std::process::Command;

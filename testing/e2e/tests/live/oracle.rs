@@ -213,7 +213,7 @@ fn quoted(database: &str, table: &str) -> String {
 
 /// The manual's statements for an account, as `GRANT … ON …`.
 pub(crate) fn documented_grants(account: &str) -> Result<Vec<String>> {
-    let page = std::fs::read_to_string(testdata_dir().join("../docs/first-replica.md"))?;
+    let page = std::fs::read_to_string(testdata_dir().join("../docs/replicate/first-replica.md"))?;
     let end = format!(" TO {account};");
     Ok(page.lines().filter_map(|line| line.strip_suffix(&end)).map(str::to_owned).collect())
 }
@@ -222,7 +222,9 @@ fn documented_privileges() -> Result<String> {
     let grants = documented_grants("writer")?;
     let privileges =
         grants.iter().find_map(|grant| grant.strip_prefix("GRANT ")?.strip_suffix(" ON shop.*"));
-    Ok(privileges.context("docs/first-replica.md grants nothing to the writer")?.to_owned())
+    Ok(privileges
+        .context("docs/replicate/first-replica.md grants nothing to the writer")?
+        .to_owned())
 }
 
 fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {

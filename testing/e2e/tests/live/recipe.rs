@@ -1,5 +1,5 @@
-//! Follows docs/dropped-databases.md: BR and reparo bring dropped databases back into the same
-//! cluster.
+//! Follows docs/recover/dropped-databases.md: BR and reparo bring dropped databases back into the
+//! same cluster.
 
 use std::path::Path;
 use std::process::Command;
@@ -65,7 +65,8 @@ fn expected(site: &Site, stop: Ts) -> Result<DatabaseContents> {
 
 /// The code block of the page that begins with `start`.
 fn block(start: &str) -> Result<String> {
-    let page = std::fs::read_to_string(testdata_dir().join("../docs/dropped-databases.md"))?;
+    let page =
+        std::fs::read_to_string(testdata_dir().join("../docs/recover/dropped-databases.md"))?;
     let mut blocks =
         page.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1));
     blocks

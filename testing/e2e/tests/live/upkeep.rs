@@ -94,7 +94,7 @@ pub(crate) fn by_the_guide(site: &mut Site) -> Result<()> {
          CREATE VIEW shop.z AS SELECT id FROM shop.orders; CREATE VIEW shop.zz AS SELECT SUM(id) s \
          FROM shop.z",
     )?;
-    let guide = std::fs::read_to_string(testdata_dir().join("../docs/first-replica.md"))?
+    let guide = std::fs::read_to_string(testdata_dir().join("../docs/replicate/first-replica.md"))?
         .replace("10.0.0.1:2379", &site.source.pd_address())
         .replace("10.0.0.5:4000", &format!("127.0.0.1:{}", source.port()))
         .replace("10.0.0.9", "127.0.0.1")
@@ -387,8 +387,9 @@ pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
     if site.mode == Mode::Capture {
         return restored;
     }
-    let error =
-        restored.err().context("this TiDB has the right value: correct docs/guarantees.md")?;
+    let error = restored
+        .err()
+        .context("this TiDB has the right value: correct docs/reference/guarantees.md")?;
     ensure!(error.to_string().contains("repeats in autumn"), "{error}");
     Ok(())
 }

@@ -19,7 +19,8 @@ const LAG_PROBLEM: Duration = Duration::from_secs(3600);
 const MAX_UNREACHABLE: Duration = Duration::from_secs(30);
 /// A finding names at most this many tables.
 const MAX_NAMED: usize = 10;
-const STEPS_FOR_CLIENTS: &str = "docs/mysql-replicas.md has the steps, under \"Gaps and doubts\".";
+const STEPS_FOR_CLIENTS: &str =
+    "docs/replicate/mysql-replicas.md has the steps, under \"Gaps and doubts\".";
 
 pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
     let if_gone = format!(

@@ -100,7 +100,7 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
     if node.is_original() {
         let text = "It is an original pump. It reports no gaps, ignores holds, and deletes binlogs \
                     that drainers have not read.";
-        findings.add(Note, "original", text, "Replace it as docs/moving.md describes.");
+        findings.add(Note, "original", text, "Replace it as docs/migrate/moving.md describes.");
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A condition is an SQL expression with columns, literals, `=` `<>` `<` `<=` `>` `>=` `<=>`, `AND`
 //! `OR` `NOT`, `IN (…)`, `BETWEEN`, `LIKE` and `IS NULL`. As in SQL, its result can be true, false
-//! or unknown. `docs/conditions.md` has the grammar.
+//! or unknown. `docs/reference/conditions.md` has the grammar.
 //!
 //! - `old.c` is column `c` before the change, and `new.c` is `c` after the change. With a plain
 //!   `c`, the condition matches if it is true for either image.

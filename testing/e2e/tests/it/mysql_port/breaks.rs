@@ -174,7 +174,7 @@ fn run_the_manual(
     replica: &SqlServer,
     meanwhile: impl Fn() -> Result<()>,
 ) -> Result<()> {
-    const MANUAL: &str = include_str!("../../../../../docs/mysql-replicas.md");
+    const MANUAL: &str = include_str!("../../../../../docs/replicate/mysql-replicas.md");
     let script = MANUAL.split("```").find_map(|block| block.strip_prefix("sh\n"));
     let drainer = format!("--no-defaults -h127.0.0.1 -P{} -urepl -psecret", port.server.port);
     let replica = format!("mysql --no-defaults -h127.0.0.1 -P{} -uroot ", replica.port());

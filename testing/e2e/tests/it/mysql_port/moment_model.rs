@@ -1,6 +1,6 @@
 //! Several connections send random statements, while the source counts up. A model of
-//! docs/mysql-sql.md says which count each of them must see: in the table, in the position and in
-//! the binlog.
+//! docs/reference/mysql-sql.md says which count each of them must see: in the table, in the
+//! position and in the binlog.
 
 use std::time::Duration;
 

@@ -176,7 +176,7 @@ impl Script {
         for _ in 0..self.random.random_range(1..=3) {
             let mut sql = table.write(&mut self.random, writer);
             // If this skips a row, TiDB's binlog has a DELETE of it. See "What nobody notices" in
-            // docs/replicas.md.
+            // docs/replicate/replicas.md.
             if self.mode == Mode::Binlogs {
                 sql = sql.replace("UPDATE IGNORE", "UPDATE");
             }

@@ -29,7 +29,8 @@ const COMMON_FLAGS: [&str; 4] = ["-config", "-config-check", "-dump-config", "-V
 /// The cells of the tables in the reference of all settings, with their program. Each program has a
 /// test that its part is current.
 fn reference() -> Vec<(String, Vec<String>)> {
-    let text = fs::read_to_string(testdata_dir().join("../docs/configuration.md")).unwrap();
+    let text =
+        fs::read_to_string(testdata_dir().join("../docs/reference/configuration.md")).unwrap();
     let mut name = String::new();
     let mut rows = Vec::new();
     for line in text.lines() {

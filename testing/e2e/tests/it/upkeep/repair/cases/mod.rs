@@ -135,7 +135,7 @@ fn saved_rows_come_back_and_expire(shop: &mut Shop<'_>, saved: &str) -> Result<(
     if shop.kind() != DbKind::Sqlite {
         shop.wait_for_rows("SHOW TABLES FROM tidb_binlog LIKE '%44000000000000000%'", "")?;
     }
-    let page = std::fs::read_to_string(testdata_dir().join("../docs/saved-rows.md"))?;
+    let page = std::fs::read_to_string(testdata_dir().join("../docs/replicate/saved-rows.md"))?;
     let block = page.split("```").find_map(|block| block.strip_prefix("sql")).context("no SQL")?;
     shop.sql(&block.trim().replace("tidb_binlog.saved1_TSO_orders", saved))?;
     let query = "SELECT total, note FROM shop.orders WHERE id IN (4, 8, 9, 101, 102) ORDER BY id";
