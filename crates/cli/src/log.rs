@@ -100,7 +100,7 @@ fn install(targets: Targets, file: &str, output: LogTo, format: LineFormat) -> a
 }
 
 /// Writes the first line of every log, at any level: `["Welcome to Pump"] ["Release
-/// Version"=v0.1.0] …`.
+/// Version"=v0.2.0] …`.
 pub fn log_welcome(program: &str) {
     let info = crate::version::build_info();
     tracing::info!(
