@@ -40,11 +40,11 @@ binlog_cli::settings! {
             temp_dir: PathBuf = text("DIR"),
         }
         RANGE => {
-            /// Start at this moment or transaction.
+            /// Start at this point in time or transaction.
             start: String = text("TIME"),
-            /// Stop after this moment or transaction.
+            /// Stop after this point in time or transaction.
             stop: String = text("TIME"),
-            /// Stop before this moment or transaction. `latest`: take everything there is.
+            /// Stop before this point in time or transaction. `latest`: take everything there is.
             before: String = text("TIME"),
             /// The time zone of TIMEs without one, and of all times that people read: UTC, +08:00
             /// or Europe/Berlin. Default: the zone of this machine.
@@ -60,8 +60,8 @@ binlog_cli::settings! {
             allow_gaps: bool = switch(),
         }
         DRILL => {
-            /// Restore this time up to now, if neither a start nor a backup is given: 30m, 3h, or 2
-            /// for two days. Default: 3h.
+            /// How far back the drill starts, if neither a start nor a backup is given: 30m, 3h, or
+            /// 2 for two days. Default: 3h.
             last: String = text("DURATION"),
             /// Write the result to this file for Prometheus, in the directory of the node
             /// exporter's textfile collector. Its name must end with .prom.
@@ -124,8 +124,8 @@ binlog_cli::settings! {
             batch: i64 = integer("ROWS").default("0"),
             /// With -batch: change at most this many rows a second. 0: no limit.
             rate: i64 = integer("ROWS").default("0"),
-            /// Only changes that this undo made in the database. In TiDB, each undo prints the
-            /// command with this flag.
+            /// Take back an earlier undo: select only the changes that it made. In TiDB, each undo
+            /// prints the command with this flag.
             of_undo: String = text("ID"),
         }
         ROWS => {

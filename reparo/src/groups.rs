@@ -15,8 +15,8 @@ pub(crate) const WINDOW: Group = Group::new(
         Flag::list(
             "full-backup",
             "PATH,…",
-            "Whether the binlogs continue this full backup, and up to which moment. A directory \
-             may contain several backups.",
+            "Show whether the binlogs continue this full backup, and up to which point in time. A \
+             directory may contain several backups.",
         )
         .repeatable(),
         Flag::switch("allow-gaps", "Also read the stores of pumps that ended in a crash."),

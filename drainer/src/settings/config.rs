@@ -50,7 +50,7 @@ binlog_cli::settings! {
             source: SourceConfig = section::<SourceConfig>(),
             /// Without a checkpoint, first copy the existing tables from -source.
             copy: bool = switch(),
-            /// Start an unfinished first copy over at a new snapshot, and keep its finished tables.
+            /// Restart an unfinished first copy at a new snapshot. It keeps the finished tables.
             copy_anew: bool = switch(),
             /// How long the first copy holds TiKV's GC back without progress.
             copy_hold: String = text("DURATION").default("1h"),
@@ -65,20 +65,21 @@ binlog_cli::settings! {
             repair: bool = switch(),
             /// How long the destination keeps the rows and tables that a repair has replaced.
             repair_keep: String = text("DURATION").default("168h"),
-            /// Copy no larger table without an order. Repairs of rows have no such limit.
+            /// The drainer copies a larger table only if you run `binlogctl copy-table`. Repairs of
+            /// rows have no such limit.
             repair_max_size: binlog_types::ByteSize = text("SIZE").default("10GiB"),
-            /// Copy a table at most this often in a day without an order. 0: repair nothing, not
-            /// even rows.
+            /// How often in a day the drainer may copy a table by itself. 0: no automatic repairs,
+            /// not even of rows.
             repairs_per_day: u32 = integer("N").default("3"),
         }
         MYSQL_BINLOG => {
-            /// Serve the binlog here. Clients log in with the user, password and TLS of
+            /// Serve the MySQL binlog here. Clients log in with the user, password and TLS of
             /// `[syncer.to]`.
             mysql_addr: String = text("HOST:PORT"),
             /// The next file begins when one has this size.
             mysql_file_size: binlog_types::ByteSize = text("SIZE").default("512MiB"),
-            /// The version of the GTID numbering. Give a second drainer that of the first, from its
-            /// log. 0: that of the directory, or the newest in a new one.
+            /// The version of the GTID numbering. A second drainer needs the version that the first
+            /// one logs. 0: an existing directory keeps its version, a new one gets the newest.
             mysql_numbering: u32 = integer("VERSION").default("0"),
             /// Leave virtual columns and their indexes out of definitions, snapshots and rows. TiDB
             /// logs no values for them, and only a MySQL replica computes them. Changes the UUID.
@@ -92,12 +93,15 @@ binlog_cli::settings! {
             /// End a client's snapshot, lock or query at this age, so that it holds back neither
             /// TiKV's GC nor other clients any longer.
             mysql_max_snapshot_age: String = text("DURATION").default("12h"),
-            /// If the binlog does not reach the present within 5 seconds, tell clients its end,
-            /// with a warning. Otherwise they wait, or get an error.
+            /// If a client asks for the current position, and the drainer does not catch up within
+            /// 5 seconds, answer with the last written position and a warning. Without this flag,
+            /// the client waits, or gets an error.
             mysql_stale_positions: bool = switch(),
-            /// Pass the tables in doubt up to this commit_ts. Copy it from the error message.
+            /// Continue the MySQL binlog although tables came in doubt up to this commit_ts. Copy
+            /// it from the error message.
             accept_doubts_through: u64 = integer("TSO").default("0"),
-            /// Do not exit at a doubt or a gap. Serve what came before it, and then the reason.
+            /// Do not exit at a table in doubt or a gap. Clients get the events before it, and then
+            /// an error with the reason.
             mysql_keep_serving: bool = switch(),
             /// Also halt before a DDL after which a replica may have other values than TiDB.
             mysql_strict_ddl: bool = switch(),
