@@ -13,9 +13,17 @@ pub(crate) const DESTINATION: Group = Group::new(
             "FILE",
             "The CA certificate (PEM). It turns TLS on.",
         ),
-        Flag::in_file("syncer.to.security.ssl-cert", "FILE", "The client certificate (PEM)."),
+        Flag::in_file(
+            "syncer.to.security.ssl-cert",
+            "FILE",
+            "The client certificate (PEM). For mysql-binlog: the certificate of the MySQL port.",
+        ),
         Flag::in_file("syncer.to.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
-        Flag::in_file("syncer.to.security.cert-allowed-cn", "NAMES", "Ignored."),
+        Flag::in_file(
+            "syncer.to.security.cert-allowed-cn",
+            "NAMES",
+            "Only for mysql-binlog: the common names that a client's certificate may have.",
+        ),
         Flag::in_file(
             "syncer.to.params.*",
             "TEXT",
