@@ -1,31 +1,69 @@
-{{/* The Service and the StatefulSet of a group of pumps, or of one drainer. */}}
-{{- define "node" }}
-{{- $values := .root.Values }}
+{{/* The labels by which a StatefulSet finds its pods. Kubernetes refuses an upgrade that changes them. */}}
+{{- define "selector" }}
+{{- if .root.Values.tidbMonitor }}
+{{- dict "tidb-binlog/statefulset" .name | toJson }}
+{{- else }}
+{{- dict "app.kubernetes.io/instance" .name | toJson }}
+{{- end }}
+{{- end }}
+
+{{/*
+The labels of a pod. TidbMonitor takes pods whose `instance` is the cluster. It calls a pump at POD.CLUSTER-pump.NAMESPACE, and a drainer
+at POD.NAME.NAMESPACE, where NAME is the label `name`:
+https://github.com/pingcap/tidb-operator/blob/v1.6.1/pkg/monitor/monitor/template.go#L170-L358
+The Operator manages only pods whose `name` is tidb-cluster, so it leaves these alone:
+https://github.com/pingcap/tidb-operator/blob/v1.6.1/pkg/apis/label/label.go
+*/}}
+{{- define "labels" }}
+{{- $labels := include "selector" . | fromJson }}
+{{- $_ := set $labels "app.kubernetes.io/name" "tidb-binlog" }}
+{{- $_ := set $labels "app.kubernetes.io/component" .program }}
+{{- if .root.Values.tidbMonitor }}
+{{- $_ := set $labels "app.kubernetes.io/name" .service }}
+{{- $_ := set $labels "app.kubernetes.io/instance" .root.Values.cluster }}
+{{- end }}
+{{- toJson $labels }}
+{{- end }}
+
+{{/* The Service that gives pods their host names. With `tidbMonitor`, all groups of pumps share one. */}}
+{{- define "service" }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .name }}
+  name: {{ .service }}
 spec:
   clusterIP: None
   # Nodes call each other before they are ready.
   publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/instance: {{ .name }} }
+  {{- if .root.Values.tidbMonitor }}
+  selector: { app.kubernetes.io/name: {{ .service }} }
+  {{- else }}
+  selector: { app.kubernetes.io/instance: {{ .service }} }
+  {{- end }}
   ports: [{ name: main, port: {{ .port }} }]
+{{- end }}
+
+{{/* The StatefulSet of a group of pumps, or of one drainer. */}}
+{{- define "node" }}
+{{- $values := .root.Values }}
+{{- $scheme := ternary "http" "https" (empty $values.tlsSecret) }}
+{{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/scheme" $scheme "prometheus.io/port" (toString .port) "prometheus.io/path" "/metrics" }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .name }}
 spec:
-  serviceName: {{ .name }}
+  serviceName: {{ .service }}
   replicas: {{ .replicas }}
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app.kubernetes.io/instance: {{ .name }} }
+    matchLabels: {{ include "selector" . }}
   template:
     metadata:
-      labels: { app.kubernetes.io/instance: {{ .name }}, app.kubernetes.io/name: tidb-binlog }
+      labels: {{ include "labels" . }}
+      annotations: {{ mergeOverwrite $scrape (.node.podAnnotations | default dict) | toJson }}
     spec:
       # To stop, a node finishes its work and writes its memory to disk.
       terminationGracePeriodSeconds: 300
@@ -35,17 +73,22 @@ spec:
       imagePullSecrets: {{ toJson $values.imagePullSecrets }}
       securityContext: { runAsNonRoot: true, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }
       topologySpreadConstraints:
-        - { maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: { matchLabels: { app.kubernetes.io/instance: {{ .name }} } } }
+        - { maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: { matchLabels: {{ include "selector" . }} } }
+      {{- range $key, $value := pick .node "nodeSelector" "tolerations" "affinity" }}
+      {{- if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}
+      {{- end }}
       containers:
         - name: {{ .program }}
-          image: {{ required "set image to the image of ./dev package in your registry" $values.image | quote }}
+          image: {{ required "set image to the name of the OCI image in your registry" $values.image | quote }}
           args:
             - {{ .program }}
             - -config=/config/{{ .program }}.toml
-            - -pd-urls=http{{ if $values.tlsSecret }}s{{ end }}://{{ $values.cluster }}-pd:2379
+            - -pd-urls={{ join "," $values.pdUrls | default (printf "%s://%s-pd:2379" $scheme $values.cluster) }}
             - -node-id=$(POD)
             - -addr=0.0.0.0:{{ .port }}
-            - -advertise-addr=$(POD).{{ .name }}.{{ .root.Release.Namespace }}.svc:{{ .port }}
+            - -advertise-addr=$(POD).{{ .service }}.{{ .root.Release.Namespace }}.svc:{{ .port }}
             - -data-dir=/data/{{ .program }}
             {{- range .node.args }}
             - {{ quote . }}

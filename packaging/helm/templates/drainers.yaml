@@ -1,4 +1,7 @@
 {{- range $key, $node := .Values.drainers }}
 {{- $config := dict "secret" (dict "secretName" (required "each drainer needs a configSecret" $node.configSecret)) }}
-{{- include "node" (dict "root" $ "program" "drainer" "name" (printf "%s-drainer-%s" $.Release.Name $key) "port" 8249 "replicas" 1 "node" $node "config" $config) }}
+{{- $name := printf "%s-drainer-%s" $.Release.Name $key }}
+{{- $drainer := dict "root" $ "program" "drainer" "name" $name "service" $name "port" 8249 "replicas" 1 "node" $node "config" $config }}
+{{- include "service" $drainer }}
+{{- include "node" $drainer }}
 {{- end }}

@@ -16,7 +16,15 @@ data:
 {{- range $key, $group := .Values.pumpGroups }}
 {{- $_ := set $groups (printf "%s-%s" $name $key) (mergeOverwrite (deepCopy $.Values.pump) $group) }}
 {{- end }}
+{{- $sharedService := printf "%s-pump" .Values.cluster }}
+{{- if .Values.tidbMonitor }}
+{{- include "service" (dict "root" $ "service" $sharedService "port" 8250) }}
+{{- end }}
 {{- range $name, $node := $groups }}
+{{- $pumps := dict "root" $ "program" "pump" "name" $name "service" $sharedService "port" 8250 "replicas" $node.replicas "node" $node "config" $config }}
+{{- if not $.Values.tidbMonitor }}
+{{- include "service" (set $pumps "service" $name) }}
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -25,6 +33,6 @@ metadata:
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: { app.kubernetes.io/instance: {{ $name }} }
-{{- include "node" (dict "root" $ "program" "pump" "name" $name "port" 8250 "replicas" $node.replicas "node" $node "config" $config) }}
+    matchLabels: {{ include "selector" $pumps }}
+{{- include "node" $pumps }}
 {{- end }}
