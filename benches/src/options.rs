@@ -81,7 +81,7 @@ pub(crate) struct Options {
     /// Another build of the drainer. mysql-binlog compares how fast both write.
     #[arg(long, value_name = "PATH")]
     pub(crate) baseline_drainer: Option<PathBuf>,
-    /// Directory with the original's pump and drainer. lag then measures them, too.
+    /// Directory with the original's pump, drainer and reparo, for lag and catch-up.
     #[arg(long, value_name = "DIR")]
     pub(crate) original: Option<PathBuf>,
     /// Rows in a statement of the drainer, reparo and the raw loader.

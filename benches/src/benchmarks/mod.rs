@@ -110,6 +110,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "lag-capture", run: lag::capture, baseline: None,
         about: "like lag, with a pump that captures, and TiKV's cdc.min-ts-interval at 1 s and at \
                 100 ms; a bare subscriber shows TiKV's share" },
+    Benchmark { name: "catch-up", run: lag::catch_up, baseline: None,
+        about: "that cluster changes --num rows twice; our drainer and reparo, and those of \
+                --original, each apply this backlog to MariaDB" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),

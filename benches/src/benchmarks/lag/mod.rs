@@ -1,9 +1,10 @@
 //! Measures the time from COMMIT in a real TiDB until the row is in MariaDB.
 //!
 //! `site` runs the programs, `probe` writes rows and looks for them, and `bare_subscriber` shows
-//! how much of a capture's lag is TiKV's.
+//! how much of a capture's lag is TiKV's. `catch_up` measures how fast a backlog is applied.
 
 mod bare_subscriber;
+mod catch_up;
 mod probe;
 mod site;
 
@@ -13,6 +14,7 @@ use anyhow::{Context as _, ensure};
 use binlog_testkit::{TidbCluster, TidbPart, TidbPrograms};
 
 use self::bare_subscriber::BareSubscriber;
+pub(super) use self::catch_up::run as catch_up;
 use self::probe::{Load, Row};
 use self::site::{Setup, Site};
 use crate::latency::Percentiles;
@@ -63,10 +65,10 @@ pub(super) fn capture(session: &mut Session) -> anyhow::Result<Report> {
 /// Adds the reports of the loads to the session, and returns that of the idle cluster.
 fn capture_at(session: &mut Session, site: &Site, interval: &str) -> anyhow::Result<Report> {
     let set = format!("SET CONFIG tikv `cdc.min-ts-interval` = '{interval}'; SHOW WARNINGS");
-    let warnings = site.cluster.client().sql(&set)?;
+    let warnings = site.source.cluster.client().sql(&set)?;
     ensure!(warnings.trim().is_empty(), "TiKV refuses cdc.min-ts-interval: {warnings}");
     let label = format!("cdc.min-ts-interval {interval}");
-    let mut subscriber = BareSubscriber::start(&site.cluster)?;
+    let mut subscriber = BareSubscriber::start(&site.source.cluster)?;
     for load in loads(session) {
         let Measurement { report, rows } = measure("lag-capture", &label, site, load)?;
         let mut of_tikv = Vec::new();
@@ -110,7 +112,7 @@ fn measure(
     load: Load,
 ) -> anyhow::Result<Measurement> {
     let meters = site.meters()?;
-    let probing = probe::write_and_watch(site.cluster.client(), *site.destination, load);
+    let probing = probe::write_and_watch(site.source.cluster.client(), *site.destination, load);
     let rows = rpc::runtime()?.block_on(probing).with_context(|| site.drainer_log())?;
     let report = meters
         .report(name, rows.len() as u64)?

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
 use binlog_testkit::{Mariadb, Process, SqlServer, TidbCluster, TidbPart, TidbPrograms, free_port};
+use binlog_types::Ts;
 use tempfile::TempDir;
 
 use super::probe;
@@ -18,6 +19,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) struct Setup {
     pub(super) pump: PathBuf,
     pub(super) drainer: PathBuf,
+    pub(super) reparo: PathBuf,
     /// What a pump logs once it is registered.
     pub(super) ready: &'static str,
     pub(super) pumps: usize,
@@ -29,64 +31,99 @@ impl Setup {
     pub(super) fn ours(session: &Session) -> anyhow::Result<Self> {
         let pump = absolute(session.program("pump")?)?;
         let drainer = absolute(session.program("drainer")?)?;
-        Ok(Setup { pump, drainer, ready: "pump is online", pumps: 1, captures: false })
+        let reparo = absolute(session.program("reparo")?)?;
+        Ok(Setup { pump, drainer, reparo, ready: "pump is online", pumps: 1, captures: false })
     }
 
     /// One pump of the original, whose programs are in `dir`.
     pub(super) fn original(dir: &Path) -> anyhow::Result<Self> {
         let pump = absolute(dir.join("pump"))?;
         let drainer = absolute(dir.join("drainer"))?;
-        Ok(Setup { pump, drainer, ready: "start to server request", pumps: 1, captures: false })
+        let reparo = absolute(dir.join("reparo"))?;
+        let ready = "start to server request";
+        Ok(Setup { pump, drainer, reparo, ready, pumps: 1, captures: false })
     }
+}
+
+/// A cluster with its pumps. Dropping it stops the processes.
+pub(super) struct Source {
+    pumps: Vec<Process>,
+    pub(super) cluster: TidbCluster,
+    /// Has a data directory for each node.
+    pub(super) folder: TempDir,
+}
+
+impl Source {
+    /// Starts all programs with their default settings.
+    pub(super) fn start(programs: &TidbPrograms, setup: &Setup) -> anyhow::Result<Self> {
+        let cluster = TidbCluster::without_tidb(programs, !setup.captures)?;
+        let mut source = Source { pumps: Vec::new(), cluster, folder: tempfile::tempdir()? };
+        for number in 0..setup.pumps {
+            let capture = setup.captures.then(|| "-capture".to_owned());
+            let name = format!("pump{number}");
+            let mut pump = source.start_node(&setup.pump, &name, capture.as_slice())?;
+            pump.wait_for_output(setup.ready, START_TIMEOUT)?;
+            source.pumps.push(pump);
+        }
+        source.cluster.start(TidbPart::Tidb)?;
+        Ok(source)
+    }
+
+    /// Starts a drainer for the changes after `after`. `syncer` has the destination, as TOML.
+    pub(super) fn start_drainer(
+        &self,
+        setup: &Setup,
+        name: &str,
+        syncer: &str,
+        after: Ts,
+    ) -> anyhow::Result<Process> {
+        let config = self.folder.path().join(format!("{name}.toml"));
+        std::fs::write(&config, format!("[syncer]\n{syncer}\n"))?;
+        let flags =
+            [format!("-config={}", config.display()), format!("-initial-commit-ts={after}")];
+        self.start_node(&setup.drainer, name, &flags)
+    }
+
+    fn start_node(&self, program: &Path, name: &str, more: &[String]) -> anyhow::Result<Process> {
+        let flags = [
+            format!("-addr=127.0.0.1:{}", free_port()),
+            format!("-pd-urls={}", self.cluster.pd_url()),
+            format!("-node-id={name}"),
+            format!("-data-dir={}", self.folder.path().join(name).display()),
+        ];
+        Process::start(program, flags.iter().chain(more))
+    }
+}
+
+/// The keys with which a drainer or reparo reaches `server`.
+pub(super) fn connection_keys(server: &SqlServer) -> String {
+    format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", server.port())
+}
+
+/// The settings of a drainer that writes into `server`.
+pub(super) fn syncer_into(server: &SqlServer) -> String {
+    format!("db-type = 'mysql'\n[syncer.to]\n{}", connection_keys(server))
 }
 
 /// Dropping it stops the processes.
 pub(super) struct Site {
     drainer: Process,
-    pumps: Vec<Process>,
-    pub(super) cluster: TidbCluster,
+    pub(super) source: Source,
     pub(super) destination: SqlServer,
-    _folder: TempDir,
 }
 
 impl Site {
     /// Starts all programs with their default settings, and waits until a first row has arrived.
     pub(super) fn start(programs: &TidbPrograms, setup: &Setup) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let mut cluster = TidbCluster::without_tidb(programs, !setup.captures)?;
-        let pd_url = cluster.pd_url();
-        let start_node = |program: &Path, name: &str, more: &[String]| {
-            let flags = [
-                format!("-addr=127.0.0.1:{}", free_port()),
-                format!("-pd-urls={pd_url}"),
-                format!("-node-id={name}"),
-                format!("-data-dir={}", folder.path().join(name).display()),
-            ];
-            Process::start(program, flags.iter().chain(more))
-        };
-        let mut pumps = Vec::new();
-        for number in 0..setup.pumps {
-            let capture = setup.captures.then(|| "-capture".to_owned());
-            let mut pump = start_node(&setup.pump, &format!("pump{number}"), capture.as_slice())?;
-            pump.wait_for_output(setup.ready, START_TIMEOUT)?;
-            pumps.push(pump);
-        }
-        cluster.start(TidbPart::Tidb)?;
-
+        let source = Source::start(programs, setup)?;
         let destination = Mariadb::start()?;
-        let config = folder.path().join("drainer.toml");
-        let to = format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", destination.port());
-        std::fs::write(&config, format!("[syncer]\ndb-type = 'mysql'\n[syncer.to]\n{to}\n"))?;
-        let flags = [
-            format!("-config={}", config.display()),
-            format!("-initial-commit-ts={}", cluster.now()?),
-        ];
-        let mut drainer = start_node(&setup.drainer, "drainer", &flags)?;
-        probe::create_table(cluster.client())?;
+        let syncer = syncer_into(&destination);
+        let mut drainer = source.start_drainer(setup, "drainer", &syncer, source.cluster.now()?)?;
+        probe::create_table(source.cluster.client())?;
         let read = format!("SELECT id FROM {}", probe::TABLE);
         let has_row = |_: &Process| destination.sql(&read).is_ok_and(|rows| !rows.is_empty());
         drainer.wait_for(probe::MAX_LAG, "first row in the destination", has_row)?;
-        Ok(Site { drainer, pumps, cluster, destination, _folder: folder })
+        Ok(Site { drainer, source, destination })
     }
 
     pub(super) fn drainer_log(&self) -> String {
@@ -97,9 +134,9 @@ impl Site {
         let meter = |process: &Process| Meter::start(Some(process.pid()));
         Ok(Meters {
             drainer: meter(&self.drainer)?,
-            pumps: self.pumps.iter().map(meter).collect::<Result<_, _>>()?,
-            pd: Meter::start(self.cluster.pid(TidbPart::Pd))?,
-            tikv: Meter::start(self.cluster.pid(TidbPart::Tikv))?,
+            pumps: self.source.pumps.iter().map(meter).collect::<Result<_, _>>()?,
+            pd: Meter::start(self.source.cluster.pid(TidbPart::Pd))?,
+            tikv: Meter::start(self.source.cluster.pid(TidbPart::Tikv))?,
         })
     }
 }
