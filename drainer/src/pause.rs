@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(queue.take_next().len(), 1);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_replication_gets_its_turn_while_requests_wait() {
         let (mut queue, _replies) = queue_of([Alone]);
         let delay = Duration::from_millis(20);

@@ -43,7 +43,7 @@ impl Attempts {
 mod tests {
     use super::*;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn backoff_ends_at_its_limit() {
         let limit = Duration::from_millis(200);
         let mut backoff = Attempts::new(Duration::from_millis(2), Duration::from_millis(20), limit);

@@ -168,7 +168,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn idle_connections_close_for_new_ones() {
         let soon = Duration::from_millis(50);
         let mut slots = ConnectionSlots::with_limits(3, soon * 100);

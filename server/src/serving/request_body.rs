@@ -252,7 +252,7 @@ mod tests {
         timeout(SHORT * (MAX_CHECKS + 10), slow).await.is_ok()
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_slow_request_is_refused_only_while_others_wait() {
         let budget = Budget::new(100);
         let client = Client::default();
