@@ -34,8 +34,8 @@ pub enum Error {
     /// The pump reports a gap in the requested range: binlogs may be missing there.
     #[error(
         "pump {pump}: binlogs in ({after}, {through}] are incomplete: {}. Repair the rows that \
-         they changed by hand, then continue without these binlogs: drainer \
-         -accept-gap={pump}:{after}-{through}",
+         they changed by hand, or let a drainer with -source repair them, and continue without \
+         these binlogs: drainer -accept-gap={pump}:{after}-{through}",
         .gap.reason, after = .gap.range.after, through = .gap.range.through
     )]
     Gap {
