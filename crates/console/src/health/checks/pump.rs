@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_types::{ByteSize, Gap};
+use binlog_types::{ByteSize, CommitTs, Gap, GapReason};
 
 use super::server::{check_node, offline_command};
 use crate::health::finding::Findings;
@@ -132,7 +132,10 @@ fn check_gaps(state: &State, node: &Node<Pump>, pump: &Pump, findings: &mut Find
             && (ranges.iter().any(|range| range.covers(gap.range))
                 || others_have(state, &node.entry, gap.range))
     };
-    let gaps: Vec<&Gap> = pump.retained_gaps().filter(|gap| !replica_has(gap)).collect();
+    let unfilled = pump.retained_gaps().filter(|gap| !replica_has(gap));
+    let (takeovers, gaps): (Vec<&Gap>, Vec<&Gap>) =
+        unfilled.partition(|gap| is_finished_takeover(state, pump, gap));
+    check_takeovers(&takeovers, findings);
     let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else {
         return;
     };
@@ -158,6 +161,33 @@ fn check_gaps(state: &State, node: &Node<Pump>, pump: &Pump, findings: &mut Find
         text,
         advice,
     );
+}
+
+/// Whether the gap is the time of an earlier pump with this name, and no drainer needs it. Every
+/// correct move from the original leaves such a gap.
+fn is_finished_takeover(state: &State, pump: &Pump, gap: &Gap) -> bool {
+    let end = gap.range.through;
+    // With `accept-loss`, the gap ends exactly when the pump begins. That is a real loss.
+    let ends_before_start = end.ts() < pump.began_at;
+    let is_past_it = |position: Option<CommitTs>| position.is_some_and(|position| position >= end);
+    gap.reason == GapReason::OtherPump
+        && ends_before_start
+        && state.drainers.iter().map(Node::position).all(is_past_it)
+}
+
+/// Reports the newest takeover. Nothing is broken, but restores need a newer full backup.
+fn check_takeovers(takeovers: &[&Gap], findings: &mut Findings<'_>) {
+    let Some(end) = takeovers.iter().map(|gap| gap.range.through).max() else {
+        return;
+    };
+    let end = time_text(end.ts());
+    let text = format!(
+        "It has replaced another pump, and lacks that pump's binlogs, which end at {end}. No \
+         drainer needs them, but a restore from this pump must start later."
+    );
+    let advice = "This is expected after a move from the original. Take a full backup, unless you \
+                  have one from after you replaced the last pump.";
+    findings.add(Warning, "gap", text, advice);
 }
 
 fn is_gc_held_back(state: &State, pump: &Pump) -> bool {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use binlog_catalog::{CapturedTables, TableList};
 use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
-use binlog_types::{ClusterId, CommitTs, DoubtCause, Gap, NodeId, Range, Ts};
+use binlog_types::{ClusterId, CommitTs, DoubtCause, Gap, GapReason, NodeId, Range, Ts};
 
 use crate::health::Severity::{self, Note, Problem, Warning};
 use crate::health::{
@@ -103,6 +103,50 @@ fn a_gap_is_a_problem_for_a_day() {
         answer(&mut state.pumps[0]).gaps = vec![Gap::new(between(age + 5, age), "lost")];
         state.restorable = restorable(&[between(7 * DAY, age + 5), between(age, 1)]);
         expect(&state, Verdict::Partly, &[(severity, "gap")]);
+    }
+}
+
+/// Both pumps replaced the original's ten minutes ago.
+fn moved() -> State {
+    let mut state = healthy();
+    for node in &mut state.pumps {
+        let range = Range { after: CommitTs::ZERO, through: ago(610) };
+        answer(node).gaps = vec![Gap { range, reason: GapReason::OtherPump }];
+        answer(node).began_at = ago(600).ts();
+    }
+    state.restorable = restorable(&[between(600, 1)]);
+    state
+}
+
+#[test]
+fn a_correct_move_from_the_original_is_no_problem() {
+    let warning = (Warning, "gap");
+    let text = expect(&moved(), Verdict::Yes, &[warning, warning]);
+    assert!(text.contains("No drainer needs them") && text.contains("full backup"), "{text}");
+
+    let mut back_and_forth = moved();
+    answer(&mut back_and_forth.pumps[0]).gaps[0].range.after = ago(HOUR);
+    expect(&back_and_forth, Verdict::Yes, &[warning, warning]);
+}
+
+#[test]
+fn a_move_hides_no_loss() {
+    let problem = (Problem, "gap");
+    let warning = (Warning, "gap");
+    let mut unread = moved();
+    unread.drainers[0].entry.max_commit_ts = ago(620).as_i64();
+    expect(&unread, Verdict::Yes, &[problem, problem, (Warning, "lag")]);
+
+    let mut accepted_loss = moved();
+    answer(&mut accepted_loss.pumps[0]).gaps[0].range.through = ago(600);
+    expect(&accepted_loss, Verdict::Yes, &[problem, warning]);
+
+    let rival = Gap { range: between(20, 10), reason: GapReason::OtherPump };
+    let older_loss = Gap { range: between(HOUR + 5, HOUR), reason: GapReason::LateCommit };
+    for gap in [rival, older_loss] {
+        let mut state = moved();
+        answer(&mut state.pumps[0]).gaps.push(gap);
+        expect(&state, Verdict::Yes, &[problem, warning, warning]);
     }
 }
 
