@@ -79,16 +79,57 @@ fn a_wrong_row_that_a_later_update_has_moved_is_left() {
     }
 }
 
-#[test]
-fn a_row_that_a_restarted_run_has_removed_returns_with_its_later_changes() {
-    let table = table(true);
+/// The change by which a transaction belongs to the undo "first".
+fn mark_of_first_run() -> RowChange {
     let undos = TableBuilder::new(TableId(9), UNDO.name, SchemaVersion(1))
         .column("id", ColumnType::varchar(64));
     let id = vec![Some(Value::Text("first".into()))];
-    let mark = RowChange {
+    RowChange {
         table: TableRef { schema: SCHEMA.into(), table: Arc::new(undos.build()) },
         kind: ChangeKind::Update { before: id.clone(), after: id },
-    };
+    }
+}
+
+#[test]
+fn a_restart_does_the_rest_of_the_equal_rows_in_a_keyless_table() {
+    let table = table(false);
+    let good = row([1, 5, 9]);
+    let wrong = row([1, 6, 9]);
+    let change = |kind| RowChange { table: table.clone(), kind };
+    let delete = |row: &Row| change(ChangeKind::Delete(row.clone()));
+    let insert = |row: &Row| change(ChangeKind::Insert(row.clone()));
+    // Each mistake hits five equal rows. The first run was interrupted after two steps.
+    let cases = [
+        (delete(&good), insert(&good), (0, 3)),
+        (insert(&wrong), delete(&wrong), (3, 0)),
+        (update(&table, [1, 5, 9], [1, 6, 9]), delete(&wrong), (3, 5)),
+    ];
+    for (mistake, step, rest) in cases {
+        let first_run = [mark_of_first_run(), step.clone(), step];
+        let mut plan = plan(&[&vec![mistake; 5], &first_run], |builder| {
+            builder.selector.restarted_runs = vec!["first".to_owned()];
+        });
+        let outcome = plan.report().outcome();
+        assert!(outcome.ends_with(", 0 are left"), "{outcome}");
+        let mut deleted = 0;
+        let mut inserted = 0;
+        let counted = plan.schedule.for_each(|step| {
+            if step.change.wanted.is_some() {
+                inserted += step.change.copies;
+            } else {
+                deleted += step.change.copies;
+            }
+            Ok(())
+        });
+        counted.unwrap();
+        assert_eq!((deleted, inserted), rest);
+    }
+}
+
+#[test]
+fn a_row_that_a_restarted_run_has_removed_returns_with_its_later_changes() {
+    let table = table(true);
+    let mark = mark_of_first_run();
     let mistake = update(&table, [1, 5, 9], [1, 6, 9]);
     let sale = update(&table, [1, 6, 9], [1, 6, 8]);
     let removal = RowChange { table, kind: ChangeKind::Delete(row([1, 6, 8])) };
