@@ -11,9 +11,12 @@ use binlog_cluster::EmbeddedCluster;
 use binlog_e2e::program;
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_testkit::{Client, Process, free_port};
+use binlog_types::Ts;
 use binlog_workload::{Options, Workload};
 use serde_json::{Value, json};
 
+use crate::change_feed::{capturing, point};
+use crate::change_feed_tables::{look, pumps};
 use crate::support::{output_of, start_drainer, start_pumps_with};
 use crate::upkeep::metrics_after_a_comparison;
 
@@ -131,10 +134,33 @@ fn serve_file(path: PathBuf) -> String {
     address
 }
 
+fn dashboard() -> Value {
+    serde_json::from_slice(&fs::read(shipped("dashboard.json")).unwrap()).unwrap()
+}
+
+#[test]
+fn the_dashboard_shows_the_work_of_a_capturing_pump() {
+    let system = capturing("seed", 1);
+    system.cluster.play_until(Ts::MAX);
+    look(&pumps(&system), point("seed", "end"), &[]).unwrap();
+    let url = format!("http://{}/metrics", system.hosts()[0]);
+    let metrics = succeed(Command::new("curl").args(["-fsS", "--noproxy", "*", &url]));
+    let dashboard = dashboard();
+    let panels = dashboard["panels"].as_array().unwrap();
+    for (title, counter) in [
+        ("Writes", "binlog_pump_storage_settled_records"),
+        ("Stored bytes", "binlog_pump_storage_settled_bytes"),
+    ] {
+        let panel = panels.iter().find(|panel| panel["title"] == title).unwrap();
+        assert!(panel["targets"].to_string().contains(counter), "{panel}");
+        let value = metrics.lines().find_map(|line| line.strip_prefix(counter)).unwrap();
+        assert!(value.trim().parse::<f64>().unwrap() > 0.0, "{counter} is{value}");
+    }
+}
+
 /// The queries of the dashboard, with values for Grafana's variables.
 fn dashboard_queries() -> Vec<String> {
-    let dashboard: Value =
-        serde_json::from_slice(&fs::read(shipped("dashboard.json")).unwrap()).unwrap();
+    let dashboard = dashboard();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let targets = list(&dashboard["panels"]).into_iter().flat_map(|panel| list(&panel["targets"]));
     let mut queries: Vec<String> =
