@@ -164,6 +164,12 @@ const DEMO: Group = Group::new(
             "keep",
             "Leave the pumps and the drainer running at the end, and start the console.",
         ),
+        Flag::integer(
+            "transactions",
+            "N",
+            "Let each client write this many transactions, instead of writing for -seconds. Every \
+             run then has the same counts.",
+        ),
     ],
 );
 

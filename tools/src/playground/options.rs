@@ -11,6 +11,9 @@ pub struct PlaygroundOptions {
     pub dir: Option<PathBuf>,
     /// How long the workload runs, in seconds.
     pub seconds: u64,
+    /// How many transactions each session writes, in place of `seconds`. The seed then decides all
+    /// counts that the demo prints.
+    pub transactions: Option<u64>,
     /// Concurrent connections of the workload.
     pub sessions: usize,
     /// The seed of the workload.

@@ -49,9 +49,9 @@ pub(crate) async fn run(
     start_drainer(paths, nodes)?;
 
     say(&format!(
-        "\n2. Write transactions\n   {} clients move money between the accounts of a bank for {} \
-         seconds.",
-        options.sessions, options.seconds
+        "\n2. Write transactions\n   {} clients move money between the accounts of a bank for {}.",
+        options.sessions,
+        length_text(options)
     ))?;
     let cluster = EmbeddedCluster::open(&paths.cluster())?;
     let settings =
@@ -105,7 +105,7 @@ pub(crate) async fn run(
     say("   In a TiDB, the script undo.sql now brings the rows back.")?;
 
     say("\n7. Restore to the moment before")?;
-    say("   A DROP cannot be undone, but you can restore the dropped rows:")?;
+    say("   A restore brings the rows back even after a DROP:")?;
     bank.drop_database().await?;
     say(&format!("   DROP DATABASE {DATABASE};"))?;
     wait_for_rows(nodes, &replica, &before, "the replica to lose the tables", Comparison::is_gone)
@@ -137,8 +137,8 @@ pub(crate) async fn open_console(
 ) -> anyhow::Result<String> {
     say("\n9. Your turn")?;
     say(&format!(
-        "   A branch of the bank opens. After {} seconds, somebody makes a mistake there.",
-        options.seconds
+        "   A branch of the bank opens. After {}, somebody makes a mistake there.",
+        length_text(options)
     ))?;
     let cluster = EmbeddedCluster::open(&paths.cluster())?;
     let settings =
@@ -252,20 +252,35 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<(
     Ok(())
 }
 
+/// Says how long the clients write.
+fn length_text(options: &PlaygroundOptions) -> String {
+    match options.transactions {
+        Some(count) => format!("{count} transactions each"),
+        None => format!("{} seconds", options.seconds),
+    }
+}
+
 /// Runs the workload.
 async fn run_workload(
     bank: &mut Workload,
     options: &PlaygroundOptions,
 ) -> anyhow::Result<Progress> {
     let time = Duration::from_secs(options.seconds);
-    let bar = ProgressBar::new(time.as_millis() as u64);
+    let limit = options.transactions.map_or(Limit::Time(time), Limit::Transactions);
+    let bar = ProgressBar::new(match limit {
+        Limit::Time(time) => time.as_millis() as u64,
+        Limit::Transactions(count) => count.saturating_mul(options.sessions as u64),
+    });
     let style = ProgressStyle::with_template("   [{bar:30}] {msg}")
         .unwrap_or_else(|_| ProgressStyle::default_bar());
     bar.set_style(style);
     let started = Instant::now();
     let done = bank
-        .run(options.sessions, Limit::Time(time), |progress| {
-            bar.set_position(started.elapsed().as_millis() as u64);
+        .run(options.sessions, limit, |progress| {
+            bar.set_position(match limit {
+                Limit::Time(_) => started.elapsed().as_millis() as u64,
+                Limit::Transactions(_) => progress.committed + progress.rolled_back,
+            });
             bar.set_message(format!("{} transactions, {} rows", progress.committed, progress.rows));
         })
         .await;
