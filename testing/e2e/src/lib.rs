@@ -13,7 +13,7 @@ mod source;
 pub mod sql_oracle;
 mod system;
 
-pub use manual::{Manual, installed_programs};
+pub use manual::{Example, Manual, compare_output, installed_programs};
 pub use programs::program;
 pub use pull::pull_all;
 pub use shell::{Shell, printed_command};

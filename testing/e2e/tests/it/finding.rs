@@ -66,9 +66,10 @@ async fn the_last_line_undoes_the_new_group() {
     reparo(&["restore", "-into", &server.url()]).unwrap();
     let report = reparo(&["activity", "-live", &server.url()]).unwrap();
     assert!(report.contains("is not a TiDB"), "{report}");
-    let mut shell = Manual::read().unwrap();
-    shell.commands = vec![("report".to_owned(), report.lines().last().unwrap().to_owned())];
-    shell.run("report", "reparo undo", "20 rows came back, 0 are left").unwrap();
+    let command = report.lines().last().unwrap().trim();
+    assert!(command.starts_with("reparo undo"), "{report}");
+    let undone = Manual::read().unwrap().paste(command).unwrap();
+    assert!(undone.contains("20 rows came back, 0 are left"), "{undone}");
     let values = format!("SELECT DISTINCT `Price, net`, stock FROM `{database}`.products");
     assert_eq!(server.sql(&values).unwrap(), "5\t7\n");
 }

@@ -1,9 +1,13 @@
 //! Checks the commands of the manual as far as that is possible without a TiDB.
 //! `tests/live/guides.rs` runs the others.
 
+mod comparison;
+mod first_replica;
+mod recovery;
+
 use std::process::Command;
 
-use binlog_e2e::{Manual, installed_programs};
+use binlog_e2e::{Example, Manual, installed_programs};
 
 use crate::change_feed::{LIMIT, capturing, point};
 use crate::change_feed_tables::{FIRST, SECOND, look};
@@ -38,8 +42,8 @@ fn each_command_of_the_manual_is_understood() {
         let error = output_of(run(wrong)).unwrap_err();
         assert!(error.contains(reason), "{wrong}: {error}");
     }
-    assert!(manual.commands.len() > 80, "{manual:?}");
-    for (page, command) in &manual.commands {
+    assert!(manual.commands().count() > 80, "{manual:?}");
+    for Example { page, command, .. } in manual.commands() {
         let output = run(command);
         assert!(
             output.status.success(),
@@ -63,29 +67,22 @@ fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()>
         let mut pump = manual.start("capture", "pump -capture", "pump is online")?;
         system.cluster.play_until(end);
         if has_selection {
-            let activity = manual.run("README", "reparo activity", " -txn ")?;
+            let activity = manual.run("capture", "reparo activity", " -txn ")?;
             let txn = activity
                 .split(" -txn ")
                 .nth(1)
                 .and_then(|rest| rest.split_whitespace().next())
                 .unwrap();
             manual.replace("COMMIT_TS", txn);
-            manual.replace("2026-11-22 12:29 Europe/Berlin", txn);
-            for page in ["README", "capture"] {
-                manual.run(page, "reparo undo", "")?;
-                assert!(std::fs::read_to_string(manual.path("undo.sql"))?.contains("INSERT INTO"));
-            }
+            manual.run("capture", "reparo undo", "")?;
+            assert!(std::fs::read_to_string(manual.path("undo.sql"))?.contains("INSERT INTO"));
         }
         assert!(look(&format!("pd://{pd}"), end, &["-db", FIRST]).unwrap().contains("\"delete\""));
         assert!(pump.stop(LIMIT)?.success());
         std::fs::remove_dir_all(manual.path("data"))?;
     }
     share_a_cluster(&mut manual)?;
-    assert!(
-        manual.commands.iter().all(|(page, _)| page != "README" && page != "capture"),
-        "{manual:?}"
-    );
-    Ok(())
+    manual.expect_done(&["capture", "sharing"])
 }
 
 fn share_a_cluster(manual: &mut Manual) -> anyhow::Result<()> {
@@ -94,9 +91,9 @@ fn share_a_cluster(manual: &mut Manual) -> anyhow::Result<()> {
     system.cluster.wait_for_nobody();
     manual.replace("10.0.0.1:2379", &pd);
     manual.replace("shop.*", format!("{FIRST}.*"));
-    let _first = manual.start("capture", "-db shop", "pump is online")?;
+    let _first = manual.start("sharing", "-db shop", "pump is online")?;
     manual.replace("/data/pump", "/data/rest");
-    let _rest = manual.start("capture", "-except", "pump is online")?;
+    let _rest = manual.start("sharing", "-except", "pump is online")?;
     let end = point("seed", "before_drop");
     system.cluster.play_until(end);
     let changes = look(&format!("pd://{pd}"), end, &["-db", FIRST, "-db", SECOND]).unwrap();

@@ -1,18 +1,15 @@
-//! Brings rows back after a mistaken DELETE and two DROP DATABASE statements, only with commands of
-//! docs/recover/recovery.md. The test types them as a reader does: with other addresses, names and
-//! times.
+//! Brings rows back after a mistaken DELETE and two DROP DATABASE statements of a real TiDB, only
+//! with commands of the guides in docs/recover. The test types them as a reader does: with other
+//! addresses, names and times. `guides/recovery.rs` compares the output that the guides show.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 use std::process::Command;
 
-use binlog_e2e::{System, program};
+use anyhow::{Context as _, Result};
+use binlog_e2e::{Manual, System};
 use binlog_proto::binlog::Binlog;
 use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, TidbSnapshots, fixtures};
 use binlog_types::Ts;
 use prost::Message as _;
-use tempfile::TempDir;
 
 use crate::support::{clear, dump, output_of, schemas};
 
@@ -31,87 +28,24 @@ const REPLACEMENTS: [(&str, &str); 8] = [
     ("2026-11-22 12:31", "2026-11-22 13:57:51"),
 ];
 
-/// Somebody who follows docs/recover/recovery.md in an empty directory.
-struct Reader {
-    page: String,
-    directory: TempDir,
+/// The manual, for a reader with these servers.
+fn manual_for(system: &System, live: &SqlServer, restored: &SqlServer) -> Result<Manual> {
+    let mut manual = Manual::read()?;
+    manual.replace("10.0.0.1:2379", system.cluster.url().replace("http://", ""));
+    manual.replace("10.0.0.5:4000", format!("127.0.0.1:{}", live.port()));
+    manual.replace("10.0.0.5 -P 4000", format!("127.0.0.1 -P {}", live.port()));
+    manual.replace("10.0.0.9:3306", format!("127.0.0.1:{}", restored.port()));
+    for (old, new) in REPLACEMENTS {
+        manual.replace(old, new);
+    }
+    std::fs::create_dir(manual.path("backups"))?;
+    Ok(manual)
 }
 
-impl Reader {
-    fn new(system: &System, live: &SqlServer, restored: &SqlServer) -> Self {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/recover/recovery.md");
-        let directory = tempfile::tempdir().unwrap();
-        let pd = system.cluster.url().replace("http://", "");
-        let addresses = [
-            ("10.0.0.1:2379", pd),
-            ("10.0.0.5:4000", format!("127.0.0.1:{}", live.port())),
-            ("-h 10.0.0.5 -P 4000", format!("-h 127.0.0.1 -P {}", live.port())),
-            ("10.0.0.9:3306", format!("127.0.0.1:{}", restored.port())),
-            ("/backups/monday", directory.path().join("monday").display().to_string()),
-        ];
-        // The servers of this test have no passwords.
-        let client = directory.path().join("mysql");
-        fs::write(
-            &client,
-            "#!/bin/bash\nexec mariadb --no-defaults --protocol=tcp \"${@/#-p/--quick}\"\n",
-        )
-        .unwrap();
-        fs::set_permissions(&client, fs::Permissions::from_mode(0o755)).unwrap();
-        let mut reader = Reader { page: fs::read_to_string(path).unwrap(), directory };
-        for (old, new) in addresses {
-            reader.replace(old, &new);
-        }
-        for (old, new) in REPLACEMENTS {
-            reader.replace(old, new);
-        }
-        reader
-    }
-
-    fn replace(&mut self, old: &str, new: &str) {
-        assert!(self.page.contains(old), "docs/recover/recovery.md has no {old:?}");
-        self.page = self.page.replace(old, new);
-    }
-
-    /// Runs the commands of a section, one block after the other. Returns what they print.
-    fn follow(&self, heading: &str) -> String {
-        let mut sections = self.page.split("\n##");
-        let section = sections
-            .find(|section| section.lines().next().is_some_and(|line| line.ends_with(heading)));
-        let section = section
-            .unwrap_or_else(|| panic!("docs/recover/recovery.md has no section {heading:?}"));
-        let blocks = section
-            .split("```sh\n")
-            .skip(1)
-            .map(|rest| rest.split("```").next().unwrap_or_default());
-        let printed: String = blocks.map(|block| self.run(block)).collect();
-        assert!(
-            !printed.is_empty(),
-            "the section {heading:?} has no commands that print something"
-        );
-        printed
-    }
-
-    /// Runs the command that begins with `beginning` in the output of another one.
-    fn follow_advice(&self, output: &str, beginning: &str) -> String {
-        let command = output.lines().map(str::trim).find(|line| line.starts_with(beginning));
-        self.run(command.unwrap_or_else(|| panic!("no advice to run {beginning}: {output}")))
-    }
-
-    fn run(&self, commands: &str) -> String {
-        let programs = program("reparo").parent().unwrap().display().to_string();
-        let directory = self.directory.path();
-        let path = format!(
-            "{}:{programs}:{}",
-            directory.display(),
-            std::env::var("PATH").unwrap_or_default()
-        );
-        let mut shell = Command::new("bash");
-        shell.args(["-euo", "pipefail", "-c", commands]).current_dir(directory).env("PATH", &path);
-        let (out, err) = output_of(shell.output().unwrap())
-            .unwrap_or_else(|error| panic!("{commands}\n{error}"));
-        println!("{commands}\n{err}{out}");
-        format!("{err}{out}")
-    }
+/// Runs the command that begins with `beginning` in the output of another one.
+fn follow_advice(manual: &Manual, output: &str, beginning: &str) -> Result<String> {
+    let command = output.lines().map(str::trim).find(|line| line.starts_with(beginning));
+    manual.paste(command.with_context(|| format!("no advice to run {beginning}: {output}"))?)
 }
 
 /// Starts a server with the same rows that answers `reparo backup` as a TiDB does. Returns its
@@ -138,61 +72,58 @@ fn first_drop(replayer: &Replayer) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_come_back_with_the_commands_of_the_recovery_page() {
-    let system = System::start("seed", 1).unwrap();
-    let replayer = Replayer::fixture("seed", &system.hosts()).unwrap();
+async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> {
+    let system = System::start("seed", 1)?;
+    let replayer = Replayer::fixture("seed", &system.hosts())?;
     let first_drop = first_drop(&replayer);
-    replayer.run(0..first_drop, Some(&system.cluster)).await.unwrap();
-    let points = fixtures::points("seed").unwrap();
+    replayer.run(0..first_drop, Some(&system.cluster)).await?;
+    let points = fixtures::points("seed")?;
     system.cluster.set_tso_floor(points["before_drop"].tso);
 
     // The database in use, and an empty one for the restore.
-    let live = Mariadb::start().unwrap();
-    let restored = Mariadb::start().unwrap();
-    let mut reader = Reader::new(&system, &live, &restored);
-    system.restore(&live, points["full_backup"].tso.raw()).unwrap();
+    let live = Mariadb::start()?;
+    let restored = Mariadb::start()?;
+    let mut manual = manual_for(&system, &live, &restored)?;
+    system.restore(&live, points["full_backup"].tso.raw())?;
     let (_tidb, port) = tidb_with_rows_of(&live, points["full_backup"].tso);
-    reader.replace(
-        &format!("-live mysql://root@127.0.0.1:{}", live.port()),
-        &format!("-live mysql://root@127.0.0.1:{port}"),
+    manual.replace(
+        "-live mysql://root@10.0.0.5:4000",
+        format!("-live mysql://root@127.0.0.1:{port}"),
     );
-    reader.follow("Make a full backup");
+    manual.run("backups", "reparo backup", "")?;
     clear(&live, &schemas("seed"));
-    system.restore(&live, points["before_drop"].tso.raw()).unwrap();
-    let expected = fixtures::contents("seed", "before_delete").unwrap();
+    system.restore(&live, points["before_drop"].tso.raw())?;
+    let expected = fixtures::contents("seed", "before_delete")?;
     let has_lost_rows = |server: &SqlServer| {
         Comparison::with_mariadb().difference(&expected, &dump(server, &schemas("seed"))).is_some()
     };
     assert!(has_lost_rows(&live));
 
-    let held = reader.follow("Keep everything that is left");
-    assert!(
-        held.contains("No pump deletes binlogs until") && held.contains("TiKV keeps all versions"),
-        "{held}"
-    );
+    let held = manual.run("recovery", "binlogctl hold", "No pump deletes binlogs until")?;
+    assert!(held.contains("TiKV keeps all versions"), "{held}");
     // Somebody who knows nothing yet only has to follow the advice in the output.
-    let activity = reader.follow_advice(&held, "reparo activity");
-    reader.follow_advice(&activity, "reparo undo");
+    let activity = follow_advice(&manual, &held, "reparo activity")?;
+    follow_advice(&manual, &activity, "reparo undo")?;
     let transaction =
         activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next());
-    reader.replace("470641433747128323", transaction.expect("`activity` names the transaction"));
+    manual.replace("470641433747128323", transaction.context("`activity` names no transaction")?);
 
-    let found = reader.follow("Find the moment");
-    assert!(
-        found.contains("1 rows of full_backup_point_recover_1.jan_test_1 were deleted"),
-        "{found}"
-    );
-    reader.follow("Undo the mistake, and keep everything else");
+    manual.run("recovery", "reparo activity", &format!("1 rows of {TABLE} were deleted"))?;
+    manual.run("recovery", "reparo look", "DELETE")?;
+    manual.run("recovery", "reparo diff", TABLE)?;
+    manual.run("undo", "-txn", "1 rows")?;
+    manual.run("undo", "mysql -h", "changed_rows")?;
+    manual.run("undo", "-where", "1 rows")?;
     assert!(!has_lost_rows(&live));
-    live.sql(&format!("DELETE FROM {TABLE} WHERE name = 'jan_test_1'")).unwrap();
-    reader.follow("Millions of rows");
+    live.sql(&format!("DELETE FROM {TABLE} WHERE name = 'jan_test_1'"))?;
+    manual.run("undo", "-batch", "1 rows")?;
     assert!(!has_lost_rows(&live));
 
     // Later, somebody drops two databases.
-    replayer.run(first_drop..replayer.len(), Some(&system.cluster)).await.unwrap();
-    let checked = reader.follow("Restore to the moment before");
-    assert!(checked.contains("the destination is as it should be"), "{checked}");
+    replayer.run(first_drop..replayer.len(), Some(&system.cluster)).await?;
+    manual.run("restore", "reparo restore", "")?;
+    manual.run("restore", "reparo check", "the destination is as it should be")?;
     assert!(!has_lost_rows(&restored));
-    let released = reader.follow("End the hold");
-    assert!(released.contains("Pumps delete old binlogs again"), "{released}");
+    manual.run("recovery", "binlogctl release", "Pumps delete old binlogs again")?;
+    manual.expect_done(&["recovery"])
 }

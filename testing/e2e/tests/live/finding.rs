@@ -59,9 +59,9 @@ fn lines_with<'a>(report: &'a str, start: &str) -> Vec<&'a str> {
 fn paste(report: &str, expected: &str) -> anyhow::Result<()> {
     let command = report.lines().last().context("no report")?.trim();
     ensure!(lines_with(report, "reparo ") == [command], "{report}");
-    let mut shell = Manual::read()?;
-    shell.commands = vec![(PAGE.to_owned(), command.to_owned())];
-    shell.run(PAGE, "", expected).map(drop)
+    let output = Manual::read()?.paste(command)?;
+    ensure!(output.contains(expected), "{output}");
+    Ok(())
 }
 
 /// Runs the printed queries in another time zone. Returns the answer to each.
@@ -82,8 +82,7 @@ fn follow_page(site: &Site, start: &str) -> anyhow::Result<()> {
     manual.run(PAGE, "reparo diff", "300 row(s) differ")?;
     manual.run(PAGE, "reparo undo", "300 rows")?;
     manual.run(PAGE, "-live", "price = price * 100, currency = 'CENT'")?;
-    ensure!(manual.commands.iter().all(|(page, _)| page != PAGE), "a command has not run");
-    Ok(())
+    manual.expect_done(&[PAGE])
 }
 
 pub(crate) fn wrong_updates_among_good_ones(site: &mut Site) -> anyhow::Result<()> {

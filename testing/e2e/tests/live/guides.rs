@@ -13,8 +13,16 @@ use crate::node::Node;
 use crate::site::{PATIENCE, Site, Target, drop_databases, reparo};
 
 /// Other tests, such as `tests/it/guides.rs` and `upkeep.rs`, run the commands of these pages.
-const OTHER_PAGES: [&str; 7] =
-    ["README", "capture", "tour", "first-replica", "dropped-databases", "finding", "undo-ddl"];
+const OTHER_PAGES: [&str; 8] = [
+    "README",
+    "capture",
+    "sharing",
+    "tour",
+    "first-replica",
+    "dropped-databases",
+    "finding",
+    "undo-ddl",
+];
 const ORDERS: &str = "SELECT * FROM shop.orders ORDER BY id";
 const ALL_ORDERS: &str = "1\topen\n4711\topen\n";
 const ONLINE: &str = "pump is online";
@@ -35,8 +43,9 @@ pub(crate) fn follow(site: &mut Site) -> Result<()> {
     reader.restore()?;
     reader.feed_other_destinations()?;
     reader.operate()?;
-    reader.manual.commands.retain(|(page, _)| !OTHER_PAGES.contains(&page.as_str()));
-    ensure!(reader.manual.commands.is_empty(), "no test runs {:#?}", reader.manual.commands);
+    let commands = reader.manual.commands();
+    let left: Vec<_> = commands.filter(|left| !OTHER_PAGES.contains(&&*left.page)).collect();
+    ensure!(left.is_empty(), "no test runs {left:#?}");
     Ok(())
 }
 
@@ -94,7 +103,7 @@ impl Reader {
              INSERT INTO shop.orders VALUES (1, 'open'), (4711, 'open')",
         )?;
         std::fs::create_dir(manual.path("backups"))?;
-        manual.run("recovery", "reparo backup", "")?;
+        manual.run("backups", "reparo backup", "")?;
         Ok(pump)
     }
 
@@ -127,12 +136,13 @@ impl Reader {
             self.manual.run(page, part, expected)?;
         }
         stop(self.manual.start("console", "binlogctl console", "?token=")?)?;
+        self.manual.run("undo", "exit code", "exit code 0")?;
         self.manual.replace("2026-11-23 00:00 UTC", self.source.now()?);
         for (round, part) in ["-txn", "-where", "-by-column", "-batch"].into_iter().enumerate() {
             if round > 0 {
                 self.make_mistake()?;
             }
-            self.manual.run("recovery", part, "")?;
+            self.manual.run("undo", part, "")?;
             if round < 2 {
                 tidb.sql(&std::fs::read_to_string(self.manual.path("undo.sql"))?)?;
             }
@@ -140,19 +150,19 @@ impl Reader {
         }
         self.manual.replace("2026-11-24 00:00 UTC", self.source.now()?);
         self.manual.run("parquet", "-start", "")?;
-        self.manual.run("recovery", "reparo actions", "-by-column")?;
+        self.manual.run("commands", "reparo actions", "-by-column")?;
         self.manual.run("recovery", "release", "Pumps delete old binlogs again")?;
-        self.manual.run("recovery", "binlogctl actions", "hold").map(drop)
+        self.manual.run("commands", "binlogctl actions", "hold").map(drop)
     }
 
     fn restore(&mut self) -> Result<()> {
         let Reader { manual, source, mysql, bucket } = self;
         std::fs::create_dir_all(manual.path("var/lib/node_exporter"))?;
-        manual.run("recovery", "drill", "")?;
-        manual.run("recovery", "window", "monday")?;
-        manual.run("recovery", "-into mysql://root@10.0.0.9", "")?;
+        manual.run("backups", "drill", "")?;
+        manual.run("backups", "window", "monday")?;
+        manual.run("restore", "-into mysql://root@10.0.0.9", "")?;
         expect_orders(*mysql)?;
-        manual.run("recovery", "check", "the destination is as it should be")?;
+        manual.run("restore", "check", "the destination is as it should be")?;
         manual.run("output", "check", "true")?;
         drop_databases(mysql)?;
 
@@ -167,7 +177,7 @@ impl Reader {
             .try_for_each(|part| manual.run("object-storage", part, "").map(drop))?;
         expect_orders(*mysql)?;
         for _ in 0..2 {
-            manual.run("recovery", "-rename", "")?;
+            manual.run("restore", "-rename", "")?;
             let copy = source
                 .client()
                 .sql("SELECT * FROM shop_restored.orders; DROP DATABASE shop_restored")?;
@@ -201,7 +211,7 @@ impl Reader {
             &format!("CHANGE MASTER TO MASTER_LOG_FILE='tidb-binlog', MASTER_LOG_POS={start};\n"),
         )?;
         manual.replace("-from /data/drainer", "-from backup/binlog");
-        manual.run("recovery", "-archive-timezone", "")?;
+        manual.run("restore", "-archive-timezone", "")?;
         expect_orders(*mysql)?;
         drop_databases(mysql)?;
 
@@ -285,6 +295,9 @@ impl Reader {
         )?;
         drainer.wait_for_output("a table is in doubt", PATIENCE)?;
         manual.run("replicas", "trust", "")?;
+        let mut cancel = manual.start("replicas", "cancel", "")?;
+        let code = cancel.wait(PATIENCE)?.code();
+        ensure!(code == Some(1), "there is no request to cancel: {}", cancel.output());
         manual.run("moving", "pause-drainer", "")?;
         ensure!(drainer.wait(PATIENCE)?.success());
         let mut drainer = manual.start("running", "drainer -addr", "replicating")?;
