@@ -46,3 +46,24 @@ mod items_storage;
 #[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_types.rs"]
 mod items_types;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_catalog.rs"]
+mod items_catalog_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_proto.rs"]
+mod items_proto_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_range.rs"]
+mod items_range_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_render.rs"]
+mod items_render_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_reparo.rs"]
+mod items_reparo_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_storage.rs"]
+mod items_storage_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.2.0/library/items_types.rs"]
+mod items_types_0_2_0;

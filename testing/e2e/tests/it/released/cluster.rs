@@ -168,6 +168,13 @@ impl Site {
     async fn replay(&self, from: usize, to: &str) -> u64 {
         self.replayer.run(from..self.calls_before(to), Some(&self.cluster)).await.unwrap();
         let at = point(self.example.capture, to);
+        // A pump stores a watermark at once only if it passes no record. Otherwise its next tick
+        // does, but the time stops here. So the records get a step of their own.
+        let before = at.minus_millis(1);
+        self.cluster.hold_tso(before);
+        self.cluster.advance(before);
+        let has_records = wait_until(PATIENCE, || self.savepoint() >= Some(before.raw()));
+        assert!(has_records, "the binlog files do not get to {before}");
         self.cluster.hold_tso(at);
         self.cluster.advance(at);
         at.raw()

@@ -15,12 +15,29 @@ use crate::support::output_of;
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
+/// Only `./dev test --long` opens these. They are slow, and a later release has the same file with
+/// the same versions of all formats.
+const ONLY_IF_LONG: [&str; 10] = [
+    "75773d9e/arbiter.tar.zst",
+    "75773d9e/backup.tar.zst",
+    "75773d9e/captured-store.tar.zst",
+    "75773d9e/cluster-ddl.tar.zst",
+    "75773d9e/cluster-types.tar.zst",
+    "75773d9e/embedded-cluster.tar.zst",
+    "75773d9e/restores.tar.zst",
+    "38443bb2/selected-tables.tar.zst",
+    "edd6f73b/mysql-binlog.tar.zst",
+    "shared-cluster/shared-cluster.tar.zst",
+];
+
 /// The file `name` of each release that has it. A release lacks the things that came later.
 pub(super) fn of_all_releases(name: &str) -> Vec<PathBuf> {
+    let is_long = std::env::var_os("BINLOG_TEST_LONG").is_some();
     let releases = fs::read_dir(testdata_dir().join("released")).unwrap();
     let files: Vec<PathBuf> = releases
         .map(|release| release.unwrap().path().join(name))
         .filter(|file| file.exists())
+        .filter(|file| is_long || !ONLY_IF_LONG.iter().any(|slow| file.ends_with(slow)))
         .collect();
     assert!(!files.is_empty(), "no release has {name}");
     files

@@ -1,5 +1,5 @@
 //! Checks today's programs against what earlier releases have stored and shown:
-//! `testdata/released/COMMIT`.
+//! `testdata/released/RELEASE`.
 //!
 //! In each module, `freeze` writes the files of a new release, and the other tests read those of
 //! all releases. `./dev freeze` runs the former. The files never change afterwards.
@@ -8,10 +8,12 @@ mod arbiter;
 mod cluster;
 mod embedded_cluster;
 mod frozen;
-mod mysql_binlog;
+pub(crate) mod mysql_binlog;
+mod repairs;
 mod reparo;
 mod selected_tables;
 mod shared_cluster;
 mod stores;
 mod surface;
+mod undo_of_ddl;
 mod upkeep;

@@ -47,10 +47,15 @@ fn copy_binlog(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the end of the capture. Returns a line with the GTID and the commit_ts of each group,
-/// as `mysqlbinlog` reads them.
+/// Waits for the end of the capture, and returns the [`groups`].
 fn numbering(server: &BinlogServer) -> Result<String> {
-    server.gtids_after(Ts::new(last_commit_ts(CAPTURE)))?;
+    groups(server, Ts::new(last_commit_ts(CAPTURE)))
+}
+
+/// Waits until the files have passed `end`. Returns a line with the GTID and the commit_ts of each
+/// group, as `mysqlbinlog` reads them.
+pub(crate) fn groups(server: &BinlogServer, end: Ts) -> Result<String> {
+    server.gtids_after(end)?;
     let files = binlog_files(&server.dir())?;
     let is_numbered = |file: &&str| file.ends_with(|last: char| last.is_ascii_digit());
     let files: Vec<&str> =

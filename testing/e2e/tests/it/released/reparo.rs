@@ -17,12 +17,16 @@ use crate::sqlite;
 use crate::support::{dump, is_restored, last_commit_ts, last_restore, schemas};
 use crate::table_copy::{live_server, point, replayed, selected};
 
-fn arguments(system: &System, command: &str, flags: &[&str]) -> Vec<String> {
+pub(super) fn arguments(system: &System, command: &str, flags: &[&str]) -> Vec<String> {
     let from = system.cluster.url().replace("http://", "-from=pd://");
     [command, &from].iter().chain(flags).map(|word| (*word).to_owned()).collect()
 }
 
-fn reparo(system: &System, command: &str, flags: &[&str]) -> Result<(String, String), String> {
+pub(super) fn reparo(
+    system: &System,
+    command: &str,
+    flags: &[&str],
+) -> Result<(String, String), String> {
     run("reparo", &arguments(system, command, flags).iter().map(String::as_str).collect::<Vec<_>>())
 }
 

@@ -12,14 +12,27 @@ use binlog_types::Ts;
 use super::frozen::{Folder, PATIENCE};
 use crate::upkeep::{Source, TWO_TABLES};
 
-const TABLE_STATES: &str = "tables.json";
+pub(super) const TABLE_STATES: &str = "tables.json";
 /// What belongs to the swapped table, besides its rows.
 const BELONGINGS: &str = "SELECT referenced_table_name FROM \
     information_schema.referential_constraints; SELECT table_name FROM information_schema.tables \
     WHERE table_schema = 'types' ORDER BY 1";
 
-fn data_dir(replica: &Replica) -> std::path::PathBuf {
+pub(super) fn data_dir(replica: &Replica) -> std::path::PathBuf {
     replica.file().with_file_name("data")
+}
+
+pub(super) fn save_time(source: &Source, folder: &Folder) -> Result<()> {
+    Ok(fs::write(folder.path("now.txt"), source.system.cluster.now().to_string())?)
+}
+
+/// The clock of this machine may be behind that of the release.
+pub(super) fn pass_frozen_time(source: &Source, folder: &Folder) -> Result<()> {
+    let frozen_at = Ts::new(fs::read_to_string(folder.path("now.txt"))?.parse()?);
+    if source.system.cluster.now() < frozen_at {
+        source.system.cluster.advance(frozen_at);
+    }
+    Ok(())
 }
 
 fn expect_source_rows(source: &Source, server: &SqlServer) -> Result<()> {
@@ -89,7 +102,7 @@ async fn freeze() -> Result<()> {
     let folder = Folder::new();
     freeze_first_copy(&source, &folder)?;
     freeze_swap(&source, &folder)?;
-    fs::write(folder.path("now.txt"), source.system.cluster.now().to_string())?;
+    save_time(&source, &folder)?;
     folder.freeze("upkeep");
     Ok(())
 }
@@ -98,11 +111,7 @@ async fn freeze() -> Result<()> {
 async fn an_interrupted_first_copy_and_an_interrupted_swap_end() -> Result<()> {
     let source = Source::start().await?;
     for folder in Folder::of_all_releases("upkeep") {
-        // The clock of this machine may be behind that of the release.
-        let frozen_at = Ts::new(fs::read_to_string(folder.path("now.txt"))?.parse()?);
-        if source.system.cluster.now() < frozen_at {
-            source.system.cluster.advance(frozen_at);
-        }
+        pass_frozen_time(&source, &folder)?;
 
         let server = folder.server_with("copying.sql");
         let mut replica = source.replica(Some(*server), TWO_TABLES)?;

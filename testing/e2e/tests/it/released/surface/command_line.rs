@@ -20,7 +20,7 @@ const COMMANDS: [(&str, &str); 6] = [
         "binlogctl",
         " console pumps drainers pause-pump pause-drainer offline-pump offline-drainer update-pump \
          update-drainer doctor skip hold release actions generate_meta encrypt trust compare \
-         copy-table locate",
+         copy-table locate cancel",
     ),
     ("tools", "dump-range stat verify playground workload pump drainer reparo binlogctl arbiter"),
 ];

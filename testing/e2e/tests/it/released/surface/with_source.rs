@@ -25,12 +25,13 @@ async fn observe() -> Result<Facts> {
         "PUT /compare",
         "PUT /compare/types.ints",
         "PUT /copy/types.nopk",
+        "PUT /cancel",
     ] {
         let (method, path) = route.split_once(' ').unwrap();
         let fields = json_fields(&format!("replica {route}"), &replica.http(method, path)?);
         // These have a value only while the drainer works on a table.
-        let is_passing =
-            |fact: &String| fact.contains("activity:") || fact.contains("awaits_comparison:");
+        let passing = ["activity:", "awaits_comparison:", "/cancel .data[]"];
+        let is_passing = |fact: &String| passing.iter().any(|part| fact.contains(part));
         facts.extend(fields.into_iter().filter(|fact| !is_passing(fact)));
     }
     for path in ["/health", "/ready"] {
