@@ -1,6 +1,6 @@
 //! Finds the built programs.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Returns the path of a program in the same build directory as the test. `BINLOG_PROGRAMS` names
 /// another directory, for example that of a release.
@@ -8,12 +8,20 @@ use std::path::PathBuf;
 /// # Panics
 /// When the program is missing. `./dev test` builds it.
 pub fn program(name: &str) -> PathBuf {
+    program_in(&programs_dir(), name)
+}
+
+/// The directory in which [`program`] looks.
+pub(crate) fn programs_dir() -> PathBuf {
     let test = std::env::current_exe().expect("a test knows its own path");
-    // target/PROFILE/deps/it-… → target/PROFILE/NAME
+    // target/PROFILE/deps/it-… → target/PROFILE
     let profile =
         test.parent().and_then(|deps| deps.parent()).expect("a test lies in target/PROFILE/deps");
-    let path =
-        std::env::var_os("BINLOG_PROGRAMS").map_or(profile.to_owned(), PathBuf::from).join(name);
+    std::env::var_os("BINLOG_PROGRAMS").map_or(profile.to_owned(), PathBuf::from)
+}
+
+pub(crate) fn program_in(dir: &Path, name: &str) -> PathBuf {
+    let path = dir.join(name);
     assert!(path.is_file(), "{} is not built: run the tests with ./dev test", path.display());
     path
 }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use binlog_testkit::{FakeCluster, Process, SqlClient, SqlServer, free_port, wait_until};
 use tempfile::TempDir;
 
-use crate::program;
+use crate::programs::{program_in, programs_dir};
 
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -22,6 +22,8 @@ pub struct System {
     pub syncer: String,
     /// Further flags for the pumps that start from now on.
     pub pump_flags: Vec<String>,
+    /// The directory of the programs that start from now on.
+    pub programs: PathBuf,
     /// The pumps capture from TiKV.
     captures: bool,
     folder: TempDir,
@@ -76,6 +78,7 @@ impl System {
             cluster,
             syncer: String::new(),
             pump_flags: Vec::new(),
+            programs: programs_dir(),
             captures,
             folder: tempfile::tempdir()?,
             pumps,
@@ -86,6 +89,10 @@ impl System {
             system.start_pump(i)?;
         }
         Ok(system)
+    }
+
+    fn program(&self, name: &str) -> PathBuf {
+        program_in(&self.programs, name)
     }
 
     /// The ports of the pumps.
@@ -112,7 +119,8 @@ impl System {
         let mut flags = vec![format!("-node-id=pump{i}"), format!("-capture={}", self.captures)];
         flags.extend_from_slice(&self.pump_flags);
         flags.extend_from_slice(&self.pumps[i].flags);
-        let mut process = start_pump(&self.cluster.url(), port, &self.pump_dir(i), &flags)?;
+        let pump = self.program("pump");
+        let mut process = start_pump(&pump, &self.cluster.url(), port, &self.pump_dir(i), &flags)?;
         if self.captures {
             // Until then, the pump may not have chosen where it begins.
             process.wait_for_output("pump is online", START_TIMEOUT)?;
@@ -184,7 +192,7 @@ impl System {
         let mut process =
             self.pumps.get_mut(i).and_then(|p| p.process.take()).context("no such pump")?;
         let args = [format!("-pd-urls={}", self.cluster.url()), format!("-node-id=pump{i}")];
-        let output = Command::new(program("binlogctl"))
+        let output = Command::new(self.program("binlogctl"))
             .args(["-cmd", "offline-pump"])
             .args(args)
             .output()?;
@@ -269,7 +277,7 @@ impl System {
             "-detect-interval=1".to_owned(),
             format!("-config={}", config.display()),
         ];
-        let mut process = Process::start_with_env(program("drainer"), args, &[("TZ", "UTC")])?;
+        let mut process = Process::start_with_env(self.program("drainer"), args, &[("TZ", "UTC")])?;
         process.wait_for_port(port, START_TIMEOUT)?;
         self.drainer = Some(process);
         self.drainer_port = port;
@@ -343,7 +351,7 @@ impl System {
     /// # Errors
     /// When reparo cannot be started.
     pub fn reparo(&self, word: Option<&str>, args: &[String]) -> anyhow::Result<Output> {
-        let mut command = Command::new(program("reparo"));
+        let mut command = Command::new(self.program("reparo"));
         command
             .args(word)
             .arg("-from-pump")
@@ -393,6 +401,7 @@ impl System {
 
 /// Starts a pump, and waits until it listens.
 pub(crate) fn start_pump(
+    program: &Path,
     pd_url: &str,
     port: u16,
     data_dir: &Path,
@@ -404,7 +413,7 @@ pub(crate) fn start_pump(
         format!("-data-dir={}", data_dir.display()),
         "-fake-binlog-interval=1".to_owned(),
     ];
-    let mut process = Process::start(program("pump"), args.iter().chain(flags))?;
+    let mut process = Process::start(program, args.iter().chain(flags))?;
     process.wait_for_port(port, START_TIMEOUT)?;
     Ok(process)
 }

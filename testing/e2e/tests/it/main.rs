@@ -61,6 +61,7 @@ mod support;
 mod table_copy;
 mod tour;
 mod undo_ddl;
+mod upgrade;
 mod upkeep;
 mod walk_through;
 mod without_stop;

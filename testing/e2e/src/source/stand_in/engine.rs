@@ -28,7 +28,7 @@ const NOTHING_DONE: [&str; 4] = ["1007", "1008", "1050", "1051"];
 #[derive(Debug)]
 pub(super) struct Engine {
     connection: Connection,
-    tidb: Tidb,
+    pub(super) tidb: Tidb,
     versions: Arc<Mutex<Versions>>,
     /// The versions that the next commit makes visible, by quoted name.
     uncommitted: BTreeMap<String, Option<Version>>,
@@ -102,7 +102,7 @@ impl Engine {
     }
 
     /// Commits what has changed in the tables whose database and name are among `names`.
-    fn commit_rows(&mut self, names: &BTreeSet<String>) -> Result<()> {
+    pub(super) fn commit_rows(&mut self, names: &BTreeSet<String>) -> Result<()> {
         let mut changes = Vec::new();
         let mut changed_tables = Vec::new();
         for (name, table) in &mut self.tables {

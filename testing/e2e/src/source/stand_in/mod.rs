@@ -12,28 +12,27 @@
 mod connection;
 mod definitions;
 mod engine;
+mod pump;
 mod queries;
 mod rows;
 mod versions;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::Result;
-use binlog_testkit::{
-    FakeCluster, Mariadb, Process, Replica, SqlClient, SqlServer, TidbSnapshots, free_port,
-};
+use anyhow::{Context as _, Result};
+use binlog_testkit::{FakeCluster, Mariadb, Replica, SqlClient, SqlServer, TidbSnapshots};
 use binlog_types::Ts;
 use parking_lot::{Mutex, MutexGuard};
-use tempfile::TempDir;
 
 use self::connection::Connection;
 use self::engine::Engine;
+use self::pump::Pump;
 pub use self::queries::with_row_ids;
 use self::versions::{FROZEN, Versions};
-use super::tidb::Tidb;
+use super::tidb::{Committed, Tidb};
 use crate::programs::program;
-use crate::system::{START_TIMEOUT, start_pump};
 
 const OPTIONS: [&str; 8] = [
     TidbSnapshots::VERSION,
@@ -47,16 +46,15 @@ const OPTIONS: [&str; 8] = [
     "--innodb-stats-persistent=0",
 ];
 
-/// The fake PD and TiKV, a real pump, and a MariaDB as TiDB. Its functions block, so do not use it
+/// The fake PD and TiKV, real pumps, and a MariaDB as TiDB. Its functions block, so do not use it
 /// in an async test.
 #[derive(Debug)]
 pub struct StandIn {
     engine: Mutex<Engine>,
     port: u16,
-    _pump: Process,
+    pumps: Mutex<Vec<Pump>>,
     cluster: Arc<Mutex<FakeCluster>>,
     server: SqlServer,
-    _pump_dir: TempDir,
 }
 
 impl StandIn {
@@ -65,11 +63,18 @@ impl StandIn {
     /// # Errors
     /// When a program does not start.
     pub fn start() -> Result<Self> {
+        Self::with_pumps(&program("pump"), 1)
+    }
+
+    /// Like [`StandIn::start`], with `count` pumps that run `program`. They take turns.
+    ///
+    /// # Errors
+    /// When a program does not start.
+    pub fn with_pumps(program: &Path, count: usize) -> Result<Self> {
         let cluster = FakeCluster::start()?;
         let pd_url = cluster.url();
-        let pump_dir = tempfile::tempdir()?;
-        let pump_port = free_port();
-        let mut pump = start_pump(&pd_url, pump_port, pump_dir.path(), &[])?;
+        let mut pumps = (0..count).map(|_| Pump::new()).collect::<Result<Vec<_>>>()?;
+        pumps.iter_mut().try_for_each(|pump| pump.start(program, &pd_url))?;
         let server = Mariadb::start_with(&OPTIONS)?;
         server.sql(&format!(
             "CREATE DATABASE {FROZEN};
@@ -78,15 +83,31 @@ impl StandIn {
              CREATE TABLE mysql.tidb SELECT 'cluster_id' VARIABLE_NAME, '{}' VARIABLE_VALUE",
             cluster.cluster_id()
         ))?;
-        pump.wait_for_output("pump is online", START_TIMEOUT)?;
         let cluster = Arc::new(Mutex::new(cluster));
         let versions = Arc::default();
         let port = serve_snapshots(&server, &cluster, Arc::clone(&versions))?;
         let connection = Connection::open(&server.url())?;
-        let pumps = [format!("127.0.0.1:{pump_port}")];
-        let tidb = connection.block_on(Tidb::connect(Arc::clone(&cluster), &pd_url, &pumps))?;
+        let hosts = Vec::from_iter(pumps.iter().map(Pump::host));
+        let tidb = connection.block_on(Tidb::connect(Arc::clone(&cluster), &pd_url, &hosts))?;
         let engine = Mutex::new(Engine::new(connection, tidb, versions));
-        Ok(StandIn { engine, port, _pump: pump, cluster, server, _pump_dir: pump_dir })
+        Ok(StandIn { engine, port, pumps: Mutex::new(pumps), cluster, server })
+    }
+
+    /// Stops pump `i` with SIGTERM. The other pumps then get all binlogs.
+    ///
+    /// # Errors
+    /// When the pump does not end well.
+    pub fn stop_pump(&self, i: usize) -> Result<()> {
+        self.pumps.lock().get_mut(i).context("no such pump")?.stop()
+    }
+
+    /// Starts `program` with the data of the stopped pump `i`, and waits until it is online.
+    ///
+    /// # Errors
+    /// When the pump ends.
+    pub fn start_pump(&self, i: usize, program: &Path) -> Result<()> {
+        let pd_url = self.pd_url();
+        self.pumps.lock().get_mut(i).context("no such pump")?.start(program, &pd_url)
     }
 
     /// Runs statements, and sends their binlogs. Returns the rows of queries, with tabs between the
@@ -96,6 +117,20 @@ impl StandIn {
     /// At the first statement that fails.
     pub fn sql(&self, sql: &str) -> Result<String> {
         self.engine.lock().run(sql)
+    }
+
+    /// Commits, as one transaction, what other connections have written to these tables.
+    ///
+    /// # Errors
+    /// When the tables cannot be read.
+    pub fn commit_outside_writes(&self, database: &str, tables: &[&str]) -> Result<()> {
+        let names = tables.iter().chain([&database]).map(|name| (*name).to_owned());
+        self.engine.lock().commit_rows(&names.collect())
+    }
+
+    /// All transactions and DDLs so far, in commit order.
+    pub fn committed(&self) -> Vec<Committed> {
+        self.engine.lock().tidb.committed()
     }
 
     /// Creates a view. A query of it reads the present rows, at any snapshot.
@@ -116,7 +151,8 @@ impl StandIn {
         connection.lines(query)
     }
 
-    /// A client that reads the present rows. Its writes would be in no binlog and no snapshot.
+    /// A client that reads the present rows. Its writes are in no binlog and no snapshot, until
+    /// [`StandIn::commit_outside_writes`].
     pub fn client(&self) -> SqlClient {
         *self.server
     }
