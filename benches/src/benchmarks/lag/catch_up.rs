@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use binlog_testkit::{Mariadb, Process, SqlClient, SqlServer, TidbPrograms};
 use binlog_types::Ts;
 
-use super::site::{Setup, Source, connection_keys, syncer_into};
+use super::site::{Setup, Source, connection_keys, syncer_into, tidb_programs};
 use crate::process::{Meter, Usage};
 use crate::report::Report;
 use crate::session::Session;
@@ -26,7 +26,7 @@ const LAST_TICK: Duration = Duration::from_secs(4);
 const CHECKSUM: &str = "SELECT COUNT(*), SUM(CRC32(CONCAT_WS(',', id, k, c, pad))) FROM sb.t";
 
 pub(crate) fn run(session: &mut Session) -> anyhow::Result<Report> {
-    let programs = super::tidb_programs()?;
+    let programs = tidb_programs()?;
     ensure!(programs.has_binlogs(), "this TiDB sends no binlogs, which the original needs");
     let dir = session.options.original.as_ref().context("catch-up needs --original")?;
     let rows = session.options.num.next_multiple_of(TRANSACTION_ROWS);

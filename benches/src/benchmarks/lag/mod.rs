@@ -11,12 +11,12 @@ mod site;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::{TidbCluster, TidbPart, TidbPrograms};
+use binlog_testkit::{TidbCluster, TidbPart};
 
 use self::bare_subscriber::BareSubscriber;
 pub(super) use self::catch_up::run as catch_up;
 use self::probe::{Load, Row};
-use self::site::{Setup, Site};
+use self::site::{Setup, Site, tidb_programs};
 use crate::latency::Percentiles;
 use crate::process::{Meter, Usage};
 use crate::report::Report;
@@ -83,11 +83,6 @@ fn capture_at(session: &mut Session, site: &Site, interval: &str) -> anyhow::Res
     }
     drop(subscriber);
     idle("lag-capture", &label, site, duration(session))
-}
-
-fn tidb_programs() -> anyhow::Result<TidbPrograms> {
-    TidbPrograms::given()?
-        .context("set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server")
 }
 
 fn duration(session: &Session) -> Duration {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
+use anyhow::Context as _;
 use binlog_testkit::{Mariadb, Process, SqlServer, TidbCluster, TidbPart, TidbPrograms, free_port};
 use binlog_types::Ts;
 use tempfile::TempDir;
@@ -13,6 +14,12 @@ use crate::report::Report;
 use crate::session::Session;
 
 const START_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// The programs of the real cluster.
+pub(super) fn tidb_programs() -> anyhow::Result<TidbPrograms> {
+    TidbPrograms::given()?
+        .context("set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server")
+}
 
 /// Which programs replicate.
 #[derive(Clone, Debug)]
