@@ -7,7 +7,7 @@ use binlog_types::{ClusterId, CommitTs, Gap, Range, SourceGap, local_time};
 
 use crate::error::Error;
 use crate::feed::{Keys, RangeFeed};
-use crate::missing_binlogs::CompletenessCheck;
+use crate::missing_binlogs::{CompletenessCheck, warn_of};
 use crate::reader::RangeReader;
 use crate::renames::Renames;
 use crate::settings::RangeSettings;
@@ -121,9 +121,7 @@ impl CheckedRange {
             }
         }
         if !settings.allow_gaps {
-            for gap in &checked.gaps {
-                tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
-            }
+            checked.gaps.iter().for_each(warn_of);
         }
         Ok(checked)
     }

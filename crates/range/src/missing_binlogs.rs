@@ -4,6 +4,9 @@ use binlog_types::{CommitTs, Gap, GapReason, NodeId, Range, SourceGap, Ts, local
 
 use crate::error::Error;
 
+/// The reason of the gap of a range that starts too early.
+const BEFORE_THE_PUMPS: &str = "before the first binlog of any pump";
+
 /// Binlogs that a source lacks.
 #[derive(Debug)]
 pub(crate) struct MissingBinlogs {
@@ -108,7 +111,7 @@ pub(crate) fn find_unknown_start(
         return None;
     }
     let unknown_range = Range { after: range.after, through: begins_after.min(range.through) };
-    let gap = Gap::new(unknown_range, "before the first binlog of any pump");
+    let gap = Gap::new(unknown_range, BEFORE_THE_PUMPS);
     Some(MissingBinlogs {
         gap: SourceGap { holder: "the pumps".to_owned(), gap },
         error: Error::StartsBeforePumps {
@@ -117,4 +120,16 @@ pub(crate) fn find_unknown_start(
             begins_after,
         },
     })
+}
+
+/// Warns a user who only looks at binlogs that the output lacks those of `gap`.
+pub(crate) fn warn_of(gap: &SourceGap) {
+    tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
+    if gap.gap.reason == GapReason::Other(BEFORE_THE_PUMPS.to_owned()) {
+        let end = local_time(gap.gap.range.through.ts());
+        tracing::warn!(
+            "this gap only means that the range starts before your pumps did. It does not affect \
+             the changes after {end}"
+        );
+    }
 }

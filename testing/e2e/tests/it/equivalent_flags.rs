@@ -99,6 +99,8 @@ fn a_range_from_before_the_pumps_is_refused() {
     let (output, _) = plan(&[long_ago, "-allow-gaps"]).unwrap();
     assert!(output.contains("1 gap(s)") && !output.contains("REFUSED"), "{output}");
     assert!(output.contains("pump pump2 began at"), "{output}");
+    let (_, warned) = reparo(Some("activity"), &["-from-pump", &cluster, long_ago]).unwrap();
+    assert!(warned.contains("the range starts before your pumps did"), "{warned}");
 
     // The plan names a pump that does not run.
     second.kill9();
@@ -110,6 +112,7 @@ fn a_range_from_before_the_pumps_is_refused() {
         shown.contains("GAP: ") && warned.contains("the output is incomplete"),
         "{shown}{warned}"
     );
+    assert!(!warned.contains("before your pumps did"), "{warned}");
     let mut stat = Command::new(program("tools"));
     let (shown, _) =
         output_of(stat.args(["stat", "--cluster-dir", &path("cluster")]).output().unwrap())
