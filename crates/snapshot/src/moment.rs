@@ -5,7 +5,7 @@
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JobStep;
-use binlog_types::{CommitTs, local_time};
+use binlog_types::CommitTs;
 
 use crate::error::Error;
 use crate::reader::SnapshotReader;
@@ -44,12 +44,6 @@ pub async fn read_before_drops(
         }
     }
     let earlier = CommitTs::new(last_intact);
-    tracing::warn!(
-        "at {}, a DDL had begun to drop data. The copy has the tables as they were just before \
-         that, at {}",
-        local_time(moment.ts()),
-        local_time(earlier.ts())
-    );
     Ok(reader.read_at(earlier).await?.then_some(earlier))
 }
 

@@ -70,6 +70,16 @@ async fn copy(
         Some(moment) => read_before_drops(&mut reader, moment, &settings.range.tables).await?,
         None => None,
     };
+    if let Some(asked) = moment
+        && let Some(earlier) = snapshot.filter(|chosen| *chosen < asked)
+    {
+        tracing::warn!(
+            "at {}, a DDL had begun to drop data. The copy has the tables as they were just \
+             before that, at {}",
+            local_time(asked.ts()),
+            local_time(earlier.ts())
+        );
+    }
     let moment = snapshot.or(moment);
     let reads_moment = snapshot.is_some();
     if !reads_moment {

@@ -67,5 +67,6 @@ pub(super) fn finish(mut undo: Process, end: &str) -> Result<String> {
     let report = undo.output();
     let is_complete = end.ends_with(" 0 are left");
     ensure!(report.trim_end().ends_with(end) && status.success() == is_complete, "{report}");
+    ensure!(!report.contains("a DDL had begun to drop data"), "a warning for copies: {report}");
     Ok(report)
 }
