@@ -20,8 +20,8 @@ pub enum Error {
     /// The pump has purged binlogs of the requested range.
     #[error(
         "pump {pump}: binlogs in ({after}, {safe_point}] are purged. Copy the data again from a \
-         backup taken at {safe_point} or later, or continue without these binlogs: drainer \
-         -accept-gap={pump}:{after}-{safe_point}"
+         backup taken at {safe_point} or later, or continue without these binlogs, and let a \
+         drainer with -source repair the tables: drainer -accept-gap={pump}:{after}-{safe_point}"
     )]
     Purged {
         /// The pump that says so.
