@@ -40,6 +40,11 @@ pub trait ReaderState: fmt::Debug + Send + Sync {
     /// # Errors
     /// A text that says why the decision cannot be saved.
     fn accept_gap(&self, pump: &NodeId, gap: &Gap) -> Result<bool, String>;
+
+    /// Whether the stream logs a warning when it passes an accepted gap.
+    fn warns_of_gaps(&self) -> bool {
+        true
+    }
 }
 
 /// Checks that the operator accepts a gap. Otherwise returns the error that tells how to accept it.
@@ -51,8 +56,10 @@ pub(crate) fn check_accepted(
     let pump = pump.clone();
     match state.accept_gap(&pump, gap) {
         Ok(true) => {
-            tracing::warn!(%gap, "continuing without missing binlogs, because this gap was \
-                accepted: the destination may lack their changes");
+            if state.warns_of_gaps() {
+                tracing::warn!(%gap, "continuing without missing binlogs, because this gap was \
+                    accepted: the destination may lack their changes");
+            }
             Ok(())
         }
         Ok(false) if gap.reason == GapReason::Purged => {
@@ -83,5 +90,10 @@ impl ReaderState for KnownGaps {
 
     fn accept_gap(&self, pump: &NodeId, gap: &Gap) -> Result<bool, String> {
         Ok(self.0.get(pump).into_iter().flatten().any(|known| known.range.covers(gap.range)))
+    }
+
+    /// Only the program knows whether a gap matters, so it tells its user itself.
+    fn warns_of_gaps(&self) -> bool {
+        false
     }
 }
