@@ -343,11 +343,12 @@ fn one_pump_that_captures_is_enough() {
     cluster.send_resolved(cluster.now());
     site.expect(&[], "yes", &["warning unreachable pump p1"]);
     second.kill9();
-    site.expect(
+    let report = site.expect(
         &[],
         "no",
         &["problem no-pump cluster", "problem unreachable pump p1", "problem unreachable pump p2"],
     );
+    assert!(report.contains("-capture-gc-ttl"), "{report}");
 }
 
 #[test]

@@ -110,7 +110,8 @@ fn check_recording(state: &State, findings: &mut Findings<'_>) {
     } else if !is_recording {
         let text = if state.captures() {
             "No pump is known to capture. Changes are lost when TiKV deletes their old \
-                 versions."
+                 versions. TiKV keeps them for a stopped pump until that is 24 hours behind, \
+                 unless -capture-gc-ttl says otherwise."
         } else {
             "No pump is known to accept binlogs. Without one, TiDB cannot commit, or commits \
                  without binlogs."
