@@ -40,7 +40,7 @@ pub async fn resolve_locks(
             .filter(|lock| matches!(Op::try_from(lock.lock_type), Ok(Op::Put | Op::Del)));
         let transactions: BTreeMap<u64, &LockInfo> =
             prewrites.map(|lock| (lock.lock_version, lock)).collect();
-        let mut any_alive = false;
+        let mut any_alive = page.has_running_prewrite;
         for (start_ts, lock) in transactions {
             let start_ts = StartTs::new(start_ts);
             let commit_ts = match find_outcome(pd, tikv, start_ts, lock, rollback_after).await? {

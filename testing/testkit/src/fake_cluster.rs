@@ -351,6 +351,11 @@ impl FakeCluster {
         self.state.txns.lock().prewrites.insert(lock.key.clone(), lock);
     }
 
+    /// Sets the lock that an async commit is just writing. `KvScanLock` refuses to scan over it.
+    pub fn set_running_prewrite(&self, lock: Option<LockInfo>) {
+        self.state.txns.lock().running_prewrite = lock;
+    }
+
     /// The commit_ts with which clients have resolved the locks of prewrites, by key. 0: rolled
     /// back.
     pub fn resolved_locks(&self) -> BTreeMap<Bytes, u64> {

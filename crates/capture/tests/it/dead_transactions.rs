@@ -22,6 +22,23 @@ fn lock(key: &'static str, primary: &'static str, start_ts: Ts, ttl: u64) -> Loc
 }
 
 #[tokio::test]
+async fn a_prewrite_that_tikv_is_just_writing_is_a_live_transaction() {
+    let cluster = FakeCluster::without_etcd().unwrap();
+    let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+    let tikv = TikvClient::new(pd.clone());
+    let range = KeyRange::between(b"t", b"u");
+    let any_alive =
+        async || resolve_locks(&pd, &tikv, &range, Ts::MAX, ROLLBACK_AFTER).await.unwrap();
+    let start_ts = pd.ts().await.unwrap();
+
+    cluster.set_running_prewrite(Some(lock("ta", "ta", start_ts, SHORT)));
+    assert!(any_alive().await);
+    cluster.set_running_prewrite(None);
+    assert!(!any_alive().await);
+    assert!(cluster.resolved_locks().is_empty());
+}
+
+#[tokio::test]
 async fn expired_transactions_get_their_true_outcome_and_live_ones_stay() {
     let cluster = FakeCluster::without_etcd().unwrap();
     cluster.cut_regions(&[b"tb", b"tc"]);

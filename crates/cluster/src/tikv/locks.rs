@@ -32,6 +32,9 @@ pub struct LockPage {
     pub locks: Vec<LockInfo>,
     /// The key at which to continue; `None` at the end of the range.
     pub next_key: Option<Vec<u8>>,
+    /// Whether TiKV is just writing such a lock, for an async commit or 1PC. It then lists none:
+    /// see `scan_lock` in <https://github.com/tikv/tikv/blob/v8.5.0/src/storage/mod.rs>.
+    pub has_running_prewrite: bool,
 }
 
 impl TikvClient {
@@ -61,6 +64,10 @@ impl TikvClient {
         };
         let (answer, region) =
             self.call_region(CALL_NAME, start, send, |a| a.region_error.as_ref()).await?;
+        if answer.error.as_ref().is_some_and(|error| error.locked.is_some()) {
+            let next_key = Some(start.to_vec());
+            return Ok(LockPage { locks: Vec::new(), next_key, has_running_prewrite: true });
+        }
         check_refusal(CALL_NAME, start, answer.error.as_ref())?;
         let next = match answer.locks.last() {
             Some(last) if answer.locks.len() >= MAX_LOCKS_PER_REQUEST as usize => {
@@ -69,7 +76,8 @@ impl TikvClient {
             _ => end_in(&region),
         };
         let has_more = start < next.as_slice() && next.as_slice() < end;
-        Ok(LockPage { locks: answer.locks, next_key: has_more.then_some(next) })
+        let next_key = has_more.then_some(next);
+        Ok(LockPage { locks: answer.locks, next_key, has_running_prewrite: false })
     }
 
     /// Checks the secondary keys of an async commit. Returns one answer for each region.

@@ -172,8 +172,16 @@ impl Tikv for TikvService {
             Err(error) => answer.region_error = Some(error),
             Ok(region_end) => {
                 let txns = self.state.txns.lock();
-                let locks =
-                    txns.prewrites.range(request.start_key..request.end_key).map(|(_, lock)| lock);
+                let keys = request.start_key..request.end_key;
+                if let Some(lock) = &txns.running_prewrite
+                    && keys.contains(&lock.key)
+                    && lock.lock_version <= request.max_version
+                {
+                    answer.error =
+                        Some(KeyError { locked: Some(lock.clone()), ..KeyError::default() });
+                    return Ok(Response::new(answer));
+                }
+                let locks = txns.prewrites.range(keys).map(|(_, lock)| lock);
                 let locks = locks.filter(|lock| {
                     lock.lock_version <= request.max_version
                         && (region_end.is_empty() || lock.key < region_end)

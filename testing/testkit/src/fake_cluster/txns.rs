@@ -30,6 +30,8 @@ pub(super) struct Txns {
     answers: BTreeMap<Bytes, MvccInfo>,
     /// The locks of prewrites, by key.
     pub(super) prewrites: BTreeMap<Bytes, LockInfo>,
+    /// The lock of an async commit that TiKV has only in memory so far.
+    pub(super) running_prewrite: Option<LockInfo>,
     /// The commit_ts with which each lock was resolved; 0: rolled back.
     pub(super) resolved: BTreeMap<Bytes, u64>,
 }
