@@ -209,8 +209,26 @@ pub(crate) struct Samples {
 pub(crate) struct CallCounts {
     /// Calls of `WriteBinlog`, including those that failed.
     pub(crate) writes: AtomicU64,
-    /// Open streams of `PullBinlogs`.
-    pub(crate) pullers: AtomicU64,
+    /// Open streams of `PullBinlogs` and `Store/Scan`.
+    pub(crate) pullers: Arc<AtomicU64>,
+}
+
+impl CallCounts {
+    /// Counts a stream until the result is dropped.
+    pub(crate) fn count_puller(&self) -> CountedPuller {
+        self.pullers.fetch_add(1, Ordering::Relaxed);
+        CountedPuller(self.pullers.clone())
+    }
+}
+
+/// See [`CallCounts::count_puller`].
+#[derive(Debug)]
+pub(crate) struct CountedPuller(Arc<AtomicU64>);
+
+impl Drop for CountedPuller {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Lets operators and the disk monitor start GC.

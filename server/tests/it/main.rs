@@ -24,6 +24,7 @@ mod scan;
 mod schema;
 mod signals;
 mod start;
+mod status_line;
 mod takeover;
 mod time;
 mod tls;

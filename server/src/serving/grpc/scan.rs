@@ -14,7 +14,7 @@ use tonic::Status;
 use super::reader::{self, RangeReader, ReadError};
 use super::status;
 use super::tables::TableMatcher;
-use crate::context::SharedContext;
+use crate::context::{CountedPuller, SharedContext};
 
 const DEFAULT_BATCH_BYTES: usize = 1 << 20;
 /// The largest batch that a client can ask for, in bytes. The pump keeps one batch in memory for
@@ -45,6 +45,7 @@ pub(super) struct ScanStream {
     skips_transaction: bool,
     reader: Option<RangeReader<HistoryScan>>,
     has_ended: bool,
+    _counted: CountedPuller,
 }
 
 impl ScanStream {
@@ -85,6 +86,7 @@ impl ScanStream {
             request.accepted_gaps.iter().map(|gap| Gap::from(gap).range).collect();
         Range::join(&mut accepted_gaps);
         Ok(ScanStream {
+            _counted: context.counts.count_puller(),
             accepted_gaps,
             context,
             watermark,

@@ -12,7 +12,6 @@ mod joiner;
 mod stream;
 
 use std::convert::Infallible;
-use std::sync::atomic::Ordering;
 use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ use tonic::codegen::{Service, StdError};
 use tonic::{Code, Status, Streaming};
 
 use super::status;
-use crate::context::{Context, SharedContext};
+use crate::context::{Context, CountedPuller, SharedContext};
 use crate::settings::config::PurgedPull;
 use stream::PullStream;
 
@@ -214,12 +213,17 @@ struct PullTimer {
     context: SharedContext,
     start: Duration,
     has_failed: bool,
+    _counted: CountedPuller,
 }
 
 impl PullTimer {
     fn new(context: &SharedContext) -> Self {
-        context.counts.pullers.fetch_add(1, Ordering::Relaxed);
-        PullTimer { context: context.clone(), start: context.clock.monotonic(), has_failed: false }
+        PullTimer {
+            context: context.clone(),
+            start: context.clock.monotonic(),
+            has_failed: false,
+            _counted: context.counts.count_puller(),
+        }
     }
 
     fn set_failed(&mut self) {
@@ -229,7 +233,6 @@ impl PullTimer {
 
 impl Drop for PullTimer {
     fn drop(&mut self) {
-        self.context.counts.pullers.fetch_sub(1, Ordering::Relaxed);
         let label = if self.has_failed { "fail" } else { "succ" };
         let elapsed = self.context.elapsed_since(self.start);
         let histogram = &self.context.metrics.rpc_duration;
