@@ -13,6 +13,9 @@ use crate::error::undo::UndoError;
 
 /// The timeout for writing one entry.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same after a success. Nothing else waits then, and the command may have left the database
+/// busy. Without this entry, the command would look as if it was killed.
+const SUCCESS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What a successful command has changed, for its entry in the log.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +57,7 @@ impl ActionLog {
         }
         let mut action = new_action_entry(self.now());
         action.set_range(range);
-        if let Err(why) = write(database, &action).await {
+        if let Err(why) = write(database, &action, LOG_TIMEOUT).await {
             tracing::warn!(
                 why,
                 "cannot write into the action log of the database; trying again at the end"
@@ -74,6 +77,7 @@ impl ActionLog {
         let now = self.now();
         let Some(database) = &self.database else { return Ok(()) };
         let Some(mut action) = self.action.take() else { return Ok(()) };
+        let timeout = if outcome.is_ok() { SUCCESS_TIMEOUT } else { LOG_TIMEOUT };
         match outcome {
             Ok(ActionOutcome { range, rows, detail }) => {
                 action.set_range(range);
@@ -88,7 +92,7 @@ impl ActionLog {
                 action.end(now, result, &error_text(error));
             }
         }
-        write(database, &action).await
+        write(database, &action, timeout).await
     }
 }
 
@@ -103,7 +107,11 @@ fn is_interruption(error: &Error) -> bool {
 }
 
 /// Inserts or replaces an entry.
-async fn write(database: &Destination, action: &ActionEntry) -> Result<(), String> {
+async fn write(
+    database: &Destination,
+    action: &ActionEntry,
+    timeout: Duration,
+) -> Result<(), String> {
     let write = async {
         let mut session = Session::open(database).await?;
         let action = action.shortened();
@@ -114,9 +122,9 @@ async fn write(database: &Destination, action: &ActionEntry) -> Result<(), Strin
         session.close().await;
         Ok::<_, binlog_sink::Error>(())
     };
-    match tokio::time::timeout(LOG_TIMEOUT, Box::pin(write)).await {
+    match tokio::time::timeout(timeout, Box::pin(write)).await {
         Ok(written) => written.map_err(|error| error_text(&error.into())),
-        Err(_) => Err(format!("the database does not answer within {} s", LOG_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("the database does not answer within {} s", timeout.as_secs())),
     }
 }
 
@@ -210,13 +218,13 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_silent_database_does_not_stop_a_command() {
         let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut log = ActionLog::new(Some(&destination(silent.local_addr().unwrap().port())));
         let range = Range { after: CommitTs::new(5), through: CommitTs::new(9) };
         log.begin(range).await;
         let why = log.end(Ok(ActionOutcome { range, rows: 0, detail: "" })).await.unwrap_err();
-        assert!(why.contains("does not answer"), "{why}");
+        assert!(why.contains("does not answer within 20 s"), "{why}");
     }
 }

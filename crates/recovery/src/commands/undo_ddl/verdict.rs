@@ -37,7 +37,9 @@ async fn account_for_rows(run: &mut Run<'_>, table: &mut TableUndo) -> Result<u6
     }
     if entry.needless_rows > 0 {
         let fate = match table.damage {
-            Damage::Columns(_) => "were deleted since, or have newer values. They need no old value",
+            Damage::Columns(_) => {
+                "were deleted since, or have newer values. They need no old value"
+            }
             _ => "were there already, with all their values",
         };
         run.report.say(format!("{name}: {} rows {fate}", entry.needless_rows));
