@@ -225,9 +225,10 @@ impl PumpClient {
                     return Err(wrong_store(why));
                 }
                 // A restart may lower the watermark (the last complete position), because an idle
-                // store does not save each advance.
+                // store does not save each advance. After a crash, a capture repeats some minutes.
                 tracing::info!(pump = %self.name, %watermark, before = %previous.watermark, "the \
-                    pump restarted with a lower watermark, which is normal if it was idle before");
+                    pump restarted with a lower watermark, which is normal if it was idle before, \
+                    or has crashed");
             }
         }
         let incarnation = reply.incarnation;
