@@ -222,7 +222,11 @@ impl Reader {
         let drainer = manual.start("mysql-binlog", "drainer", "replicating")?;
         manual.replace("binlog-1 -at '2026-12-27 09:30:00'", format!("old-drainer -at {end}"));
         wait_for_files(&drainer, &manual.path("data.drainer"), end)?;
-        manual.run("mysql-binlog", "locate", ".000001")?;
+        // This node id has run before, so the number of its first file depends on the time.
+        let located = manual.run("mysql-binlog", "locate", "position: ")?;
+        let position = located.lines().find_map(|line| line.strip_prefix("position: "));
+        let (file, _) = position.and_then(|text| text.split_once(':')).context("no position")?;
+        ensure!(manual.path("data/binlog").join(file).is_file(), "{located}");
         stop(drainer)?;
 
         std::fs::remove_dir_all(manual.path("data.drainer"))?;
