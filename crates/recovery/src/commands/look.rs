@@ -215,6 +215,12 @@ pub struct LookSettings {
 /// [`Error`] if the range cannot be read or the output cannot be written.
 pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSummary, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
+    // The opening warns only of gaps that the user has not allowed, and the summary lists none.
+    if settings.range.allow_gaps {
+        for gap in &range.gaps {
+            tracing::warn!("continuing without missing binlogs, because of -allow-gaps: {gap}");
+        }
+    }
     let mut search = Search::new(settings, context);
     if range.range.is_empty() {
         search.filter.check_changed()?;

@@ -238,6 +238,8 @@ fn a_move_in_the_wrong_order_leaves_a_gap_of_that_table() {
     let search = reparo(&running, &format!("activity -start=2015-01-01T00:00:00Z -stop={stop}"));
     let search = search.expect(0, &["GAP: ", "the range starts before your pumps did"]);
     assert!(!search.log.contains("this gap was accepted"), "{}", search.log);
+    reparo(&running, &format!("look -start=2015-01-01T00:00:00Z -stop={stop} -allow-gaps"))
+        .expect(0, &["continuing without missing binlogs"]);
     restore("other.db", &format!("-db={SECOND}")).expect(0, &["no gaps"]);
     let window: Value = reparo(&running, "window -format=json").out.parse().unwrap();
     assert_eq!(window["complete"].as_array().unwrap().len(), 2, "{window}");
