@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::SqlClient;
+use binlog_testkit::{SqlClient, wait_until};
 
-use crate::site::{Site, Target, expect_contents};
+use crate::site::{PATIENCE, Site, Target, expect_contents};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
@@ -86,6 +86,7 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         anyhow::Ok(sold)
     };
     let wrong_prices = || client.sql("SELECT COUNT(*) FROM shop.products WHERE price <> id");
+    let total_sold = || client.sql("SELECT SUM(sold) FROM shop.products");
     // TiDB starts a statement again whenever one of its rows has changed, 256 times at most. So
     // lock them singly.
     let locks: String = (1..=250)
@@ -100,6 +101,10 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         // An undo of whole rows leaves those that were sold. The same undo by column then does the
         // rest.
         let prices = lose_prices()?;
+        // The seller has met the locks of the mistake, and may still be backing off.
+        let sold_before = total_sold()?;
+        let has_sold = || total_sold().is_ok_and(|sold| sold != sold_before);
+        ensure!(wait_until(PATIENCE, has_sold), "the seller has stopped");
         undo(site, client, way, &prices, &["-leave-conflicts"])?;
         let left: u32 = wrong_prices()?.trim().parse()?;
         ensure!((1..=250).contains(&left), "{way:?} has left {left} rows");
@@ -117,11 +122,10 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         has_ended.store(true, Ordering::Relaxed);
         (undone, seller.join())
     });
-    undone?;
     let sold = sold.ok().context("the seller panicked")??;
-    let found = client.sql("SELECT SUM(sold) FROM shop.products")?;
-    ensure!(found.trim() == sold.to_string(), "{found} of {sold} orders are left");
-    Ok(())
+    let found = total_sold()?;
+    ensure!(found.trim() == sold.to_string(), "{found} of {sold} orders are left: {undone:?}");
+    undone
 }
 
 /// The type of a column, and values of it.
