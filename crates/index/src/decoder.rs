@@ -82,10 +82,14 @@ impl Decoder {
     /// # Errors
     /// When the store cannot be read.
     pub(crate) fn load_schema(&mut self) -> Result<(), Error> {
-        if self.store.schema_version() > self.loaded_version {
+        if self.has_newer_schema() {
             self.load_versions(SchemaVersion(0))?;
         }
         Ok(())
+    }
+
+    fn has_newer_schema(&self) -> bool {
+        self.store.schema_version() > self.loaded_version
     }
 
     /// Decodes a record. Passes its rows to `add_rows`, in one or more chunks. The record must not
@@ -159,6 +163,10 @@ impl Decoder {
                     self.load_tables(mutations.map(|rows| TableId(rows.table_id)).chain([table]))?;
                     true
                 }
+                Err(binlog_catalog::Error::UnknownTable { .. }) if self.has_newer_schema() => {
+                    self.load_schema()?;
+                    true
+                }
                 Err(error) => return Ok(Decoded::Undecodable(error.to_string())),
             };
             if !has_schema {
@@ -188,6 +196,9 @@ impl Decoder {
                     if !self.loaded_tables.contains(&table) =>
                 {
                     self.load_tables([table])?;
+                }
+                Err(binlog_catalog::Error::UnknownTable { .. }) if self.has_newer_schema() => {
+                    self.load_schema()?;
                 }
                 Ok(InterpretedLarge::NoRows) => {
                     let mut bytes = vec![0; payload.len() as usize];

@@ -31,6 +31,11 @@ impl SchemaHistory {
         Ok(())
     }
 
+    /// The job that has ended with this version.
+    pub(crate) fn job_of_version(&self, version: SchemaVersion) -> Option<Arc<Job>> {
+        self.jobs.values().find(|job| job.effective && job.version == version).cloned()
+    }
+
     pub(crate) fn has_early_jobs(&self) -> bool {
         !self.early_jobs.is_empty()
     }

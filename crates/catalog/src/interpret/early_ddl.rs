@@ -53,6 +53,11 @@ impl Interpreter {
         version: SchemaVersion,
         tables: impl Iterator<Item = TableId> + Clone,
     ) -> Result<Option<Ddl>, Error> {
+        for id in tables.clone() {
+            if let Some(create) = self.add_new_table(start_ts, commit_ts, version, id)? {
+                return Ok(Some(create));
+            }
+        }
         if self.early.after.is_some() && self.history.has_early_jobs() {
             for id in tables.clone() {
                 let Some(early) = self.history.early_job(id, version).cloned() else { continue };
@@ -119,13 +124,23 @@ impl Interpreter {
         if let Some(state) = &mut self.state {
             state.replace_table(Arc::clone(&after.table));
         }
-        self.ddl_applied = true;
-        self.early.moved.insert(JobId(job.id));
         let change = match job.job_type {
             job_type::MULTI_SCHEMA_CHANGE => SchemaChange::AlterTable { before, after },
             _ => SchemaChange::DropPartitions { before, after },
         };
-        let changes = vec![change];
+        self.moved_ddl(job, vec![change], start_ts, commit_ts)
+    }
+
+    /// Makes the event of a job that comes just before the record with these timestamps.
+    pub(super) fn moved_ddl(
+        &mut self,
+        job: &Job,
+        changes: Vec<SchemaChange>,
+        start_ts: StartTs,
+        commit_ts: CommitTs,
+    ) -> Ddl {
+        self.ddl_applied = true;
+        self.early.moved.insert(JobId(job.id));
         Ddl {
             start_ts: StartTs::new(
                 start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64),

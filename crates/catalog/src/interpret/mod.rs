@@ -13,8 +13,8 @@
 //! - DDLs go to `ddl_record`. `ddl` applies the job to the schema in `state`, and `session_names`
 //!   corrects the DDL's text.
 //!
-//! `early_ddl`, `early_index_drop` and `partition_writes` handle rows that are written while a DDL
-//! runs. `notices` collects the [`Remarks`].
+//! `early_ddl`, `early_index_drop`, `new_tables` and `partition_writes` handle rows that are
+//! written while a DDL runs. `notices` collects the [`Remarks`].
 
 mod ahead;
 mod ddl;
@@ -23,6 +23,7 @@ mod early_ddl;
 mod early_index_drop;
 mod large;
 mod mutation;
+mod new_tables;
 mod notices;
 mod omitted;
 mod partial_history;
@@ -325,6 +326,8 @@ struct EarlyDdls {
     pub(super) after: Option<CommitTs>,
     /// The next commit_ts at which the reader stops or skips a record.
     next_stop: Option<CommitTs>,
+    /// Whether the reader skips the present record.
+    is_skipping: bool,
     /// The jobs for which it is already decided whether they move.
     decided: HashSet<JobId>,
     /// The jobs that were returned early, and whose own records are still to come.

@@ -183,6 +183,11 @@ impl State {
         self.removed.insert(id, removed);
     }
 
+    /// Whether a table has this id, or had it.
+    pub(super) fn knows(&self, id: TableId) -> bool {
+        self.tables.contains_key(&id) || self.removed.contains_key(&id)
+    }
+
     pub(super) fn removed(&self, id: TableId) -> Option<RemovedTable> {
         self.removed.get(&id).copied()
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::{ChangeKind, Event, LargeTransaction, Row, RowChange, Value};
-use binlog_types::{CommitTs, JobId, SchemaVersion};
+use binlog_types::{CommitTs, JobId, SchemaVersion, TableId};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -127,6 +127,7 @@ pub(crate) struct SchemaWait {
 pub(crate) enum MissingSchema {
     Version(SchemaVersion),
     Job(JobId),
+    Table(TableId),
 }
 
 /// Estimates the memory that an event takes as values and as text of SQL statements, without the

@@ -5,6 +5,7 @@
 //! schema, and `missing_schema`, which fetches that part.
 
 mod missing_schema;
+mod missing_table;
 mod records;
 
 use std::sync::Arc;
@@ -166,7 +167,14 @@ impl EventStream {
                 self.interpreter.decode_ahead(batch.records.iter().map(|record| &record.payload));
                 self.decoding = Some(BatchInProgress::new(batch));
             }
-            match self.decode_records()? {
+            let action = match self.decode_records() {
+                Ok(action) => action,
+                Err(error) => {
+                    Box::pin(self.wait_for_table(error)).await?;
+                    continue;
+                }
+            };
+            match action {
                 NextAction::FetchSchema(schema_wait) => self.fetch_schema(schema_wait).await?,
                 NextAction::Yield => tokio::task::yield_now().await,
                 NextAction::ReturnEvents => self.decoded_batch = self.take_decoded_events(),
@@ -192,6 +200,7 @@ impl EventStream {
     /// Ends the current batch of records, and returns its remaining events.
     fn finish_batch(&mut self) -> Option<EventBatch> {
         let decoding = self.decoding.take()?;
+        self.status.other_wait.lock().clear();
         let mut batch = decoding.decoded;
         batch.complete_through = decoding.batch.complete_through;
         batch.is_last = decoding.batch.is_last;

@@ -178,7 +178,14 @@ impl SqliteSink {
         let applied = self.applied_progress();
         // Late rows may be older than the progress. `write_rows` skips the ones that are already
         // applied.
-        let may_be_late = |event: &Event| self.late_rows && matches!(event, Event::Transaction(_));
+        let may_be_late = |event: &Event| match event {
+            Event::Transaction(_) => self.late_rows,
+            // A CREATE that has moved before its rows may follow other records of their commit_ts.
+            Event::Ddl(ddl) => {
+                ddl.commit_ts == applied.record.commit_ts
+                    && matches!(&ddl.changes[..], [SchemaChange::CreateTable(new)] if !new.table.foreign_keys.is_empty())
+            }
+        };
         let is_new = |event: &&Event| {
             self.saved_state.is_none() || RowProgress::after(event) > applied || may_be_late(event)
         };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use binlog_proto::store::SchemaObject;
 use binlog_types::SchemaVersion;
 use tokio::time::Instant;
 
@@ -11,7 +12,7 @@ use crate::decode::batch_in_progress::{MissingSchema, SchemaWait};
 use crate::schema_history::fetcher::pause_before_retry;
 
 /// How long the pumps may take to answer one request for the schema.
-const SCHEMA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const SCHEMA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often to log what the stream waits for.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -26,6 +27,8 @@ impl EventStream {
                 .versions(self.fetched_version, version, SCHEMA_ANSWER_TIMEOUT)
                 .await
                 .map(|(objects, complete)| (objects, complete, complete >= version)),
+            // `wait_for_table` fetches these.
+            MissingSchema::Table(_) => return Ok(()),
             MissingSchema::Job(job) => {
                 self.schema.job(job, SCHEMA_ANSWER_TIMEOUT).await.map(|objects| {
                     let found = objects.is_some();
@@ -35,14 +38,7 @@ impl EventStream {
         };
         let found = match answer {
             Ok((objects, complete, found)) => {
-                self.interpreter
-                    .add_schema_objects(objects, complete.max(SchemaVersion(0)))
-                    .map_err(|source| Error::InvalidSchemaHistory { source: Box::new(source) })?;
-                if let Some(omitted) = self.schema.omitted.take() {
-                    self.interpreter.set_omitted(omitted);
-                }
-                self.fetched_version = self.fetched_version.max(complete);
-                self.schema_grown = true;
+                self.add_schema(objects, complete)?;
                 found
             }
             Err(error) if error.is_retryable() => {
@@ -57,6 +53,31 @@ impl EventStream {
             }
             Err(error) => return Err(error),
         };
+        self.pause_if_repeated(schema_wait, found).await
+    }
+
+    pub(super) fn add_schema(
+        &mut self,
+        objects: Vec<SchemaObject>,
+        complete: SchemaVersion,
+    ) -> Result<(), Error> {
+        self.interpreter
+            .add_schema_objects(objects, complete.max(SchemaVersion(0)))
+            .map_err(|source| Error::InvalidSchemaHistory { source: Box::new(source) })?;
+        if let Some(omitted) = self.schema.omitted.take() {
+            self.interpreter.set_omitted(omitted);
+        }
+        self.fetched_version = self.fetched_version.max(complete);
+        self.schema_grown = true;
+        Ok(())
+    }
+
+    /// Pauses, unless the first request for this part has `found` something.
+    pub(super) async fn pause_if_repeated(
+        &mut self,
+        schema_wait: SchemaWait,
+        found: bool,
+    ) -> Result<(), Error> {
         if let Some(decoding) = &mut self.decoding
             && let Some(schema_wait) = &mut decoding.schema_wait
         {
@@ -74,6 +95,7 @@ impl EventStream {
         let missing_schema = match schema_wait.missing {
             MissingSchema::Version(version) => format!("schema version {version}"),
             MissingSchema::Job(job) => format!("DDL job {job}"),
+            MissingSchema::Table(table) => format!("the definition of table {table}"),
         };
         let wait_reason = format!(
             "{missing_schema}, which the record at commit_ts {} needs and no pump has yet",

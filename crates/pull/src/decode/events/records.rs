@@ -31,10 +31,11 @@ impl EventStream {
             self.interpreter.set_next_stop(
                 self.skipped_commits.next_above(commit_ts).into_iter().chain(self.through).min(),
             );
+            let skip = self.skipped_commits.contains(commit_ts);
+            self.interpreter.set_skipping(skip);
             if decoding.batch.spool_files.contains_key(&decoding.next_index) {
                 return self.decode_large();
             }
-            let skip = self.skipped_commits.contains(commit_ts);
             let is_skipped_ddl = skip && record.body().is_ok_and(|body| body.ddl_job_id > 0);
             let doubts = &mut decoding.decoded.remarks.doubts;
             let interpreted =
