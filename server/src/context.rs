@@ -9,7 +9,7 @@ use binlog_cluster::{JobRequests, NodeState, Registry, RunningNode};
 use binlog_history::History;
 use binlog_monitor::{Disk, Peer, Sample, StoreReport};
 use binlog_storage::Store;
-use binlog_types::{ClockHandle, ClusterId, JobId, SchemaVersion, Ts};
+use binlog_types::{ClockHandle, ClusterId, CommitTs, JobId, SchemaVersion, Ts};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -57,6 +57,8 @@ pub(crate) struct Context {
     pub(crate) schema_outline: crate::schema_outline::SchemaOutline,
     /// Why the capture does not advance. None if it does, or if the pump receives binlogs.
     pub(crate) capture_problem: Mutex<Option<String>>,
+    /// The last record that the indexer could not decode since the pump started.
+    pub(crate) last_undecodable: Mutex<Option<CommitTs>>,
     pub(crate) metrics: Metrics,
     pub(crate) samples: Samples,
     pub(crate) disk: DiskSpace,

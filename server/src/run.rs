@@ -211,6 +211,7 @@ async fn start_unless_shutdown(
         captured_tables,
         other_captures: Mutex::default(),
         capture_problem: Mutex::default(),
+        last_undecodable: Mutex::default(),
         metrics,
         samples: Samples::default(),
         disk: DiskSpace::new(settings.min_free_bytes),

@@ -35,6 +35,7 @@ pub struct Indexer {
     store: Store,
     directory: IndexDirectory,
     unfinished: Option<UnfinishedFile>,
+    last_undecodable: Option<CommitTs>,
 }
 
 /// A file whose content is still in memory.
@@ -65,7 +66,7 @@ impl Indexer {
     pub fn new(store: Store, directory: IndexDirectory) -> Result<Self, Error> {
         let watermark = store.watermark();
         directory.remove_files(|range| range.through > watermark)?;
-        Ok(Indexer { store, directory, unfinished: None })
+        Ok(Indexer { store, directory, unfinished: None, last_undecodable: None })
     }
 
     /// The commit_ts up to which records are old enough to index.
@@ -111,14 +112,21 @@ impl Indexer {
                 self.unfinished = self.write_file(file, through)?;
                 return Ok(Progress::FileWritten);
             }
+            let commit_ts = record.id.commit_ts;
             match file.add_record(record, is_stopped)? {
                 Decoded::NeedsSchema => break Progress::NeedsSchema,
                 Decoded::Stopped => break Progress::Stopped,
-                Decoded::Done | Decoded::Undecodable(_) => {}
+                Decoded::Undecodable(_) => self.last_undecodable = Some(commit_ts),
+                Decoded::Done => {}
             }
         };
         self.unfinished = Some(file);
         Ok(progress)
+    }
+
+    /// The commit_ts of the last record that this indexer could not decode.
+    pub fn last_undecodable(&self) -> Option<CommitTs> {
+        self.last_undecodable
     }
 
     /// Writes the unfinished file, before the pump stops. Does nothing if the file is empty, or if

@@ -58,6 +58,8 @@ pub struct StreamOptions {
     /// from a large captured transaction before it numbers the rows. Otherwise the chunks, by which
     /// sinks resume, depend on the pumps that have delivered it. Must be the same in every run.
     pub trims_after: CommitTs,
+    /// See [`binlog_catalog::Interpreter::pass_undecodable_rows`].
+    pub passes_undecodable_rows: bool,
     /// The only tables whose definitions and rows the reader needs. With `None`, it gets all
     /// definitions.
     pub only_schema_of: Option<binlog_proto::store::TableSelection>,
@@ -95,6 +97,7 @@ impl Default for StreamOptions {
             selection: None,
             needed_tables: Some(Default::default()),
             trims_after: CommitTs::MAX,
+            passes_undecodable_rows: false,
             only_schema_of: None,
             memory_budget: 64 << 20,
             unknown_ddl: UnknownDdlPolicy::default(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_pull::{EventBatch, EventStream};
-use binlog_types::{CommitTs, Doubt, SourceGap};
+use binlog_types::{CommitTs, Doubt, DoubtCause, Gap, Range, SourceGap};
 use tokio::sync::mpsc;
 
 use crate::error::Error;
@@ -163,6 +163,11 @@ impl RangeReader {
             },
         };
         self.idle_time = Duration::ZERO;
+        for doubt in &batch.remarks.doubts {
+            if doubt.cause == DoubtCause::MissingRows {
+                self.add_undecodable_rows(doubt);
+            }
+        }
         batch.remarks.doubts.append(&mut self.doubts);
         if !self.renames.is_empty() {
             let events = std::mem::take(&mut batch.events).into_iter();
@@ -173,5 +178,18 @@ impl RangeReader {
         }
         self.position = self.position.max(batch.complete_through);
         Ok(batch)
+    }
+
+    /// Adds or widens the gap of a table, so that every report names the rows that it lacks.
+    fn add_undecodable_rows(&mut self, doubt: &Doubt) {
+        let holder = format!("table {}", doubt.name());
+        let range = Range { after: doubt.since.ts().prev().into(), through: doubt.since };
+        let gap = Gap::new(range, doubt.reason.clone());
+        let is_same =
+            |known: &&mut SourceGap| known.holder == holder && known.gap.reason == gap.reason;
+        match self.gaps.iter_mut().find(is_same) {
+            Some(known) => known.gap.range.through = doubt.since,
+            None => self.gaps.push(SourceGap { holder, gap }),
+        }
     }
 }

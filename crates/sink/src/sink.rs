@@ -6,7 +6,7 @@ use std::sync::Arc;
 use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
 use binlog_database::writer::Writer;
 use binlog_database::{DbKind, Destination};
-use binlog_types::{CommitTs, RecordId, TableId};
+use binlog_types::{CommitTs, Doubt, DoubtCause, RecordId, TableId};
 
 use crate::ddl::conversion_doubts::conversion_doubts;
 use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
@@ -31,6 +31,8 @@ pub struct Sink {
     unfinished_ddls: VecDeque<(Ticket, Ddl)>,
     /// The latest value of each sequence, until a checkpoint writes it to the destination.
     sequences: Vec<SequenceValue>,
+    /// The doubts about rows that the next events lack, because they cannot be decoded.
+    undecodable: Vec<Doubt>,
 }
 
 #[derive(Debug)]
@@ -78,7 +80,13 @@ impl Sink {
         if let Some(place) = place {
             doubts.open(place).await?;
         }
-        Ok(Sink { backend, doubts, unfinished_ddls: VecDeque::new(), sequences: Vec::new() })
+        Ok(Sink {
+            backend,
+            doubts,
+            unfinished_ddls: VecDeque::new(),
+            sequences: Vec::new(),
+            undecodable: Vec::new(),
+        })
     }
 
     /// The tables of the destination that may differ from the source. The sink saves them with each
@@ -97,6 +105,9 @@ impl Sink {
     /// before a checkpoint passes these records.
     pub fn add_remarks(&mut self, remarks: Remarks) {
         for doubt in remarks.doubts {
+            if doubt.cause == DoubtCause::MissingRows {
+                self.undecodable.push(doubt.clone());
+            }
             self.doubts.add(doubt);
         }
         for new in remarks.sequences {
@@ -260,6 +271,13 @@ impl Sink {
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
         for ddl in &ddls {
             self.add_doubts_of(ddl);
+        }
+        let undecodable = std::mem::take(&mut self.undecodable);
+        // Around a DDL, the name may belong to another table. The doubt alone then gets the repair.
+        if ddls.is_empty() && self.unfinished_ddls.is_empty() {
+            for doubt in undecodable {
+                Box::pin(self.doubts.set_aside_for_missing_rows(doubt)).await?;
+            }
         }
         let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,

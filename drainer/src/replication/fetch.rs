@@ -18,6 +18,7 @@ use crate::context::{Context, NewMembers};
 use crate::reader_state::ReaderStateFile;
 use crate::replication::halt;
 use crate::settings::destination::Output;
+use crate::settings::source::SourceSettings;
 
 /// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying
 /// task that there are no more batches. An error that halts MySQL's binlog goes to `halts`,
@@ -105,6 +106,8 @@ async fn fetch(
         trims_after: context.reader_state.trims_after(),
         memory_budget: settings.memory_budget,
         unknown_ddl: settings.unknown_ddl,
+        passes_undecodable_rows: matches!(settings.destination, Output::Database(_))
+            && settings.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
         // Kafka's messages contain the values of virtual columns, as in the Go version.
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),

@@ -63,6 +63,7 @@ fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationTok
             Indexer::new(context.store.clone(), context.history.index().clone())
                 .and_then(|new| indexer.insert(new).advance(&is_stopped))
         };
+        *context.last_undecodable.lock() = indexer.as_ref().and_then(Indexer::last_undecodable);
         let pause = match progress {
             Ok(Progress::FileWritten | Progress::Stopped) => continue,
             Ok(Progress::UpToDate | Progress::NeedsSchema) => POLL_INTERVAL,

@@ -53,6 +53,10 @@ impl Interpreter {
         version: SchemaVersion,
         tables: impl Iterator<Item = TableId> + Clone,
     ) -> Result<Option<Ddl>, Error> {
+        self.given_up_tables
+            .retain(|id| !self.state.as_ref().is_some_and(|state| state.knows(*id)));
+        let given_up = self.given_up_tables.clone();
+        let tables = tables.filter(|id| !given_up.contains(id));
         for id in tables.clone() {
             if let Some(create) = self.add_new_table(start_ts, commit_ts, version, id)? {
                 return Ok(Some(create));

@@ -228,12 +228,19 @@ impl Interpreter {
             };
             let (kind, row) = open.next().map_err(|e| wrap(&open.table, e))?;
             bytes += row.len();
-            let kind = match kind {
+            let decoded = match kind {
                 INSERTED => open.plan.insert(&row),
                 UPDATED => open.plan.update(&row),
                 _ => open.plan.delete(&row),
-            }
-            .map_err(|e| wrap(&open.table, e))?;
+            };
+            let kind = match decoded {
+                Ok(kind) => kind,
+                Err(error) => {
+                    self.pass_rows(open.table.table.id, wrap(&open.table, error))?;
+                    large.decoded += std::mem::take(&mut open.remaining);
+                    continue;
+                }
+            };
             let kind = self.discard_lost_rows(&open.table, &open.plan, commit_ts, kind);
             if let Some(kind) = kind {
                 changes.push(RowChange { table: open.table.clone(), kind });

@@ -36,8 +36,9 @@ mod rows;
 mod session_names;
 mod state;
 mod table_selection;
+mod undecodable;
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
@@ -152,6 +153,9 @@ pub struct Interpreter {
     /// How many entries of `remarks.doubts` were added before the last DDL.
     doubts_before_ddl: usize,
     omitted: Omitted,
+    passes_undecodable_rows: bool,
+    /// The tables whose definitions the caller no longer waits for.
+    given_up_tables: BTreeSet<TableId>,
 }
 
 impl Interpreter {
@@ -177,6 +181,8 @@ impl Interpreter {
             remarks: Remarks::default(),
             doubts_before_ddl: 0,
             omitted: Omitted::default(),
+            passes_undecodable_rows: false,
+            given_up_tables: BTreeSet::new(),
             ahead: DecodedAhead::default(),
         }
     }

@@ -45,9 +45,10 @@ impl Interpreter {
             match decoded_ahead.filter(|rows| Arc::ptr_eq(&rows.plan, &plan)) {
                 Some(rows) => rows.changes.into_iter().for_each(add),
                 None => {
-                    decode_rows(&plan, mutation, add).map_err(|InvalidRows { what, source }| {
-                        record_error(commit_ts, id, &table, what, source)
-                    })?
+                    if let Err(InvalidRows { what, source }) = decode_rows(&plan, mutation, add) {
+                        let error = record_error(commit_ts, id, &table, what, source);
+                        self.pass_rows(table.table.id, error)?;
+                    }
                 }
             }
         }
@@ -58,6 +59,19 @@ impl Interpreter {
     /// `None` if the rows are skipped or filtered out. `rows` is added to `skipped_rows` if a user
     /// table was dropped or truncated.
     pub(super) fn plan(
+        &mut self,
+        commit_ts: CommitTs,
+        id: TableId,
+        version: SchemaVersion,
+        rows: u64,
+    ) -> Result<Option<(TableRef, Arc<Plan>)>, Error> {
+        match self.find_plan(commit_ts, id, version, rows) {
+            Err(error) => self.pass_rows(id, error).map(|()| None),
+            found => found,
+        }
+    }
+
+    fn find_plan(
         &mut self,
         commit_ts: CommitTs,
         id: TableId,

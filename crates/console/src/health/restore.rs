@@ -119,6 +119,13 @@ impl Restore {
         if age > MAX_WATERMARK_AGE {
             restore.mark_partial(&format!("The last {} cannot be read.", duration_text(age)));
         }
+        let undecodable = state.answering_pumps().filter_map(|(_, pump)| pump.last_undecodable);
+        if let Some(commit_ts) = undecodable.max().filter(|commit_ts| *commit_ts > range.after) {
+            restore.mark_partial(&format!(
+                "Rows at commit_ts {commit_ts} cannot be decoded; `reparo activity` names their \
+                 table."
+            ));
+        }
         if state.captures() {
             // The changes come from TiKV, so TiDB's binlog settings do not matter.
             return restore;

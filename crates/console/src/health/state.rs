@@ -206,6 +206,8 @@ pub struct Pump {
     pub gaps: Vec<Gap>,
     /// The start_ts of its oldest unresolved prewrite.
     pub oldest_unresolved: Option<Ts>,
+    /// The last record whose rows the pump could not decode.
+    pub last_undecodable: Option<CommitTs>,
     /// Why the pump records no changes: the error text of `/health` or `/ready`.
     pub refusal: Option<String>,
     /// Its disk.

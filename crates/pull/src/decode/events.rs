@@ -103,6 +103,9 @@ impl EventStream {
         interpreter.move_ddls_early(options.after);
         interpreter.set_unknown_ddl(options.unknown_ddl);
         interpreter.set_virtual_values(options.virtual_values);
+        if options.passes_undecodable_rows {
+            interpreter.pass_undecodable_rows();
+        }
         if let Some(wants_table) = filter.wants_table.take() {
             interpreter.set_table_filter(wants_table);
         }

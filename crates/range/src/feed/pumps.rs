@@ -280,6 +280,7 @@ impl Pumps {
             selection: selection.as_ref().map(|selection| selection.to_wire()),
             only_schema_of: if self.is_display_only { names::schema_of(&filter) } else { None },
             observer: Some(Arc::<ScanTotals>::clone(&totals)),
+            passes_undecodable_rows: self.is_display_only,
             ..self.options_with_schema(range, needed_tables)?
         };
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);

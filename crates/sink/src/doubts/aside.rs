@@ -67,6 +67,22 @@ impl Doubts {
         self.save().await
     }
 
+    /// Sets the table of `doubt` aside, if that is allowed. Its later changes might not fit its rows.
+    pub(crate) async fn set_aside_for_missing_rows(&self, mut doubt: Doubt) -> Result<(), Error> {
+        let policy = &self.0.policy;
+        let is_allowed = policy.is_on
+            && doubt.table != Doubt::ANY
+            && policy.can_copy(&doubt.database, &doubt.table)
+            && lock(&self.0.list).has_room_for_refusals();
+        if is_allowed {
+            doubt.cause = DoubtCause::SetAside;
+            doubt.reason = format!("it is set aside until it is copied, because {}", doubt.reason);
+            let followed_through = doubt.since.ts().prev().into();
+            self.add_refusal(doubt, followed_through);
+        }
+        self.save().await
+    }
+
     /// Whether a refusal of `ddl` sets its tables aside. A table that is set aside already must not
     /// stop the others, whatever the options say.
     pub(crate) fn may_pass(&self, ddl: &Ddl) -> bool {

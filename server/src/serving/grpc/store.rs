@@ -185,7 +185,10 @@ impl Service for StoreService {
     ) -> Result<Response<wire::StatsResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
         let history = self.context.history.clone();
-        let limits = limits(&self.context.settings);
+        let mut pump_numbers = limits(&self.context.settings);
+        if let Some(commit_ts) = *self.context.last_undecodable.lock() {
+            pump_numbers.push(("last_undecodable_ts".to_owned(), commit_ts.raw()));
+        }
         let response = reader::run_blocking(move || {
             let store = history.store();
             let snapshot = history.snapshot();
@@ -203,7 +206,7 @@ impl Service for StoreService {
                 schema_version: store.schema_version().0,
                 max_commit_ts: store.max_commit_ts().raw(),
                 poisoned: store.poison_reason().unwrap_or_default(),
-                numbers: store.metrics().into_iter().chain(limits).collect(),
+                numbers: store.metrics().into_iter().chain(pump_numbers).collect(),
             }
         })
         .await

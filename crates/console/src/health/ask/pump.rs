@@ -120,6 +120,7 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         archive_lag: Duration::from_secs(
             metrics.value("binlog_pump_archive_lag_seconds").unwrap_or(0),
         ),
+        last_undecodable: number("last_undecodable_ts").map(CommitTs::new),
         transactions: number("settled_records"),
         bytes: number("settled_bytes"),
     })

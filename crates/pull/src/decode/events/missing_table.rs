@@ -28,7 +28,7 @@ impl EventStream {
         let is_hopeless = wait.pumps_asked && wait.since.elapsed() >= patience;
         self.schema.position = commit_ts;
         if is_hopeless || !self.fetch_versions_after(version).await? {
-            return Err(error);
+            return if self.interpreter.give_up_table(table) { Ok(()) } else { Err(error) };
         }
         self.pause_if_repeated(wait, true).await
     }
