@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_cluster::RunningNode;
 use binlog_monitor::{Disk, FirstCopyProgress, Sample};
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
@@ -293,8 +294,7 @@ impl Context {
     /// A text for the operator.
     pub(crate) async fn trust(&self, table: &str) -> Result<(), String> {
         let is_aside = |doubt: &Doubt| {
-            doubt.cause == DoubtCause::SetAside
-                && doubt.name().to_lowercase() == table.to_lowercase()
+            doubt.cause == DoubtCause::SetAside && doubt.name().folded() == table.folded()
         };
         if let Some(Doubt { since, .. }) = self.tables_in_doubt().into_iter().find(is_aside) {
             return Err(format!(

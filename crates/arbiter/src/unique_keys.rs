@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, Index, TableRef, flag};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
@@ -73,7 +74,7 @@ fn name(table: &TableRef) -> (Arc<str>, String) {
 /// Whether the source has a unique key over a subset of the columns of `index`. Compares columns
 /// and not names, because servers name unnamed keys differently.
 fn enforces(source: &TableRef, index: &Index) -> bool {
-    let has = |name: &String| index.columns.iter().any(|part| part.name.eq_ignore_ascii_case(name));
+    let has = |name: &String| index.columns.iter().any(|part| part.name.is_same_name(name));
     let mut primary =
         source.table.columns.iter().filter(|column| column.ty.flag & flag::PRI_KEY != 0).peekable();
     primary.peek().is_some() && primary.all(|column| has(&column.name))

@@ -7,6 +7,7 @@ use binlog_types::{CommitTs, Range, SchemaVersion, TableId};
 use crate::history::Versions;
 use crate::meta::{ForeignKey, cascading_keys};
 use crate::packed::PackedTable;
+use crate::sql_name::SqlName as _;
 use crate::{Error, FilterLists, SchemaHistory, Table};
 
 /// The name of a table, with that of its database.
@@ -35,7 +36,7 @@ impl QualifiedName {
     /// The name in lower case, as TiDB compares it.
     #[must_use]
     pub fn folded(&self) -> Self {
-        QualifiedName { database: self.database.to_lowercase(), table: self.table.to_lowercase() }
+        QualifiedName { database: self.database.folded(), table: self.table.folded() }
     }
 }
 

@@ -12,6 +12,7 @@ pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;
 pub use crate::later_names::{NameInUse, later_names};
 pub use crate::row::{BufferedRow, Partitioning, RowBuffer, RowKind};
+pub use crate::sql_name::SqlName;
 pub use crate::undo_marks::{
     DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, is_undo_mark,
 };

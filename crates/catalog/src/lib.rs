@@ -33,6 +33,7 @@ mod model;
 pub mod packed;
 mod row;
 pub mod sql;
+mod sql_name;
 mod tidb_clauses;
 mod undo_marks;
 mod value;

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::ddl::unquoted_text;
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 
@@ -63,9 +64,8 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
     let mut found_indexes: Vec<Index> = Vec::new();
     for row in indexes {
         let [Some(index), Some(non_unique), part, prefix] = row.as_slice() else { continue };
-        let offset = part
-            .as_ref()
-            .and_then(|part| columns.iter().position(|c| c.name.eq_ignore_ascii_case(part)));
+        let offset =
+            part.as_ref().and_then(|part| columns.iter().position(|c| c.name.is_same_name(part)));
         if part.is_some() && offset.is_none() {
             // The index is over the hidden primary key, which is not in `columns`.
             continue;

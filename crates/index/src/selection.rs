@@ -1,5 +1,6 @@
 //! What a reader looks for: tables and rows.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{FilterLists, TableFilter};
 use binlog_proto::store as wire;
 use binlog_types::{Range, TableId};
@@ -156,8 +157,7 @@ impl RowKey {
             return None;
         }
         let value_of = |column: &String| {
-            let position =
-                self.columns.iter().position(|name| name.eq_ignore_ascii_case(column))?;
+            let position = self.columns.iter().position(|name| name.is_same_name(column))?;
             self.values.get(position)
         };
         let values: Vec<&Vec<u8>> = if self.columns.is_empty() {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::REPARO_SCHEMA;
+use binlog_catalog::internals::{REPARO_SCHEMA, SqlName as _};
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
 use binlog_formats::files::{Archive, Part};
 use binlog_index::Selection;
@@ -123,13 +123,13 @@ fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
     let candidates = known
         .iter()
         .filter(|(database, table)| !database.is_empty() && table.is_empty() != is_table);
-    let table_of = |name: &str| name.split_once('.').map(|(_, table)| table.to_lowercase());
+    let table_of = |name: &str| name.split_once('.').map(|(_, table)| table.folded());
     // The similarity is in thousandths, because floating-point numbers cannot be sorted.
     let similarity_to_requested = |name: &str| {
         if is_table && table_of(name) == table_of(requested) {
             return 1000;
         }
-        (strsim::jaro_winkler(&name.to_lowercase(), &requested.to_lowercase()) * 1000.0) as u32
+        (strsim::jaro_winkler(&name.folded(), &requested.folded()) * 1000.0) as u32
     };
     let mut names: Vec<(Reverse<u32>, String)> = candidates
         .map(|(database, table)| display_name(database, table))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::ddl::rename_databases;
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
 
 use crate::error::Error;
@@ -55,17 +56,17 @@ impl Renames {
 
     /// Whether some database gets this name.
     pub fn is_new_name(&self, name: &str) -> bool {
-        self.0.iter().any(|(_, new)| new.eq_ignore_ascii_case(name))
+        self.0.iter().any(|(_, new)| new.is_same_name(name))
     }
 
     /// Returns the new name of a database. None: it keeps its name.
     pub fn new_name(&self, name: &str) -> Option<&Arc<str>> {
-        self.0.iter().find(|(old, _)| old.eq_ignore_ascii_case(name)).map(|(_, new)| new)
+        self.0.iter().find(|(old, _)| old.is_same_name(name)).map(|(_, new)| new)
     }
 
     /// Returns the old name of the database that is renamed to `name`, if there is one.
     pub fn old_name(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|(_, new)| new.eq_ignore_ascii_case(name)).map(|(old, _)| old.as_str())
+        self.0.iter().find(|(_, new)| new.is_same_name(name)).map(|(old, _)| old.as_str())
     }
 
     /// Renames the databases in an event.

@@ -15,6 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
+
 use crate::sql::names::TableName;
 
 /// Number of a job, in the order of the stream.
@@ -95,11 +97,7 @@ pub(crate) struct Scheduler<J> {
 }
 
 fn lower_case(name: &Arc<str>) -> Arc<str> {
-    if name.chars().any(char::is_uppercase) {
-        Arc::from(name.to_lowercase())
-    } else {
-        Arc::clone(name)
-    }
+    if name.chars().any(char::is_uppercase) { Arc::from(name.folded()) } else { Arc::clone(name) }
 }
 
 impl<J> Scheduler<J> {

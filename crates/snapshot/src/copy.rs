@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{
     ChangeKind, Chunk, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
@@ -199,8 +200,8 @@ impl CopyWriter {
 
     fn copy_of(&mut self, source: &TableRef) -> Option<&mut TableCopy> {
         let is_source = |copy: &&mut TableCopy| {
-            copy.source.schema.eq_ignore_ascii_case(&source.schema)
-                && copy.source.table.name.eq_ignore_ascii_case(&source.table.name)
+            copy.source.schema.is_same_name(&source.schema)
+                && copy.source.table.name.is_same_name(&source.table.name)
         };
         self.copies.iter_mut().find(is_source)
     }

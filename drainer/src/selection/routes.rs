@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{rename_databases, rename_tables};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
 use binlog_snapshot::TablePair;
 use binlog_types::{Doubt, TableId};
@@ -197,9 +198,7 @@ impl Routes {
             return Ok(vec![change]);
         };
         // The database stays if routes put single tables into it.
-        let stays = self
-            .databases_of_moved_tables()
-            .any(|name| name.to_lowercase() == database.name.to_lowercase());
+        let stays = self.databases_of_moved_tables().any(|name| name.is_same_name(&database.name));
         let (single, tables): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|table| stays || *table.schema != database.name);
         let mut changes: Vec<_> = single.into_iter().map(SchemaChange::DropTable).collect();

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::SqlName as _;
 use binlog_types::Doubt;
 use serde::{Deserialize, Serialize};
 
@@ -24,14 +25,12 @@ impl Name {
 
     /// The form in which names are compared. TiDB ignores their case.
     pub(crate) fn key(&self) -> Self {
-        Name { database: self.database.to_lowercase(), table: self.table.to_lowercase() }
+        Name { database: self.database.folded(), table: self.table.folded() }
     }
 
     /// Whether a doubt covers this table, by its name or by a wildcard.
     pub(crate) fn is_affected_by(&self, doubt: &Doubt) -> bool {
-        let fits = |doubted: &str, own: &str| {
-            doubted == Doubt::ANY || doubted.to_lowercase() == own.to_lowercase()
-        };
+        let fits = |doubted: &str, own: &str| doubted == Doubt::ANY || doubted.is_same_name(own);
         fits(&doubt.table, &self.table) && fits(&doubt.database, &self.database)
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Database, TableKind, TableRef, meta};
 use binlog_cluster::{SchemaSnapshot, TikvClient};
 use binlog_proto::store::ObjectKind;
@@ -35,7 +36,7 @@ impl Schema {
         // A source that is itself a replica has a checkpoint schema. A copy of that schema would
         // overwrite this drainer's checkpoint.
         let is_wanted = |name: &str| {
-            filter.needs_database(name) && !name.eq_ignore_ascii_case(&settings.checkpoint_schema)
+            filter.needs_database(name) && !name.is_same_name(&settings.checkpoint_schema)
         };
         let snapshot = SchemaSnapshot::read_databases(tikv, at.ts(), is_wanted).await;
         let snapshot = snapshot.map_err(unavailable)?;

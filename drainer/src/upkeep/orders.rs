@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Destination;
 use binlog_sink::ChangeFilter as _;
@@ -45,7 +46,7 @@ fn objects<'a>(context: &Context, schema: &'a Schema) -> Vec<&'a TableRef> {
 }
 
 fn find<'a>(objects: &[&'a TableRef], table: &str) -> Result<&'a TableRef, Failure> {
-    let wanted = table.to_lowercase();
+    let wanted = table.folded();
     let mut found = objects.iter().filter(|object| Name::of(object).key().to_string() == wanted);
     match (found.next(), found.next()) {
         (Some(object), None) => Ok(object),
@@ -132,7 +133,7 @@ fn is_cancellable(state: &TableState) -> bool {
 /// moment later, when their `activity` ends. Needs neither the source nor the destination.
 pub(crate) fn cancel(context: &Arc<Context>, table: Option<&str>) -> Result<Vec<Name>, Error> {
     source_of(context)?;
-    let wanted = table.map(str::to_lowercase);
+    let wanted = table.map(str::folded);
     let is_wanted = |name: &Name| wanted.as_ref().is_none_or(|key| name.key().to_string() == *key);
     let mut states = context.tables.lock();
     let names = states.names_where(|state| is_cancellable(state) && is_wanted(&state.name));

@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use binlog_catalog::internals::SqlName as _;
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
 use binlog_monitor::TableReport;
 use binlog_types::{Backoff, CommitTs, local_time};
@@ -192,10 +193,10 @@ async fn wait_for_results(
             .context("the order stands, but its result is not known")?;
         let tables: Vec<TableReport> = serde_json::from_value(answer.data)?;
         let by_name: HashMap<String, &TableReport> =
-            tables.iter().map(|table| (table.table.to_lowercase(), table)).collect();
+            tables.iter().map(|table| (table.table.folded(), table)).collect();
         for (name, result) in names.iter().zip(&mut results).filter(|(_, result)| result.is_none())
         {
-            *result = match by_name.get(&name.to_lowercase()) {
+            *result = match by_name.get(&name.folded()) {
                 Some(table) if is_pending(table) || is_finishing(table) => None,
                 Some(table) => Some(TableReport::clone(table)),
                 None => Some(TableReport {

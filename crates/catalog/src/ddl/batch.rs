@@ -11,6 +11,7 @@ use super::subject::Subject;
 use super::views::creation_order;
 use crate::meta::job_type;
 use crate::sql::tokens;
+use crate::sql_name::SqlName as _;
 use crate::{Ddl, SchemaChange, TableKind, TableRef};
 
 /// Splits a text at its semicolons.
@@ -34,7 +35,7 @@ fn statements_by_table(text: &str) -> HashMap<String, &str> {
         if let Subject::Tables(tables) = Statement::parse(statement).subject
             && let Some((_, table)) = tables.first()
         {
-            statements.insert(table.to_lowercase(), statement);
+            statements.insert(table.folded(), statement);
         }
     }
     statements
@@ -51,7 +52,7 @@ pub fn split_batch(ddl: &Ddl) -> Option<Vec<Ddl>> {
     let empty =
         Ddl { query: String::new(), user_query: String::new(), changes: Vec::new(), ..ddl.clone() };
     let part = |table: &TableRef| {
-        let name = table.table.name.to_lowercase();
+        let name = table.table.name.folded();
         let text_in = |texts: &HashMap<String, &str>| {
             texts.get(&name).copied().unwrap_or_default().to_owned()
         };

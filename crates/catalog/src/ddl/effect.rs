@@ -5,6 +5,7 @@ use super::subject::{take_database, take_indexed_table, take_one_table, take_tab
 use crate::cursor::{Cursor, Name, split_at_commas};
 use crate::ddl::statement::Statement;
 use crate::sql::{Token, tokens};
+use crate::sql_name::SqlName as _;
 
 /// An effect of a statement. Names include the database, if the text or a preceding USE has it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,7 +93,7 @@ impl Statement<'_> {
                 let same =
                     to.0.as_ref()
                         .zip(self.database.as_ref())
-                        .is_some_and(|(a, b)| a.eq_ignore_ascii_case(b));
+                        .is_some_and(|(a, b)| a.is_same_name(b));
                 same.then_some((from, to))
             }
             _ => None,

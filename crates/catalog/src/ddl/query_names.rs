@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use crate::cursor::Cursor;
 use crate::sql::{Token, backtick};
+use crate::sql_name::SqlName as _;
 
 /// The words that end the FROM clause of a query.
 const AFTER_FROM: [&str; 11] = [
@@ -173,7 +174,7 @@ impl QueryNames {
         let end = cursor.bytes_since(first).end;
         let has_alias = self.take_alias(cursor);
         let shadows_table = |common: &CommonTable| {
-            common.scope.contains(&first) && common.name.name.to_lowercase() == table.to_lowercase()
+            common.scope.contains(&first) && common.name.name.is_same_name(&table)
         };
         if database.is_none() && common_tables.iter().any(shadows_table) {
             self.local_names.push(LocalName { bytes, name: table });
@@ -236,24 +237,22 @@ impl QueryNames {
             .map(|local| &local.name)
             .chain(unaliased().map(|source| &source.table))
         {
-            spellings.entry(name.to_lowercase()).or_insert(name);
+            spellings.entry(name.folded()).or_insert(name);
         }
-        let spelling = |name: &str| spellings.get(&name.to_lowercase()).copied();
-        let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
+        let spelling = |name: &str| spellings.get(&name.folded()).copied();
         let database_of =
             |source: &Source| source.database.clone().unwrap_or_else(|| database.to_owned());
         let tables_named = |name: &str| {
-            unaliased().filter(|source| is_same(&source.table, name)).collect::<Vec<_>>()
+            unaliased().filter(|source| source.table.is_same_name(name)).collect::<Vec<_>>()
         };
         // Tables with the same name in different databases cannot share an alias. Their columns
         // must stay qualified with the database.
         let needs_database = |name: &str| {
             let tables = tables_named(name);
-            tables.windows(2).any(|pair| !is_same(&database_of(pair[0]), &database_of(pair[1])))
-                && self
-                    .qualifiers
-                    .iter()
-                    .any(|qualifier| qualifier.database.is_some() && is_same(&qualifier.name, name))
+            tables.windows(2).any(|pair| !database_of(pair[0]).is_same_name(&database_of(pair[1])))
+                && self.qualifiers.iter().any(|qualifier| {
+                    qualifier.database.is_some() && qualifier.name.is_same_name(name)
+                })
         };
 
         let mut edits = Vec::new();
@@ -267,7 +266,7 @@ impl QueryNames {
                 is_needed,
             });
             let is_used =
-                self.qualifiers.iter().any(|qualifier| is_same(&qualifier.name, &source.table));
+                self.qualifiers.iter().any(|qualifier| qualifier.name.is_same_name(&source.table));
             if let Some((place, alias)) = source.alias_offset.zip(spelling(&source.table))
                 && is_used
                 && alias != new_table
@@ -300,7 +299,8 @@ impl QueryNames {
                     Edit { bytes, text: full_name(&new_database, &new_table), is_needed }
                 }
                 Some(database) => {
-                    let is_alias = self.local_names.iter().any(|local| is_same(&local.name, name));
+                    let is_alias =
+                        self.local_names.iter().any(|local| local.name.is_same_name(name));
                     let is_exact =
                         tables_named(name).iter().all(|source| database_of(source) == *database);
                     Edit {

@@ -12,6 +12,7 @@ use super::text_table::{IndexKind, TableEditor};
 use crate::cursor::Cursor;
 use crate::ddl::{Name, Statement, StatementEffect, Subject};
 use crate::sql::{Token, tokens};
+use crate::sql_name::SqlName as _;
 use crate::{Database, Ddl, SchemaChange, Table, TableKind, TableRef};
 
 /// Derived tables, columns and indexes get ids above this one. TiDB's own ids are below it.
@@ -279,7 +280,7 @@ impl TextSchema {
         if database.is_some() || !is_target_qualified {
             return self.known_table(&(database.or_else(|| statement.database.clone()), table));
         }
-        let mut candidates = self.tables.keys().filter(|(_, name)| *name == table.to_lowercase());
+        let mut candidates = self.tables.keys().filter(|(_, name)| *name == table.folded());
         match (candidates.next(), candidates.next()) {
             (Some((database, _)), None) => self.known_table(&(Some(database.clone()), table)),
             _ => Err(format!("it does not name the database of {table}")),
@@ -321,14 +322,14 @@ impl TextSchema {
     }
 
     fn remove_database(&mut self, name: &str) -> Vec<TableRef> {
-        let name = name.to_lowercase();
+        let name = name.folded();
         let removed = self.tables.extract_if(|(database, _), _| *database == name);
         removed.filter_map(|(_, known)| Some(known.ok()?.table)).collect()
     }
 }
 
 fn key((database, table): &Name) -> Key {
-    (database.as_deref().unwrap_or_default().to_lowercase(), table.to_lowercase())
+    (database.as_deref().unwrap_or_default().folded(), table.folded())
 }
 
 fn key_of(table: &TableRef) -> Key {

@@ -3,6 +3,7 @@
 use crate::cursor::{Cursor, split_at_commas};
 use crate::ddl::text_column::{ColumnDefinition, parse_column, parse_default};
 use crate::sql::Token;
+use crate::sql_name::SqlName as _;
 use crate::{Column, Index, IndexColumn, Table, flag, tp};
 
 /// The first words of clauses that change neither columns, keys nor rows.
@@ -167,8 +168,7 @@ impl TableEditor<'_> {
         let primary = kind == IndexKind::Primary;
         // An unnamed index is named after its first column, with a number if that name is taken.
         let first = columns.first().map_or("expression_index", |column| &column.name);
-        let is_free =
-            |name: &String| !self.table.indexes.iter().any(|i| i.name.eq_ignore_ascii_case(name));
+        let is_free = |name: &String| !self.table.indexes.iter().any(|i| i.name.is_same_name(name));
         let mut names =
             [first.to_owned()].into_iter().chain((2..).map(|number| format!("{first}_{number}")));
         let name = if primary {
@@ -227,7 +227,7 @@ impl TableEditor<'_> {
         // TiDB drops only columns whose indexes have no other columns.
         self.table
             .indexes
-            .retain(|index| !index.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)));
+            .retain(|index| !index.columns.iter().any(|c| c.name.is_same_name(&name)));
         Ok(())
     }
 
@@ -243,7 +243,7 @@ impl TableEditor<'_> {
     /// might refer to that index, so this is an error.
     fn index_position(&self, name: &str) -> Result<Option<usize>, String> {
         let indexes = &self.table.indexes;
-        match indexes.iter().position(|index| index.name.eq_ignore_ascii_case(name)) {
+        match indexes.iter().position(|index| index.name.is_same_name(name)) {
             None if indexes.iter().any(|index| index.unique && !index.primary) => {
                 Err(format!("the table has no index {name}"))
             }
@@ -299,7 +299,7 @@ impl TableEditor<'_> {
         let offset = position(&self.table.columns, old)?;
         new.clone_into(&mut self.table.columns[offset].name);
         let parts = self.table.indexes.iter_mut().flat_map(|index| &mut index.columns);
-        for part in parts.filter(|part| part.name.eq_ignore_ascii_case(old)) {
+        for part in parts.filter(|part| part.name.is_same_name(old)) {
             new.clone_into(&mut part.name);
         }
         Ok(offset)
@@ -343,6 +343,6 @@ fn set_value_of_old_rows(column: &mut Column) -> Result<(), String> {
 }
 
 fn position(columns: &[Column], name: &str) -> Result<usize, String> {
-    let found = columns.iter().position(|column| column.name.eq_ignore_ascii_case(name));
+    let found = columns.iter().position(|column| column.name.is_same_name(name));
     found.ok_or_else(|| format!("the table has no column {name}"))
 }

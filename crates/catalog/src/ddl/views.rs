@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 
 use super::query_names::QueryNames;
 use crate::sql::{Token, tokens};
+use crate::sql_name::SqlName as _;
 use crate::{Table, TableKind, TableRef};
 
 /// The query that TiDB has stored for a view. It depends neither on a session's database nor on its
@@ -16,7 +17,7 @@ pub(crate) fn stored_query(view: &Table) -> Option<String> {
 }
 
 fn key(database: &str, table: &str) -> (String, String) {
-    (database.to_lowercase(), table.to_lowercase())
+    (database.folded(), table.folded())
 }
 
 /// Lists each reference of a query to a table or view, in lower case. Duplicates are kept.
@@ -42,9 +43,7 @@ pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) 
         sources.iter().filter(|other| *other == name).count()
     };
     let is_elsewhere = |(_, table): &(String, String)| {
-        stored
-            .iter()
-            .any(|(database, other)| other == table && *database != view.schema.to_lowercase())
+        stored.iter().any(|(database, other)| other == table && *database != view.schema.folded())
     };
     written.iter().any(|name| count(&stored, name) < count(&written, name) && is_elsewhere(name))
 }

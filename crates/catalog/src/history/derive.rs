@@ -10,6 +10,7 @@ use super::{SchemaHistory, Version, Versions};
 use crate::ddl_text::renames;
 use crate::meta::{Job, job_type, partition_ids};
 use crate::packed::PackedTable;
+use crate::sql_name::SqlName as _;
 use crate::{Table, TableKind};
 
 impl SchemaHistory {
@@ -155,7 +156,7 @@ impl SchemaHistory {
         });
         let target = |(at, id): (usize, &TableId)| {
             let table = self.table_at(*id, job.version)?;
-            let by_name = || renames.iter().rev().find(|r| r.to.eq_ignore_ascii_case(&table.name));
+            let by_name = || renames.iter().rev().find(|r| r.to.is_same_name(&table.name));
             let rename = if in_order { renames.get(at) } else { by_name() }?;
             match &rename.to_database {
                 Some(name) => named(name),
@@ -168,7 +169,7 @@ impl SchemaHistory {
     fn database_named(&self, name: &str, version: SchemaVersion) -> Option<i64> {
         let named = |id: &i64| {
             let database = self.database_before(*id, SchemaVersion(version.0.saturating_add(1)));
-            database.is_some_and(|d| d.name.eq_ignore_ascii_case(name))
+            database.is_some_and(|d| d.name.is_same_name(name))
         };
         self.databases.keys().copied().find(named)
     }
@@ -178,12 +179,12 @@ impl SchemaHistory {
         let Some(view) = self.table_at(TableId(job.table_id), job.version) else {
             return Vec::new();
         };
-        let namesakes = self.views.get(&view.name.to_ascii_lowercase()).into_iter().flatten();
+        let namesakes = self.views.get(&view.name.folded()).into_iter().flatten();
         let old = namesakes.copied().filter(|id| *id != view.id).find(|id| {
             self.table_entry_at(*id, SchemaVersion(job.version.0.saturating_sub(1))).is_some_and(
                 |before| {
                     let is_named = |t: &PackedTable| {
-                        t.kind == TableKind::View && t.name.eq_ignore_ascii_case(&view.name)
+                        t.kind == TableKind::View && t.name.is_same_name(&view.name)
                     };
                     before.parent_id == job.schema_id
                         && before.value.as_deref().is_some_and(is_named)

@@ -20,6 +20,7 @@ use self::compare::{SameContent, may_name_another_database};
 pub use self::compare::{object_key, precedes_start, same_object};
 use crate::meta::{Job, job_type, parse_database, partition_ids};
 use crate::packed::{PackedTable, unpack_json};
+use crate::sql_name::SqlName as _;
 use crate::{Database, Error, Table};
 use enforced_indexes::EnforcedHistory;
 
@@ -90,10 +91,7 @@ impl SchemaHistory {
                 if let Some(view) =
                     value.as_ref().filter(|table| table.kind == crate::TableKind::View)
                 {
-                    self.views
-                        .entry(view.name.to_ascii_lowercase())
-                        .or_default()
-                        .insert(TableId(object.id));
+                    self.views.entry(view.name.folded()).or_default().insert(TableId(object.id));
                 }
                 let mut new = new_version(value, &object);
                 let versions = self.tables.entry(TableId(object.id)).or_default();

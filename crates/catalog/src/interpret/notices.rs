@@ -5,6 +5,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause, TableId};
 use crate::interpret::Interpreter;
 use crate::interpret::remarks::{Remarks, SequenceValue, doubt_about};
 use crate::meta::{Job, Notice, is_being_imported, job_type};
+use crate::sql_name::SqlName as _;
 use crate::{TableKind, TableRef};
 
 const IMPORTED: &str = "the source has imported rows as files, which no binlog has";
@@ -68,8 +69,7 @@ impl Interpreter {
         let Some((database, name, value)) = crate::ddl_text::parse_setval(query) else { return };
         let named = self.state.iter().flat_map(|state| state.tables_named(&name));
         let mut sequences = named.filter(|table| table.table.kind == TableKind::Sequence);
-        let sequence =
-            sequences.find(|table| table.schema.to_lowercase() == database.to_lowercase());
+        let sequence = sequences.find(|table| table.schema.is_same_name(&database));
         drop(sequences);
         if let Some(sequence) = sequence.filter(|sequence| self.selection.includes(sequence)) {
             self.set_sequence(SequenceValue { sequence, value, commit_ts });

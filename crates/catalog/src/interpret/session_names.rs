@@ -14,6 +14,7 @@ use crate::ddl::{
     with_exact_strings,
 };
 use crate::sql::{Token, TokenKind, backtick, tokens};
+use crate::sql_name::SqlName as _;
 use crate::{Ddl, SchemaChange, Table, TableKind, TableRef, comment_tidb_clauses};
 
 /// Makes the text of a DDL independent of its session.
@@ -41,7 +42,7 @@ fn resolve_names(ddl: &mut Ddl, state: &State) {
         // TiDB finds a table in any letter case, but MySQL does not.
         let spelling = |database: &str, table: &str| {
             let mut named = state.tables_named(table);
-            match named.find(|found| found.schema.to_lowercase() == database.to_lowercase()) {
+            match named.find(|found| found.schema.is_same_name(database)) {
                 Some(found) => (found.schema.to_string(), found.table.name.clone()),
                 None => (database.to_owned(), table.to_owned()),
             }
@@ -100,7 +101,7 @@ fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     };
     let mut text = ddl.query.clone();
     for (place, table) in names.into_iter().rev() {
-        if !place.is_at_qualifier() && table.schema.to_lowercase() != ddl.schema.to_lowercase() {
+        if !place.is_at_qualifier() && !table.schema.is_same_name(&ddl.schema) {
             text.insert_str(place.peek()?.start, &format!("{}.", backtick(&table.schema)));
         }
     }

@@ -10,6 +10,7 @@ use crate::filter::SYSTEM_SCHEMAS;
 use crate::history::{Version, Versions};
 use crate::meta::MAX_GLOBAL_ID;
 use crate::packed::PackedTable;
+use crate::sql_name::SqlName as _;
 use crate::{Database, SchemaHistory, Table, TableRef};
 
 /// Where to apply rows that carry the id of a removed table.
@@ -154,9 +155,8 @@ impl State {
         name: &str,
     ) -> impl Iterator<Item = TableRef> + use<'a> {
         let hash = name_hash(name);
-        let name = name.to_lowercase();
-        self.look_up(&self.by_name, hash)
-            .filter(move |found| found.table.name.to_lowercase() == name)
+        let name = name.folded();
+        self.look_up(&self.by_name, hash).filter(move |found| found.table.name.folded() == name)
     }
 
     /// The last step of an index drop that was running on the table when the stream started.
@@ -226,7 +226,7 @@ impl State {
 
 fn name_hash(name: &str) -> i64 {
     let mut hasher = DefaultHasher::new();
-    name.to_lowercase().hash(&mut hasher);
+    name.folded().hash(&mut hasher);
     hasher.finish().cast_signed()
 }
 

@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::job_type;
 use super::json_keys::field;
 use super::parse::{canonical_json, parse_table};
+use crate::sql_name::SqlName as _;
 use crate::{Error, Index, Table};
 
 /// The unique indexes of a table that TiDB still enforces.
@@ -37,7 +38,7 @@ impl EnforcedIndexes {
     /// Whether the index is still enforced. Matches by id or by name, because changing a column's
     /// type changes the index's id, and renaming the index changes its name.
     pub(crate) fn contains(&self, index: &Index) -> bool {
-        self.unique.iter().any(|u| u.id == index.id || u.name.eq_ignore_ascii_case(&index.name))
+        self.unique.iter().any(|u| u.id == index.id || u.name.is_same_name(&index.name))
     }
 }
 

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::job_type;
 use super::parse::canonical_json;
 use crate::row::stored_bytes;
+use crate::sql_name::SqlName as _;
 use crate::{Error, TableFilter};
 
 /// The id of the column `job_meta` in `mysql.tidb_ddl_job`.
@@ -181,17 +182,16 @@ impl JobStep {
         if NOT_STARTED.contains(&self.state) {
             return false;
         }
-        let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         match self.job_type {
             job_type::ADD_INDEX => false,
             // These jobs name only one of their tables, so any table may be affected.
             job_type::RENAME_TABLES | job_type::EXCHANGE_TABLE_PARTITION => true,
-            _ if self.table_id == 0 => is_same(&self.schema_name, &table.schema),
+            _ if self.table_id == 0 => self.schema_name.is_same_name(&table.schema),
             _ if self.table_id == table.table.id.0 => true,
             // TRUNCATE gives the table another id than the job has.
             _ => {
-                is_same(&self.table_name, &table.table.name)
-                    && (self.schema_name.is_empty() || is_same(&self.schema_name, &table.schema))
+                self.table_name.is_same_name(&table.table.name)
+                    && (self.schema_name.is_empty() || self.schema_name.is_same_name(&table.schema))
             }
         }
     }

@@ -6,10 +6,11 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::json_types::PUBLIC;
+use crate::sql_name::SqlName as _;
 use crate::{Column, Database, Index, Table, tp};
 
 fn name(text: &str) -> Value {
-    json!({ "O": text, "L": text.to_lowercase() })
+    json!({ "O": text, "L": text.folded() })
 }
 
 fn state(public: bool) -> i64 {

@@ -3,6 +3,7 @@
 use binlog_types::{SchemaVersion, TableId};
 
 use super::Column;
+use crate::sql_name::SqlName as _;
 
 /// One column of an index.
 #[derive(Clone, Debug, PartialEq)]
@@ -143,7 +144,7 @@ impl Table {
 
     /// Finds a column by name, in any case.
     pub fn column(&self, name: &str) -> Option<&Column> {
-        self.columns.iter().find(|c| c.name.eq_ignore_ascii_case(name))
+        self.columns.iter().find(|c| c.name.is_same_name(name))
     }
 }
 

@@ -13,6 +13,7 @@ use super::text::{value_of_text, zero_value};
 use super::{NO_COLUMNS, ROW_ID, datum_of, value_of};
 use crate::codec::{CodecError, Datum, Reader};
 use crate::encode::Mutation;
+use crate::sql_name::SqlName as _;
 use crate::{Column, Error, Table, Value};
 
 /// Converts the stored rows of one version of a table.
@@ -104,7 +105,7 @@ impl RowConverter {
             .collect();
         let columns = all.iter().map(|column| {
             let replaces = |new: &&Column| {
-                new.public && new.id != column.id && new.name.eq_ignore_ascii_case(&column.name)
+                new.public && new.id != column.id && new.name.is_same_name(&column.name)
             };
             let mut encoded_id = Vec::new();
             Datum::Int(column.id).encode(&mut encoded_id);

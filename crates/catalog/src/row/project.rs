@@ -6,6 +6,7 @@ use binlog_types::Zone;
 
 use super::cast::{cast, is_compatible};
 use super::text::{value_of_text, zero_value};
+use crate::sql_name::SqlName as _;
 use crate::{Column, Error, Row, Table, Value, tp};
 
 /// Where a column of the new version gets its value.
@@ -46,9 +47,7 @@ impl Projection {
             let by_id = from.columns.iter().position(|c| c.id == column.id);
             let gone = |c: &Column| !to.columns.iter().any(|t| t.id == c.id && t.public);
             by_id.or_else(|| {
-                from.columns
-                    .iter()
-                    .position(|c| c.name.eq_ignore_ascii_case(&column.name) && gone(c))
+                from.columns.iter().position(|c| c.name.is_same_name(&column.name) && gone(c))
             })
         };
         let mut columns = Vec::with_capacity(to.columns.len());

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead as _};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
 
 use crate::backup::byte_source::PlainBytes;
@@ -56,7 +57,9 @@ impl CsvRows {
     /// Whether the values are names of the table's columns.
     fn is_header(&self, values: &[Option<Vec<u8>>]) -> bool {
         let is_column = |name: &[u8]| {
-            self.table_columns.iter().any(|column| column.as_bytes().eq_ignore_ascii_case(name))
+            self.table_columns
+                .iter()
+                .any(|column| column.is_same_name(&String::from_utf8_lossy(name)))
         };
         values.iter().all(|value| value.as_deref().is_some_and(is_column))
     }

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _};
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
 
 use crate::backup::byte_source::PlainBytes;
@@ -141,7 +141,7 @@ impl SqlRows {
         let (Some((name, end)), Some(values)) = (name, words.last()) else {
             return Err(invalid(format!("cannot find the table in {:?}", shorten(head))));
         };
-        if !name.eq_ignore_ascii_case(&self.table) {
+        if !name.is_same_name(&self.table) {
             return Err(invalid(format!(
                 "it has rows of table {name}, but belongs to table {}",
                 self.table

@@ -1,5 +1,6 @@
 //! Makes the text that a binlog file has for a DDL.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, SchemaChange, TableKind};
@@ -37,8 +38,7 @@ pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
     let drops_database =
         ddl.changes.iter().any(|change| matches!(change, SchemaChange::DropDatabase { .. }));
     // TiDB's job has the database name in lower case. Take the real spelling from the changes.
-    let is_default =
-        |(database, _): &(&str, &str)| database.to_lowercase() == ddl.schema.to_lowercase();
+    let is_default = |(database, _): &(&str, &str)| database.is_same_name(&ddl.schema);
     let (database, table) =
         ddl.changes.iter().map(names).find(is_default).unwrap_or((&ddl.schema, ""));
     let query = match ddl.job_type {

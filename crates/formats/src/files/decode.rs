@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{Name, Statement, StatementEffect, Subject};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{
     ChangeKind, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef,
     Transaction, tp,
@@ -56,13 +57,12 @@ impl Decoder {
     /// must not write them.
     fn track_generated_columns(&mut self, query: &str) {
         let statement = Statement::parse(query);
-        let lower = |(schema, table): &Name| {
-            (schema.clone().unwrap_or_default().to_lowercase(), table.to_lowercase())
-        };
+        let lower =
+            |(schema, table): &Name| (schema.clone().unwrap_or_default().folded(), table.folded());
         for effect in statement.effects() {
             match effect {
                 StatementEffect::DropDatabase(schema) => {
-                    self.generated.retain(|(known, _), _| *known != schema.to_lowercase());
+                    self.generated.retain(|(known, _), _| *known != schema.folded());
                 }
                 StatementEffect::CreateTable(name)
                 | StatementEffect::CreateViewOrSequence(name)
@@ -76,8 +76,7 @@ impl Decoder {
                 }
                 StatementEffect::ChangeColumns(name, columns) => {
                     if let Some(known) = self.generated.get_mut(&lower(&name)) {
-                        known
-                            .retain(|known| !columns.iter().any(|c| c.eq_ignore_ascii_case(known)));
+                        known.retain(|known| !columns.iter().any(|c| c.is_same_name(known)));
                     }
                 }
                 _ => {}
@@ -91,7 +90,7 @@ impl Decoder {
             && !(columns.is_empty() && copied.is_empty())
         {
             let known = self.generated.entry(lower(table)).or_default();
-            known.extend(columns.iter().map(|column| column.to_lowercase()).chain(copied));
+            known.extend(columns.iter().map(|column| column.folded()).chain(copied));
         }
         self.tables.clear();
     }
@@ -239,15 +238,12 @@ impl Decoder {
         let mut columns: Vec<Column> =
             entries.iter().enumerate().map(new_column).collect::<Result<_, String>>()?;
         // Our drainer flags generated columns. For the Go version, only earlier DDLs reveal them.
-        let generated = if has_details {
-            None
-        } else {
-            self.generated.get(&(schema.to_lowercase(), name.to_lowercase()))
-        };
+        let generated =
+            if has_details { None } else { self.generated.get(&(schema.folded(), name.folded())) };
         let mut key = Vec::new();
         for (column, pb) in columns.iter_mut().zip(entries) {
             if has_flag(pb, ColumnFlag::Generated)
-                || generated.is_some_and(|names| names.contains(&pb.name.to_lowercase()))
+                || generated.is_some_and(|names| names.contains(&pb.name.folded()))
             {
                 "(in the table's definition)".clone_into(&mut column.generated_expr);
             }

@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
 use binlog_types::CommitTs;
@@ -129,7 +130,7 @@ impl Packer {
 /// original name the new one.
 fn moved_from_default_database(ddl: &Ddl) -> Option<&TableRef> {
     let is_name = |token: &Token<'_>, name: &str| {
-        token.text.replace('`', "").to_lowercase() == name.replace('`', "").to_lowercase()
+        token.text.replace('`', "").folded() == name.replace('`', "").folded()
     };
     let is_qualified = |old: &TableRef| {
         tokens(&ddl.query).collect::<Vec<_>>().windows(3).any(|name| {

@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Index, IndexColumn, Table, TableRef, flag};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
@@ -86,13 +87,11 @@ fn column(offset: usize, info: &ColumnInfo) -> Result<Column, String> {
 }
 
 fn index(id: i64, key: &Key, columns: &[Column]) -> Result<Index, String> {
-    let part = |name: &String| match columns
-        .iter()
-        .position(|column| column.name.eq_ignore_ascii_case(name))
-    {
-        Some(offset) => Ok(IndexColumn { name: name.clone(), offset, prefix: None }),
-        None => Err(format!("key {} has the unknown column {name}", key.name())),
-    };
+    let part =
+        |name: &String| match columns.iter().position(|column| column.name.is_same_name(name)) {
+            Some(offset) => Ok(IndexColumn { name: name.clone(), offset, prefix: None }),
+            None => Err(format!("key {} has the unknown column {name}", key.name())),
+        };
     Ok(Index {
         id,
         name: key.name().to_owned(),

@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use binlog_catalog::internals::SqlName as _;
 use sqlparser::ast;
 use sqlparser::parser::Parser;
 
@@ -85,7 +86,7 @@ impl Reader<'_> {
             else {
                 return Err(not_mysql("WITH"));
             };
-            let name = self.convert_name(name)?.to_lowercase();
+            let name = self.convert_name(name)?.folded();
             if self.visible_ctes[outer_ctes..].iter().any(|other| other.name == name) {
                 return Err(SqlError::new(1066, format!("Not unique table/alias: '{name}'")));
             }

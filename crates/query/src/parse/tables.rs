@@ -1,5 +1,6 @@
 //! Converts sqlparser's FROM clauses, and tells CTEs from real tables.
 
+use binlog_catalog::internals::SqlName as _;
 use sqlparser::ast;
 
 use super::dialect::tokens_of;
@@ -117,7 +118,7 @@ impl Reader<'_> {
     }
 
     fn cte_named(&self, table: &TableName) -> Option<usize> {
-        let name = table.database.is_none().then(|| table.name.to_lowercase())?;
+        let name = table.database.is_none().then(|| table.name.folded())?;
         self.visible_ctes.iter().rfind(|cte| cte.name == name).map(|cte| cte.id)
     }
 

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use binlog_catalog::internals::SqlName as _;
+
 use crate::budget::Budget;
 use crate::result::{Type, collation};
 use crate::scalar::text::{Pattern, TextRules};
@@ -29,14 +31,14 @@ pub(super) enum Names {
 
 impl Names {
     pub(super) fn only(name: &str) -> Self {
-        Names::Listed([name.to_lowercase()].into())
+        Names::Listed([name.folded()].into())
     }
 
     pub(super) fn like(pattern: &str) -> Self {
         if pattern.len() > MAX_PATTERN_BYTES || !pattern.is_ascii() {
             return Names::All;
         }
-        Names::Like(pattern.to_lowercase())
+        Names::Like(pattern.folded())
     }
 
     /// Returns the values that have one of the names as their key.
@@ -95,7 +97,7 @@ impl<'a> ColumnName<'a> {
     }
 
     fn is(self, name: &str) -> bool {
-        self.name.eq_ignore_ascii_case(name)
+        self.name.is_same_name(name)
     }
 
     /// Whether its qualifier names one of the tables in `from`, not looking into subqueries.
@@ -122,9 +124,9 @@ impl<'a> Condition<'a> {
     fn of(expr: &'a Expr, database: Option<&str>) -> Option<Self> {
         let constant = |expr: &Expr| match expr {
             // Trailing spaces do not count in a comparison.
-            Expr::Literal(Literal::Text(text)) => Some(text.trim_end_matches(' ').to_lowercase()),
+            Expr::Literal(Literal::Text(text)) => Some(text.trim_end_matches(' ').folded()),
             Expr::Call { name, .. } if name == "database" || name == "schema" => {
-                database.map(str::to_lowercase)
+                database.map(str::folded)
             }
             _ => None,
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, OnceLock};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Table, TableRef};
 
 use super::column_type::result_type;
@@ -105,7 +106,7 @@ impl Schema {
     /// Adds a database, unless there is one with this name.
     pub fn add_database(&mut self, name: &str, collation: Collation) -> &mut Database {
         let new = || Database { name: name.to_owned(), collation, tables: BTreeMap::new() };
-        self.databases.entry(name.to_lowercase()).or_insert_with(new)
+        self.databases.entry(name.folded()).or_insert_with(new)
     }
 
     /// Adds a table after its database. The system databases take none.
@@ -124,12 +125,12 @@ impl Schema {
             definer,
             stored: OnceLock::new(),
         };
-        database.tables.insert(table.name.to_lowercase(), entry);
+        database.tables.insert(table.name.folded(), entry);
     }
 
     /// Finds a database.
     pub fn database(&self, name: &str) -> SqlResult<&Database> {
-        self.databases.get(&name.to_lowercase()).ok_or_else(|| SqlError::unknown_database(name))
+        self.databases.get(&name.folded()).ok_or_else(|| SqlError::unknown_database(name))
     }
 
     /// Returns the definition with which a table was added.
@@ -143,7 +144,7 @@ impl Schema {
     }
 
     pub(super) fn entry(&self, database: &str, table: &str) -> SqlResult<&Entry> {
-        self.database(database)?.tables.get(&table.to_lowercase()).ok_or_else(|| {
+        self.database(database)?.tables.get(&table.folded()).ok_or_else(|| {
             if !database.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
                 return SqlError::unknown_table(database, table);
             }

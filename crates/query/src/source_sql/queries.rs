@@ -1,5 +1,6 @@
 //! Writes queries, and gives their tables the names that they have in TiDB.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
 
 use crate::error::{SqlError, SqlResult};
@@ -31,7 +32,7 @@ pub fn write(
     let mut uses = Vec::new();
     for node in Node::Query(query).descendants() {
         if let Node::Table(TableExpr::Table { name, alias, .. }) = node {
-            let alias = alias.as_ref().unwrap_or(&name.name).to_lowercase();
+            let alias = alias.as_ref().unwrap_or(&name.name).folded();
             uses.push(TableUse { name: &name.name, alias, source: source_of(name)? });
         }
     }
@@ -197,7 +198,7 @@ impl Writer<'_> {
     pub(super) fn qualifier(&self, table: Option<&TableName>) -> SqlResult<String> {
         let Some(TableName { database, name }) = table else { return Ok(String::new()) };
         let Some(database) = database else { return Ok(backtick(name) + ".") };
-        let alias = name.to_lowercase();
+        let alias = name.folded();
         let mut candidates = self.uses.iter().filter(|used| used.alias == alias);
         let is_meant = |used: &TableUse<'_>| {
             let name = TableName { database: Some(database.clone()), name: used.name.to_owned() };

@@ -3,6 +3,8 @@
 use std::collections::HashSet;
 use std::slice::from_ref;
 
+use binlog_catalog::internals::SqlName as _;
+
 use super::binder::{Binder, Bound, Source};
 use super::scope::{Clause, Field, has_views};
 use crate::error::{SqlError, SqlResult};
@@ -89,7 +91,7 @@ impl Binder<'_> {
         let mut columns = Vec::new();
         for (index, Field { column, term, .. }) in bound.outputs.iter().enumerate() {
             let name = names.get(index).unwrap_or(&column.name).clone();
-            if !seen.insert(name.to_lowercase()) {
+            if !seen.insert(name.folded()) {
                 return Err(SqlError::new(1060, format!("Duplicate column name '{name}'")));
             }
             let ty = if is_view { term.ty } else { materialized(term) };
@@ -142,7 +144,7 @@ impl Binder<'_> {
             JoinCondition::Natural => {
                 let visible = |tables: &Tables| -> HashSet<String> {
                     let fields = tables.fields.iter().filter(|field| !field.is_shadowed);
-                    fields.map(|field| field.column.name.to_lowercase()).collect()
+                    fields.map(|field| field.column.name.folded()).collect()
                 };
                 let mut names = Vec::from_iter(&visible(&main) & &visible(&other));
                 names.sort();
@@ -183,8 +185,8 @@ impl Binder<'_> {
                 predicates::compare(self.call("=", from_ref(&left)), BinaryOp::Eq, &[right]);
             other.product.require(&equal?);
         }
-        let names = HashSet::<String>::from_iter(names.iter().map(|name| name.to_lowercase()));
-        let is_shared = |field: &Field| names.contains(&field.column.name.to_lowercase());
+        let names = HashSet::<String>::from_iter(names.iter().map(|name| name.folded()));
+        let is_shared = |field: &Field| names.contains(&field.column.name.folded());
         main.fields.sort_by_cached_key(|field| !is_shared(field));
         other.fields.iter_mut().for_each(|field| field.is_shadowed |= is_shared(field));
         Ok(())

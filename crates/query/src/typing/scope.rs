@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use binlog_catalog::internals::SqlName as _;
+
 use crate::budget::Footprint;
 use crate::error::{SqlError, SqlResult};
 use crate::plan::Aggregation;
@@ -34,8 +36,7 @@ impl Field {
 
     pub(super) fn is_named(&self, name: &str) -> bool {
         let own = &self.column.name;
-        own.eq_ignore_ascii_case(name)
-            || !own.is_ascii() && own.to_lowercase() == name.to_lowercase()
+        own.is_same_name(name)
     }
 
     /// Whether `table.*`, or `*` without a table, has this field.
@@ -43,7 +44,7 @@ impl Field {
         match table {
             None => !self.is_shadowed,
             Some(TableName { database: Some(database), name }) if has_views(database) => {
-                has_views(&self.database) && name.eq_ignore_ascii_case(&self.column.table)
+                has_views(&self.database) && name.is_same_name(&self.column.table)
             }
             Some(TableName { database, name }) => {
                 *name == self.column.table

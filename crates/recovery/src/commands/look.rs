@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, Event, Row, RowChange, Table, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes, RowKey, fold_text};
 use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, local_time};
@@ -75,8 +76,7 @@ impl FollowedKey {
         if self.column_names.is_empty() {
             return table.key_columns().filter(|columns| columns.len() == self.initial_key.len());
         }
-        let index =
-            |name: &String| table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name));
+        let index = |name: &String| table.columns.iter().position(|c| c.name.is_same_name(name));
         self.column_names.iter().map(index).collect()
     }
 

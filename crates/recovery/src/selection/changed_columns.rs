@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{ChangeKind, Column, RowChange, Table};
 
@@ -77,7 +78,7 @@ impl fmt::Display for ChangedColumns {
 }
 
 fn comparable(name: &str) -> String {
-    name.trim().to_lowercase()
+    name.trim().folded()
 }
 
 /// Returns the offsets of the columns that an update changes, in ascending order. An insert or a

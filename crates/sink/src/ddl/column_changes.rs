@@ -1,5 +1,6 @@
 //! Writes the changes of a table's columns as clauses of ALTER TABLE, in the MySQL dialect.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};
 use binlog_database::names::{backtick, mysql_table};
 
@@ -72,8 +73,8 @@ impl ColumnChanges<'_, '_> {
         let kept = &self.diff.kept;
         for (old, new) in kept {
             let is_needed = visible_columns(self.after)
-                .any(|other| other.id != new.id && other.name.eq_ignore_ascii_case(&old.name));
-            if !is_needed || old.name.eq_ignore_ascii_case(&new.name) {
+                .any(|other| other.id != new.id && other.name.is_same_name(&old.name));
+            if !is_needed || old.name.is_same_name(&new.name) {
                 continue;
             }
             let renamed = Column { name: format!("_binlog_rename_{}", new.id), ..(*new).clone() };

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use binlog_catalog::Table;
-use binlog_catalog::internals::{Cursor, Verb};
+use binlog_catalog::internals::{Cursor, SqlName as _, Verb};
 use binlog_catalog::sql::{Token, tokens};
 
 /// Returns `text` without the clauses that drop an index missing from `before`, the table before
@@ -68,9 +68,7 @@ fn drops_missing_index(tokens: &[Token<'_>], table: &Table) -> bool {
     }
     cursor.take("if exists");
     let name = cursor.take_name();
-    name.is_some_and(|name| {
-        !table.indexes.iter().any(|index| index.name.eq_ignore_ascii_case(&name))
-    })
+    name.is_some_and(|name| !table.indexes.iter().any(|index| index.name.is_same_name(&name)))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 //! such column, TiDB compares bytewise, while other servers use the default collation of the
 //! character set.
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Table, tp};
 
@@ -13,9 +13,9 @@ use binlog_catalog::{Column, Table, tp};
 pub(super) fn has_collated_column(table: &Table, column: &Column) -> bool {
     let quoted = tokens(&column.generated_expr).filter(|t| t.kind == TokenKind::QuotedName);
     let has_collation = |c: &Column| c.ty.is_text() || matches!(c.ty.tp, tp::ENUM | tp::SET);
-    quoted.filter_map(|token| token.name()).any(|name| {
-        table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name) && has_collation(c))
-    })
+    quoted
+        .filter_map(|token| token.name())
+        .any(|name| table.columns.iter().any(|c| c.name.is_same_name(&name) && has_collation(c)))
 }
 
 /// Returns the expression with a collation after each literal in a comparison.

@@ -1,5 +1,6 @@
 //! Compares the indexes of two versions of a table.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Index, Table, flag};
 
 use super::dialect::Dialect;
@@ -41,7 +42,7 @@ impl<'a> IndexDiff<'a> {
             };
             let old_position = unmatched
                 .iter()
-                .position(|old| is_unchanged(old) && old.name.eq_ignore_ascii_case(&index.name))
+                .position(|old| is_unchanged(old) && old.name.is_same_name(&index.name))
                 .or_else(|| {
                     unmatched.iter().position(|old| {
                         (old.id, old.primary) == (index.id, index.primary) && is_unchanged(old)

@@ -10,7 +10,7 @@
 
 pub(super) mod definition;
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
 use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
@@ -298,7 +298,7 @@ pub(super) fn exchanged_condition(
     let index = partitions
         .definitions()
         .iter()
-        .position(|d| d.name.original.eq_ignore_ascii_case(&partition_name))?;
+        .position(|d| d.name.original.is_same_name(&partition_name))?;
     partitions.partition_condition(&partitioned.table, index, syntax)
 }
 

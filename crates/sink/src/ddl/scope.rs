@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
 use binlog_database::DbKind;
 use binlog_types::RecordId;
@@ -84,12 +85,12 @@ impl DdlScope {
 
     /// Whether the DDL changes this table, or may read it.
     pub fn includes(&self, table: &TableRef) -> bool {
-        let schema = table.schema.to_lowercase();
+        let schema = table.schema.folded();
         let is_name = |(other, name): &(String, String)| {
-            other.to_lowercase() == schema && name.to_lowercase() == table.table.name.to_lowercase()
+            other.folded() == schema && name.is_same_name(&table.table.name)
         };
         self.everything
-            || self.schemas.iter().any(|other| other.to_lowercase() == schema)
+            || self.schemas.iter().any(|other| other.folded() == schema)
             || self.tables.iter().any(is_name)
     }
 
@@ -125,19 +126,18 @@ impl AppliedBefore {
             self.everything = self.everything.max(ddl);
         }
         for schema in &scope.schemas {
-            let last_ddl = self.schemas.entry(schema.to_lowercase()).or_default();
+            let last_ddl = self.schemas.entry(schema.folded()).or_default();
             *last_ddl = ddl.max(*last_ddl);
         }
         for (schema, table) in &scope.tables {
-            let last_ddl =
-                self.tables.entry((schema.to_lowercase(), table.to_lowercase())).or_default();
+            let last_ddl = self.tables.entry((schema.folded(), table.folded())).or_default();
             *last_ddl = ddl.max(*last_ddl);
         }
     }
 
     /// Whether a DDL later than `record` lists `table` by name in its scope.
     pub(crate) fn has_later_ddl_of(&self, table: &TableRef, record: RecordId) -> bool {
-        let name = (table.schema.to_lowercase(), table.table.name.to_lowercase());
+        let name = (table.schema.folded(), table.table.name.folded());
         self.tables.get(&name).is_some_and(|last_ddl| record < *last_ddl)
     }
 
@@ -149,11 +149,11 @@ impl AppliedBefore {
         if self.schemas.is_empty() && self.tables.is_empty() {
             return false;
         }
-        let schema = table.schema.to_lowercase();
+        let schema = table.schema.folded();
         if self.schemas.get(&schema).is_some_and(|last_ddl| record < *last_ddl) {
             return true;
         }
-        let name = (schema, table.table.name.to_lowercase());
+        let name = (schema, table.table.name.folded());
         self.tables.get(&name).is_some_and(|last_ddl| record < *last_ddl)
     }
 }

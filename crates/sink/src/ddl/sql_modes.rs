@@ -5,7 +5,7 @@
 //! need no mode: see [`binlog_catalog::ddl::with_exact_strings`].
 
 use binlog_catalog::ddl::strings_in;
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, tp};
 
@@ -68,13 +68,13 @@ fn texts_of(ddl: &Ddl, columns: &[&Column]) -> Vec<String> {
 /// Whether the DDL quotes an identifier with double quotes. `texts` are the strings in the
 /// resulting definitions.
 fn quotes_names(ddl: &Ddl, words: &[Token<'_>], texts: &[String]) -> bool {
-    let mut names = vec![ddl.schema.to_lowercase()];
+    let mut names = vec![ddl.schema.folded()];
     for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
         let columns = &table.table.columns;
         let indexes = &table.table.indexes;
         let parts = columns.iter().map(|c| &c.name).chain(indexes.iter().map(|i| &i.name));
-        names.extend(parts.chain([&table.table.name]).map(|name| name.to_lowercase()));
-        names.push(table.schema.to_lowercase());
+        names.extend(parts.chain([&table.table.name]).map(|name| name.folded()));
+        names.push(table.schema.folded());
     }
     // Only an identifier can follow these keywords.
     let needs_name = |word: &Token<'_>| {
@@ -88,6 +88,6 @@ fn quotes_names(ddl: &Ddl, words: &[Token<'_>], texts: &[String]) -> bool {
             return false;
         };
         let quoted = quoted.replace("\"\"", "\"");
-        needs_name(&pair[0]) || names.contains(&quoted.to_lowercase()) && !texts.contains(&quoted)
+        needs_name(&pair[0]) || names.contains(&quoted.folded()) && !texts.contains(&quoted)
     })
 }

@@ -7,6 +7,7 @@
 //!   values that are unique in the source are also unique in SQLite.
 //! - For an ALTER TABLE, the sink creates a new table and copies the rows into it.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, Ddl, Error, Index, Table, TableRef, TimeDefault, Value, tp};
 use binlog_database::literal::{push_hex_digits, sqlite_text};
@@ -313,7 +314,7 @@ fn plan_copy(
     let new_table = new_table.to_owned();
     let row_id = row_id(&before.table);
     let time_zone = ddl.zone.clone();
-    let old_columns = before.table.columns.iter().map(|c| c.name.to_lowercase()).collect();
+    let old_columns = before.table.columns.iter().map(|c| c.name.folded()).collect();
     Ok(TableCopy { old_table, old_columns, old_definition, new_table, columns, row_id, time_zone })
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Ddl, Index, Table};
 
 use super::changed_columns::changed_columns;
@@ -39,11 +40,11 @@ impl<'a> TableDiff<'a> {
         let renames = changed_columns(&ddl.query);
         let mut old_versions: HashMap<i64, &Column> = HashMap::new();
         for new in &added {
-            let by_name = dropped.iter().position(|old| old.name.eq_ignore_ascii_case(&new.name));
+            let by_name = dropped.iter().position(|old| old.name.is_same_name(&new.name));
             let by_text = || {
-                renames.iter().find(|(_, to)| to.eq_ignore_ascii_case(&new.name)).and_then(
-                    |(from, _)| dropped.iter().position(|old| old.name.eq_ignore_ascii_case(from)),
-                )
+                renames.iter().find(|(_, to)| to.is_same_name(&new.name)).and_then(|(from, _)| {
+                    dropped.iter().position(|old| old.name.is_same_name(from))
+                })
             };
             let by_job = || {
                 (ddl.job_type == MODIFY_COLUMN_JOB && dropped.len() == 1 && added.len() == 1)

@@ -1,6 +1,7 @@
 //! Finds the unique indexes that only the destination has. A REPLACE would delete rows through
 //! them unnoticed: see "Unique indexes of the destination" in docs/design/applying.md.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::partial_unique_indexes;
 use binlog_catalog::{Index, IndexColumn, Table};
 use binlog_database::describe::HIDDEN_KEY;
@@ -21,7 +22,7 @@ pub(crate) struct IndexPart {
 
 impl IndexPart {
     fn is_over(&self, name: &str) -> bool {
-        self.column.as_ref().is_some_and(|column| column.to_lowercase() == name.to_lowercase())
+        self.column.as_ref().is_some_and(|column| column.is_same_name(name))
     }
 }
 
@@ -56,7 +57,7 @@ impl UniqueIndex {
         index.columns.iter().all(|column| {
             let is_expression = source.columns.get(column.offset).is_none_or(|c| !c.is_visible());
             if is_expression {
-                return self.name.eq_ignore_ascii_case(&index.name);
+                return self.name.is_same_name(&index.name);
             }
             self.parts.iter().any(|part| {
                 part.is_over(&column.name)

@@ -8,6 +8,7 @@ mod aside;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
@@ -58,13 +59,6 @@ struct Entry {
     is_standing: bool,
 }
 
-fn is_same_name(a: &str, b: &str) -> bool {
-    if a.is_ascii() && b.is_ascii() {
-        return a.eq_ignore_ascii_case(b);
-    }
-    a.to_lowercase() == b.to_lowercase()
-}
-
 impl Entry {
     fn new(doubt: Doubt) -> Self {
         Entry {
@@ -89,7 +83,7 @@ impl Entry {
 
     /// Whether this is a doubt about the existing table with this [`Doubt::name`].
     fn is_doubt_about(&self, name: &str) -> bool {
-        self.dropped_table.is_none() && !self.is_standing && is_same_name(&self.doubt.name(), name)
+        self.dropped_table.is_none() && !self.is_standing && self.doubt.name().is_same_name(name)
     }
 
     /// Whether the entry puts an existing table in doubt now.
@@ -103,8 +97,8 @@ impl Entry {
 
     fn has_name(&self, database: &str, table: &str) -> bool {
         self.dropped_table.is_none()
-            && is_same_name(&self.doubt.table, table)
-            && is_same_name(&self.doubt.database, database)
+            && self.doubt.table.is_same_name(table)
+            && self.doubt.database.is_same_name(database)
     }
 
     fn is_duplicate_of(&self, other: &Entry) -> bool {
@@ -295,7 +289,7 @@ impl List {
 
     /// The current doubts that name a table, or cover it with [`Doubt::ANY`].
     pub(super) fn about(&self, database: &str, table: &str) -> Vec<Doubt> {
-        let covers = |pattern: &str, name| pattern == Doubt::ANY || is_same_name(pattern, name);
+        let covers = |pattern: &str, name| pattern == Doubt::ANY || pattern.is_same_name(name);
         let doubts = self.entries.iter().filter(|entry| entry.is_current()).map(|e| &e.doubt);
         doubts
             .filter(|doubt| covers(&doubt.table, table) && covers(&doubt.database, database))

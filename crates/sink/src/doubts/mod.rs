@@ -18,6 +18,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
 use binlog_database::Destination;
@@ -132,8 +133,7 @@ impl Doubts {
     /// Whether a doubt says that the table may have other rows than the source.
     pub(crate) fn may_lack_rows(&self, database: &str, table: &str) -> bool {
         let has_doubt = lock(&self.0.list).explains_missing_rows(database, table);
-        has_doubt
-            || lock(&self.0.pending_names).contains(&format!("{database}.{table}").to_lowercase())
+        has_doubt || lock(&self.0.pending_names).contains(&format!("{database}.{table}").folded())
     }
 
     /// Lets [`Doubts::may_lack_rows`] know the table names that a submitted DDL introduces. Later
@@ -156,7 +156,7 @@ impl Doubts {
                     .tables()
                     .into_iter()
                     .map(|table| format!("{}.{}", table.schema, table.table.name));
-                lock(&self.0.pending_names).extend(names.map(|name| name.to_lowercase()));
+                lock(&self.0.pending_names).extend(names.map(|name| name.folded()));
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Finds which names of tables a DDL takes, keeps and frees.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
 
 /// Returns a renamed table under its last name. One DDL may rename it several times.
@@ -29,7 +30,7 @@ pub(super) fn remaining(ddl: &Ddl) -> Vec<&TableRef> {
 
 /// The objects whose names are free after a DDL, as they were before it.
 pub(super) fn removed(ddl: &Ddl) -> Vec<&TableRef> {
-    let key = |table: &TableRef| [&*table.schema, &table.table.name].map(str::to_lowercase);
+    let key = |table: &TableRef| [&*table.schema, &table.table.name].map(str::folded);
     let taken: Vec<_> = remaining(ddl).into_iter().map(key).collect();
     let mut tables: Vec<&TableRef> = Vec::new();
     for table in ddl.changes.iter().flat_map(SchemaChange::tables) {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{IndexColumn, RowChange, TableRef};
 use binlog_database::literal::is_latin1;
 use binlog_formats::mysql_binlog::TableMap;
@@ -43,7 +44,7 @@ impl MappedTable {
             plain_columns: stored.map(|column| column.offset).collect(),
             ..TableDifferences::default()
         };
-        let name = (served.schema.to_lowercase(), table.name.to_lowercase());
+        let name = (served.schema.folded(), table.name.folded());
         MappedTable {
             source: source.clone(),
             layout: Layout::for_destination(&served, &differences),

@@ -1,6 +1,7 @@
 //! Carries the user's indexes and triggers over to a table that an ALTER TABLE has rebuilt, and
 //! finds the columns and constraints that cannot be carried over.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::tokens;
 use sqlx::AssertSqlSafe;
 use sqlx::sqlite::SqliteConnection;
@@ -40,7 +41,7 @@ impl OwnObjects {
 
     /// Names the user's columns and constraints, which the new table would lack.
     pub(super) fn lost_by(&self, copy: &TableCopy) -> Vec<String> {
-        let is_own = |name: &&String| !copy.old_columns.contains(&name.to_lowercase());
+        let is_own = |name: &&String| !copy.old_columns.contains(&name.folded());
         let mut lost: Vec<String> =
             self.columns.iter().filter(is_own).map(|name| format!("column `{name}`")).collect();
         // In SQLite, a backslash does not escape a quote.

@@ -3,7 +3,7 @@
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_database::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};
@@ -137,7 +137,7 @@ impl TableMapper {
             };
         };
         let is_same_key = key.columns.len() == added.columns.len()
-            && key.columns.iter().zip(&added.columns).all(|(a, b)| a.name.eq_ignore_ascii_case(b));
+            && key.columns.iter().zip(&added.columns).all(|(a, b)| a.name.is_same_name(b));
         Ok(if is_same_key {
             StatementOutcome::AlreadyDone(why)
         } else {
@@ -212,7 +212,7 @@ impl TableMapper {
         let databases =
             databases.map_err(|source| Error::Sink { position, source: source.into() })?;
         match databases.as_slice() {
-            [database] if !database.eq_ignore_ascii_case(&to_database) => Ok(Some(format!(
+            [database] if !database.is_same_name(&to_database) => Ok(Some(format!(
                 "RENAME TABLE {}.{} TO {}.{}",
                 backtick(database),
                 backtick(&from),

@@ -20,6 +20,7 @@ mod tests;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
 use binlog_database::{Destination, Session};
 use binlog_types::{CommitTs, StartTs};
@@ -137,7 +138,7 @@ impl TableMapper {
         }
         let destination_table = self.describe(file_table, commit_ts).await?;
         let index = |column: &Column| {
-            file_table.table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column.name))
+            file_table.table.columns.iter().position(|c| c.name.is_same_name(&column.name))
         };
         let columns = destination_table.table.columns.iter().map(index).collect();
         // Generated columns may be missing. For example, TiDB adds hidden ones for expression

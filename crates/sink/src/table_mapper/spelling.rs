@@ -2,7 +2,7 @@
 //! MariaDB on Linux do not.
 
 use binlog_catalog::ddl::{Statement, Subject, rename_databases};
-use binlog_catalog::internals::Verb;
+use binlog_catalog::internals::{SqlName as _, Verb};
 use binlog_catalog::sql::tokens;
 use binlog_database::names::backtick;
 use binlog_database::{Session, literal};
@@ -24,7 +24,7 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     let mut start = text.find(statement.text).unwrap_or(0);
     let mut seen = Vec::new();
     for (database, table) in tables.into_iter().skip(usize::from(is_creation)) {
-        let name = (database.unwrap_or_default(), table.to_lowercase());
+        let name = (database.unwrap_or_default(), table.folded());
         let sql = format!(
             "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND \
              LOWER(table_name) = {}",
@@ -52,6 +52,6 @@ async fn fetch_names(session: &mut Session, sql: &str) -> Result<Vec<String>, Er
 
 /// Returns the known name that differs from `name` only in case, unless `name` itself is known.
 fn other_spelling(known: &[String], name: &str) -> Option<String> {
-    let other = known.iter().find(|known| known.to_lowercase() == name.to_lowercase())?;
+    let other = known.iter().find(|known| known.is_same_name(name))?;
     known.iter().all(|known| known != name).then(|| other.clone())
 }

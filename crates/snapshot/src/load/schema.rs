@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::rename_databases;
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_database::Destination;
 use binlog_formats::backup::OtherObject;
@@ -42,7 +43,7 @@ impl<'a> SchemaWriter<'a> {
     ) -> Result<(), Error> {
         for database in &backup.files.databases {
             let new_name = renamed(self.new_name, &database.name);
-            if existing_databases.contains(&new_name.to_lowercase()) {
+            if existing_databases.contains(&new_name.folded()) {
                 continue;
             }
             let statement = match database.statement.as_str() {
@@ -54,12 +55,12 @@ impl<'a> SchemaWriter<'a> {
         let sequences = self.create_sequences(backup).await?;
         for table in &backup.files.tables {
             let target = format!("{}.{}", renamed(self.new_name, &table.database), table.name);
-            if existing_tables.contains(&target.to_lowercase()) {
+            if existing_tables.contains(&target.folded()) {
                 continue;
             }
             let name = format!("{}.{}", table.database, table.name);
             let (statement, missing) = without_missing_sequences(&table.statement, |name| {
-                sequences.contains(&name.to_lowercase())
+                sequences.contains(&name.folded())
             });
             for sequence in missing {
                 self.omit(format!(
@@ -102,7 +103,7 @@ impl<'a> SchemaWriter<'a> {
                         .await
                         .map_err(failed)?;
                 }
-                created.insert(object.name.to_lowercase());
+                created.insert(object.name.folded());
             }
         }
         Ok(created)

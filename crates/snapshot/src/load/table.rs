@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::{Destination, OwnTable, Session};
 use binlog_formats::backup::TableName;
 
@@ -150,13 +151,13 @@ impl LoadTable {
         databases: &[String],
     ) -> Result<BTreeSet<String>, Error> {
         let databases: BTreeSet<String> =
-            databases.iter().map(|database| database.to_lowercase()).collect();
+            databases.iter().map(|database| database.folded()).collect();
         let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE \
                    table_schema NOT IN ('information_schema', 'performance_schema')";
         let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
         let name = |row: Vec<Option<String>>| match row.as_slice() {
-            [Some(schema), Some(table)] if databases.contains(&schema.to_lowercase()) => {
-                Some(format!("{schema}.{table}").to_lowercase())
+            [Some(schema), Some(table)] if databases.contains(&schema.folded()) => {
+                Some(format!("{schema}.{table}").folded())
             }
             _ => None,
         };
@@ -167,7 +168,7 @@ impl LoadTable {
     pub(super) async fn databases(&mut self) -> Result<BTreeSet<String>, Error> {
         let sql = "SELECT schema_name FROM information_schema.schemata";
         let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
-        Ok(rows.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect())
+        Ok(rows.into_iter().flatten().flatten().map(|name| name.folded()).collect())
     }
 
     /// Returns the columns of a table.

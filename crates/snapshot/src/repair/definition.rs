@@ -1,6 +1,7 @@
 //! Reads what a repair must know of the destination's table.
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_database::names::sqlite_table_name;
 use binlog_database::{Error, Session, describe, literal};
@@ -88,7 +89,7 @@ impl ReplicaColumn {
     }
 
     pub(super) fn is_named(&self, name: &str) -> bool {
-        self.name.to_lowercase() == name.to_lowercase()
+        self.name.is_same_name(name)
     }
 
     /// The type without its arguments.

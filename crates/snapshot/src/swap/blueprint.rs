@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, Index, Table, TableRef};
 use binlog_database::names::{backtick, sqlite_table_name};
@@ -73,7 +74,7 @@ impl Definition {
     fn has_column(&self, other: &Definition, column: &Column) -> bool {
         let making = |of: &Definition, column: &Column| {
             let part = of.shown.find(Kind::Column, &column.name)?;
-            let expression = (!column.generated_expr.is_empty()).then(|| part.text.to_lowercase());
+            let expression = (!column.generated_expr.is_empty()).then(|| part.text.folded());
             Some((expression, part.has_word("auto_random")))
         };
         let found = self.table.column(&column.name);
@@ -84,7 +85,7 @@ impl Definition {
     /// and the letter case do not count.
     fn can_stand_for(&self, wanted: &Definition) -> bool {
         let key = |index: &Index| {
-            let parts = index.columns.iter().map(|part| (part.name.to_lowercase(), part.prefix));
+            let parts = index.columns.iter().map(|part| (part.name.folded(), part.prefix));
             (index.unique, parts.collect::<Vec<_>>())
         };
         let keys: Vec<_> = self.table.indexes.iter().map(key).collect();

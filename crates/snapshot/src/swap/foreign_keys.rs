@@ -1,5 +1,6 @@
 //! Finds the foreign keys from and to a table, and moves them to its copy.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_catalog::{Index, Table, flag};
 use binlog_database::{DbKind, Error, Grants, literal};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::error::SwapError;
 use super::names::TableName;
 use super::session::SwapSession;
-use super::shown::{Kind, Part, ShownTable, is_same_name};
+use super::shown::{Kind, Part, ShownTable};
 
 const NO_SUCH_COLUMN: u32 = 1091;
 const NEEDS_PRIVILEGE: u32 = 1227;
@@ -113,8 +114,8 @@ pub(super) async fn children(
     let sql = format!(
         "SELECT DISTINCT table_schema, table_name FROM information_schema.key_column_usage \
          WHERE LOWER(referenced_table_schema) = {} AND LOWER(referenced_table_name) = {}",
-        literal::text(&table.database.to_lowercase()),
-        literal::text(&table.name.to_lowercase())
+        literal::text(&table.database.folded()),
+        literal::text(&table.name.folded())
     );
     let mut children = Vec::new();
     for row in session.rows(&sql).await? {
@@ -213,7 +214,7 @@ pub(super) fn fits(columns: &[String], old: &Table, new: &Table) -> bool {
     let covers = |index: &&Index| {
         let mut pairs = index.columns.iter().zip(columns);
         index.columns.len() >= columns.len()
-            && pairs.all(|(part, name)| is_same_name(&part.name, name))
+            && pairs.all(|(part, name)| part.name.is_same_name(name))
     };
     // A unique index ranks above another index, and that above none.
     let best_index =

@@ -3,10 +3,9 @@
 use std::fmt;
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::names::mysql_table;
 use serde::{Deserialize, Serialize};
-
-use super::shown::is_same_name;
 
 /// A table of the destination. It displays with MySQL's quotes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +25,7 @@ impl TableName {
 
     /// Ignores the letter case, as some servers do.
     pub(super) fn matches(&self, other: &TableName) -> bool {
-        is_same_name(&self.database, &other.database) && is_same_name(&self.name, &other.name)
+        self.database.is_same_name(&other.database) && self.name.is_same_name(&other.name)
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,12 +50,8 @@ impl Part {
     /// Whether this index or constraint names `column`.
     pub(super) fn uses(&self, column: &str) -> bool {
         let inside = tokens(&self.text).skip_while(|token| !token.is_symbol('('));
-        inside.filter_map(|token| token.name()).any(|name| is_same_name(&name, column))
+        inside.filter_map(|token| token.name()).any(|name| name.is_same_name(column))
     }
-}
-
-pub(super) fn is_same_name(one: &str, other: &str) -> bool {
-    one.to_lowercase() == other.to_lowercase()
 }
 
 #[derive(Clone, Debug, Default)]
@@ -96,7 +93,7 @@ impl ShownTable {
     }
 
     pub(super) fn find(&self, kind: Kind, name: &str) -> Option<&Part> {
-        self.parts.iter().find(|part| part.kind == kind && is_same_name(&part.name, name))
+        self.parts.iter().find(|part| part.kind == kind && part.name.is_same_name(name))
     }
 
     pub(super) fn has_option(&self, word: &str) -> bool {

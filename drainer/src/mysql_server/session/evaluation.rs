@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_query::context::Context;
 use binlog_query::result::Relation;
 use binlog_query::schema::{Estimates, Lookup, Needs};
@@ -75,7 +76,7 @@ impl Evaluation {
         let made = RefCell::new(HashMap::<[String; 2], Arc<Relation>>::new());
         let table = |name: &TableName| {
             let database = name.database_or(self.database.as_deref())?;
-            let key = [database, &name.name].map(str::to_lowercase);
+            let key = [database, &name.name].map(str::folded);
             if let Some(relation) = made.borrow().get(&key) {
                 return Ok(Arc::clone(relation));
             }

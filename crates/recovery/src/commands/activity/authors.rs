@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::{Destination, MySqlDestination, Session, literal};
 use binlog_types::{RecordId, StartTs};
 
@@ -111,7 +112,7 @@ impl Search {
             self.verbs()
         );
         if let Some(table) = &self.table {
-            let name = literal::text(&table.to_lowercase());
+            let name = literal::text(&table.folded());
             sql += &format!(" AND INSTR(table_names, {name})");
         }
         sql + ";"

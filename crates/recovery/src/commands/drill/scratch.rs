@@ -3,6 +3,7 @@
 //! A drill saves the names of its databases before it creates them. If the drill is killed, the
 //! next drill drops exactly the saved databases.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::names::backtick;
 use binlog_database::{Destination, MAX_IDLE_SECONDS, Session};
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
@@ -48,8 +49,7 @@ impl Scratch {
             .await;
         let existing = existing.map_err(Error::own_table)?;
         let mut existing = existing.into_iter().flatten().flatten();
-        if let Some(name) =
-            existing.find(|found| names.iter().any(|name| name.eq_ignore_ascii_case(found)))
+        if let Some(name) = existing.find(|found| names.iter().any(|name| name.is_same_name(found)))
         {
             return Err(Error::Config(format!(
                 "the server already has a database {name}, and a drill drops its databases at the \

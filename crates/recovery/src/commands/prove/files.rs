@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, Column, Event, Row, RowChange, Table, TableFilter, TableRef};
 use binlog_database::Session;
 use binlog_types::{CommitTs, TableId};
@@ -220,8 +221,7 @@ fn map_columns(
     commit_ts: CommitTs,
 ) -> Arc<[Option<usize>]> {
     let index = |column: &Column| {
-        let index =
-            file_table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column.name))?;
+        let index = file_table.columns.iter().position(|c| c.name.is_same_name(&column.name))?;
         tracked.keeps_column(&column.name, commit_ts).then_some(index)
     };
     destination_table.table.table.columns.iter().map(index).collect()

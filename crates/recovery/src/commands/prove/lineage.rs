@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{Name as NameInStatement, Statement, StatementEffect};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, TableFilter};
 use binlog_formats::files::conventions::ddl_query;
 use binlog_types::CommitTs;
@@ -41,7 +42,7 @@ impl TrackedTable {
         !self
             .replaced_columns
             .iter()
-            .any(|(changed_at, name)| commit_ts < *changed_at && name.eq_ignore_ascii_case(column))
+            .any(|(changed_at, name)| commit_ts < *changed_at && name.is_same_name(column))
     }
 
     /// Whether the table's final key already identified its rows at `commit_ts`. `is_primary` says
@@ -68,7 +69,7 @@ pub(super) struct Lineage {
 }
 
 fn lowercase(name: &TableName) -> TableName {
-    (name.0.to_lowercase(), name.1.to_lowercase())
+    (name.0.folded(), name.1.folded())
 }
 
 impl Lineage {
@@ -167,7 +168,7 @@ impl Lineage {
             // `rename` has applied these already.
             StatementEffect::Rename { .. } | StatementEffect::CreateDatabase(_) => {}
             StatementEffect::DropDatabase(schema) => {
-                let is_in_schema = |name: &&TableName| name.0 == schema.to_lowercase();
+                let is_in_schema = |name: &&TableName| name.0 == schema.folded();
                 let names: Vec<TableName> =
                     self.numbers.keys().filter(is_in_schema).cloned().collect();
                 for name in names {
@@ -175,7 +176,7 @@ impl Lineage {
                 }
             }
             StatementEffect::RecoverDatabase(schema) => {
-                self.former_names.retain(|name, _| name.0 != schema.to_lowercase())
+                self.former_names.retain(|name, _| name.0 != schema.folded())
             }
             StatementEffect::CreateTable(name) | StatementEffect::Truncate(name) => {
                 self.add(

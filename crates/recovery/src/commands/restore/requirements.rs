@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, Transaction};
 use binlog_database::{Destination, Session};
 use binlog_snapshot::SCHEMA;
@@ -78,7 +79,7 @@ impl DestinationRequirements {
     ) -> Result<UnmetRequirements, Error> {
         let missing_tables = |existing: &BTreeSet<String>| {
             let missing = self.required_tables.iter().filter(|((schema, table), _)| {
-                let name = format!("{schema}.{table}").to_lowercase();
+                let name = format!("{schema}.{table}").folded();
                 !existing.contains(&name) && !loaded_tables.contains(&name)
             });
             let error = |((schema, table), commit_ts): (&(String, String), &CommitTs)| {
@@ -103,8 +104,7 @@ impl DestinationRequirements {
             "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables"
         };
         let rows = session.fetch_texts(sql).await.map_err(Error::own_table)?;
-        let existing =
-            rows.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
+        let existing = rows.into_iter().flatten().flatten().map(|name| name.folded()).collect();
         let mut notes = Vec::new();
         if !session.is_sqlite() {
             let rows = session.fetch_texts("SHOW GRANTS").await.map_err(Error::own_table)?;
@@ -149,8 +149,7 @@ fn privileges<'a>(grant: &'a str, schema: &str) -> Option<&'a str> {
     let (list, rest) = grant.strip_prefix("GRANT ")?.split_once(" ON ")?;
     let (object, _) = rest.split_once(" TO ")?;
     let pattern = object.trim_start_matches("TABLE ").strip_suffix(".*")?.trim_matches('`');
-    (pattern == "*" || matches_pattern(&pattern.to_lowercase(), &schema.to_lowercase()))
-        .then_some(list)
+    (pattern == "*" || matches_pattern(&pattern.folded(), &schema.folded())).then_some(list)
 }
 
 /// Whether a name matches a pattern with `%`, `_` and escapes, as LIKE does.

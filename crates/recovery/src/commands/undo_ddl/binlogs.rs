@@ -18,10 +18,6 @@ pub(super) fn name_of(table: &TableRef) -> TableName {
     (table.schema.to_string(), table.table.name.clone())
 }
 
-pub(super) fn is_same_name(one: &str, other: &str) -> bool {
-    one.to_lowercase() == other.to_lowercase()
-}
-
 /// Returns the settings that read the tables `names` without gaps. Without `through`, the range
 /// ends at the newest binlog.
 pub(super) fn range_of(

@@ -1,10 +1,9 @@
 //! Takes the output of SHOW CREATE TABLE apart. The undo repeats the server's own words, so that no
 //! attribute gets lost in a translation.
 
-use binlog_catalog::internals::Cursor;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 
-use super::binlogs::is_same_name;
 use super::server::unreadable;
 use crate::error::Error;
 
@@ -42,7 +41,7 @@ impl<'a> Definition<'a> {
         let (items, _) = start.and_then(|at| first_list(&self.tail[at..])).unwrap_or_default();
         let has_name = |item: &&str| {
             let found = tokens(item).nth(1).and_then(|word| word.name());
-            found.is_some_and(|found| is_same_name(&found, name))
+            found.is_some_and(|found| found.is_same_name(name))
         };
         items.into_iter().find(has_name).ok_or_else(|| unreadable(self.tail))
     }
@@ -86,7 +85,7 @@ fn first_list(text: &str) -> Option<(Vec<&str>, usize)> {
 
 fn is_named(part: &str, name: &str) -> bool {
     let first = tokens(part).next().and_then(|word| word.name());
-    first.is_some_and(|first| is_same_name(&first, name))
+    first.is_some_and(|first| first.is_same_name(name))
 }
 
 /// Splits the definition of a column into its name with its type, and its attributes.
@@ -107,7 +106,7 @@ fn used_columns(part: &str) -> Vec<Token<'_>> {
 }
 
 pub(super) fn uses_column(part: &str, name: &str) -> bool {
-    used_columns(part).iter().filter_map(Token::name).any(|used| is_same_name(&used, name))
+    used_columns(part).iter().filter_map(Token::name).any(|used| used.is_same_name(name))
 }
 
 /// Renames the columns that `part` uses. `None`: one of them has no name any more.

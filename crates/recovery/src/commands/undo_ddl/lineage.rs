@@ -5,12 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
 use binlog_sink::new_column_ids;
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 
-use super::binlogs::{TableName, is_same_name, name_of};
+use super::binlogs::{TableName, name_of};
 use super::damage::lost_partitions;
 use crate::commands::undo::undone_job;
 
@@ -114,7 +115,7 @@ impl Lineage {
     }
 
     pub(super) fn column(&self, old_name: &str) -> Option<&ColumnLineage> {
-        self.columns.iter().find(|column| is_same_name(&column.old.name, old_name))
+        self.columns.iter().find(|column| column.old.name.is_same_name(old_name))
     }
 
     /// Returns the name that a column has after the undo. `None`: a later DDL has dropped it.
@@ -136,7 +137,7 @@ impl Lineage {
     }
 
     pub(super) fn add_doubt(&mut self, doubt: &Doubt) {
-        let covers = |named: &str, name: &str| named == Doubt::ANY || is_same_name(named, name);
+        let covers = |named: &str, name: &str| named == Doubt::ANY || named.is_same_name(name);
         let is_named = |(schema, table): &TableName| {
             covers(&doubt.database, schema) && covers(&doubt.table, table)
         };
@@ -257,8 +258,8 @@ impl Lineage {
     }
 
     fn has_name_of(&self, other: &TableRef) -> bool {
-        is_same_name(&self.table.schema, &other.schema)
-            && is_same_name(&self.table.table.name, &other.table.name)
+        self.table.schema.is_same_name(&other.schema)
+            && self.table.table.name.is_same_name(&other.table.name)
     }
 
     fn set_table(&mut self, table: &TableRef) {

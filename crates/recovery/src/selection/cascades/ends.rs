@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
-use binlog_catalog::internals::{Cascade, QualifiedName};
+use binlog_catalog::internals::{Cascade, QualifiedName, SqlName as _};
 use binlog_catalog::{ChangeKind, Row, Table, TableRef, Value};
 use binlog_changes::equal_values::Equality;
 use binlog_types::CommitTs;
@@ -93,8 +93,8 @@ impl End {
     /// Returns `None` if the table lacks a column. TiDB cannot follow such a foreign key either.
     fn new(key: KeyNumber, columns: &[String], table: &Table) -> Option<Self> {
         let offset = |name: &String| {
-            let name = name.to_lowercase();
-            table.columns.iter().position(|column| column.name.to_lowercase() == name)
+            let name = name.folded();
+            table.columns.iter().position(|column| column.name.folded() == name)
         };
         Some(End { key, offsets: columns.iter().map(offset).collect::<Option<_>>()? })
     }

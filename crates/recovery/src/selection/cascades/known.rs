@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{Cascade, QualifiedName, reachable_cascades, related_tables};
+use binlog_catalog::internals::{
+    Cascade, QualifiedName, SqlName as _, reachable_cascades, related_tables,
+};
 use binlog_range::CheckedRange;
 use binlog_types::{CommitTs, Range};
 
@@ -65,8 +67,7 @@ impl Cascades {
         columns: &[String],
         during: Range,
     ) -> Vec<String> {
-        let is_updated =
-            |name: &String| columns.iter().any(|own| own.to_lowercase() == name.to_lowercase());
+        let is_updated = |name: &String| columns.iter().any(|own| own.is_same_name(name));
         let acting =
             self.all.iter().filter(|key| key.acts_on_update && key.period.overlaps(during));
         let first = acting.clone().filter(|key| {

@@ -21,6 +21,7 @@ mod fraction;
 mod parse;
 mod parse_operand;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, Row, Table};
 
 use compare::{compare, like};
@@ -99,7 +100,7 @@ impl ColumnReference {
         let columns = &table.columns;
         let table = format!("{schema}.{}", table.name);
         let column = self.name.clone();
-        let Some(index) = columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column)) else {
+        let Some(index) = columns.iter().position(|c| c.name.is_same_name(&column)) else {
             return Err(ConditionError::NoColumn { table, column });
         };
         if self.must_be_number && !arithmetic::is_numeric(&columns[index].ty) {

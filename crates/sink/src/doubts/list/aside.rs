@@ -3,10 +3,11 @@
 //! They decide whether the next row of a name is written. So they follow a DDL as soon as it has
 //! run, while other entries wait until all earlier events are durable.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-use super::{Entry, List, MAX_ENTRIES, is_same_name};
+use super::{Entry, List, MAX_ENTRIES};
 use crate::doubts::names;
 
 impl Entry {
@@ -38,7 +39,7 @@ impl Entry {
         }
         let drops_our_database = ddl.changes.iter().any(|change| {
             let SchemaChange::DropDatabase { database, .. } = change else { return false };
-            is_same_name(&database.name, &self.doubt.database)
+            database.name.is_same_name(&self.doubt.database)
         });
         if drops_our_database { Vec::new() } else { vec![self] }
     }

@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableKind, TableRef, doubt_about};
 use binlog_database::literal;
 use binlog_types::{CommitTs, DoubtCause};
@@ -43,9 +44,8 @@ struct TableColumns {
 impl TableColumns {
     fn of(table: &Table) -> Self {
         let visible = table.columns.iter().filter(|c| c.is_visible());
-        let is_writable = visible
-            .map(|c| (c.name.to_lowercase(), c.is_writable() || is_zoned(table, c)))
-            .collect();
+        let is_writable =
+            visible.map(|c| (c.name.folded(), c.is_writable() || is_zoned(table, c))).collect();
         TableColumns { is_writable, ..TableColumns::default() }
     }
 
@@ -164,8 +164,7 @@ impl DestinationColumns {
         let known = self.get_mut(table);
         let Some(columns) = known.filter(|columns| !columns.has_seen_rows) else { return };
         columns.has_seen_rows = true;
-        let is_computed =
-            |c: &&Column| columns.is_writable.get(&c.name.to_lowercase()) == Some(&false);
+        let is_computed = |c: &&Column| columns.is_writable.get(&c.name.folded()) == Some(&false);
         let zoned =
             table.table.columns.iter().filter(|c| is_zoned(&table.table, c)).filter(is_computed);
         let names: Vec<&str> = zoned.map(|column| column.name.as_str()).collect();
@@ -299,7 +298,7 @@ impl DestinationColumns {
         for (offset, column) in
             table.table.columns.iter().enumerate().filter(|(_, c)| c.is_writable())
         {
-            match columns.is_writable.get(&column.name.to_lowercase()) {
+            match columns.is_writable.get(&column.name.folded()) {
                 Some(true) => written += 1,
                 Some(false) => differences.unwritable_columns.push(offset),
                 None if self.skip_missing_columns => differences.unwritable_columns.push(offset),
@@ -310,7 +309,7 @@ impl DestinationColumns {
         for (offset, column) in
             table.table.columns.iter().enumerate().filter(|(_, c)| is_zoned(&table.table, c))
         {
-            if columns.is_writable.get(&column.name.to_lowercase()) == Some(&true) {
+            if columns.is_writable.get(&column.name.folded()) == Some(&true) {
                 differences.plain_columns.push(offset);
                 written += 1;
             }
@@ -340,7 +339,7 @@ async fn read_columns(
     let mut types: HashMap<String, DestinationType> = HashMap::new();
     for row in connection.fetch(&sql).await.map_err(&sink_error)? {
         let text = |index: usize| row.try_get_unchecked::<String, _>(index).map_err(&sink_error);
-        let column = text(0)?.to_lowercase();
+        let column = text(0)?.folded();
         let extra = text(1)?.to_uppercase();
         if binlog_database::describe::is_hidden_key(&column, &extra) {
             continue;
@@ -357,7 +356,7 @@ async fn read_columns(
     let mut missing = Vec::new();
     let mut too_small = Vec::new();
     for column in table.table.columns.iter().filter(|c| c.is_writable()) {
-        match types.get(&column.name.to_lowercase()) {
+        match types.get(&column.name.folded()) {
             None => missing.push(column.name.as_str()),
             Some(ty) if is_narrower(ty, column) => too_small.push(column.name.as_str()),
             Some(_) => {}

@@ -1,6 +1,7 @@
 //! Applies a DDL to a server. Records each finished statement, so that a later run can continue
 //! after a crash.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, doubt_about};
 use binlog_database::connection::Retries;
 use binlog_database::describe::HIDDEN_KEY;
@@ -229,7 +230,7 @@ impl DdlRun {
                     sql = &added.replace_hidden_key;
                     continue;
                 }
-                let lower_case = |name: &String| name.to_ascii_lowercase();
+                let lower_case = |name: &String| name.folded();
                 if !key_columns.iter().map(lower_case).eq(added.columns.iter().map(lower_case)) {
                     return Err(with_statement(error));
                 }

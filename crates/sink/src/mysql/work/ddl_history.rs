@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{SchemaChange, TableRef};
 use binlog_database::literal;
 use binlog_types::CommitTs;
@@ -44,7 +45,7 @@ impl MarkedDdl {
             let names: Vec<String> = change
                 .tables()
                 .into_iter()
-                .map(|table| literal::text(&part(table).to_lowercase()))
+                .map(|table| literal::text(&part(table).folded()))
                 .collect();
             names.join(", ")
         };

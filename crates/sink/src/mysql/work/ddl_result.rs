@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{strings_in, unquoted_text};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Index, SchemaChange, Table, TableKind, TableRef, tp};
 use binlog_database::literal;
@@ -92,10 +93,10 @@ impl Destination<'_> {
                 expression,
                 comment,
             };
-            found.insert(name.to_lowercase(), column);
+            found.insert(name.folded(), column);
         }
         for column in columns.iter().filter(|column| column.is_visible()) {
-            let Some(found) = found.get(&column.name.to_lowercase()) else {
+            let Some(found) = found.get(&column.name.folded()) else {
                 return Ok(Some(format!("lacks the column `{}`", column.name)));
             };
             if let Some(part) = found.differing_property(&self.table.table, column) {
@@ -133,12 +134,12 @@ impl Destination<'_> {
             self.read("statistics", ["index_name", "non_unique", "column_name"]).await?
         {
             if non_unique == "0" {
-                unique_keys.entry(index).or_default().insert(column.to_lowercase());
+                unique_keys.entry(index).or_default().insert(column.folded());
             }
         }
         let is_missing = |index: &&&Index| {
             let columns: BTreeSet<String> =
-                index.columns.iter().map(|part| part.name.to_lowercase()).collect();
+                index.columns.iter().map(|part| part.name.folded()).collect();
             !unique_keys.values().any(|found| *found == columns)
         };
         Ok(indexes
@@ -162,10 +163,10 @@ impl Destination<'_> {
             .read("partitions", ["partition_name", "partition_description", "partition_expression"])
             .await?;
         let found: HashMap<String, &[String; 3]> =
-            rows.iter().map(|row| (row[0].to_lowercase(), row)).collect();
+            rows.iter().map(|row| (row[0].folded(), row)).collect();
         for partition in partitions {
             let name = &partition.name;
-            let Some([_, values, expression]) = found.get(&name.to_lowercase()) else {
+            let Some([_, values, expression]) = found.get(&name.folded()) else {
                 return Ok(Some(format!("lacks the partition `{name}`")));
             };
             let has_expression = !partition.expression.is_empty();
@@ -261,7 +262,7 @@ fn normalized(expression: &str) -> Vec<String> {
         TokenKind::Text => Some(format!("'{}'", unquoted_text(token.text))),
         TokenKind::Symbol('(' | ')' | ',') => None,
         TokenKind::Word if token.text.starts_with('_') => None,
-        _ => Some(token.name().as_deref().unwrap_or(token.text).to_lowercase()),
+        _ => Some(token.name().as_deref().unwrap_or(token.text).folded()),
     };
     tokens(expression).filter_map(part).collect()
 }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::{DdlKind, Object, Verb};
+use binlog_catalog::internals::{DdlKind, Object, SqlName as _, Verb};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
 use binlog_types::{CommitTs, TableId};
 
@@ -111,14 +111,14 @@ impl ChangedTables {
         }
         match change {
             SchemaChange::CreateDatabase(database) => {
-                self.dropped_databases.remove(&database.name.to_lowercase());
-                self.created_databases.insert(database.name.to_lowercase());
+                self.dropped_databases.remove(&database.name.folded());
+                self.created_databases.insert(database.name.folded());
             }
             SchemaChange::DropDatabase { database, .. } => {
-                self.dropped_databases.insert(database.name.to_lowercase());
+                self.dropped_databases.insert(database.name.folded());
             }
             SchemaChange::AlterDatabase { after, .. } => {
-                self.altered_databases.insert(after.name.to_lowercase());
+                self.altered_databases.insert(after.name.folded());
             }
             SchemaChange::CreateTable(table) => self.add_table(table).is_created = true,
             SchemaChange::RenameTable { before: one, after: other }
@@ -142,13 +142,13 @@ impl ChangedTables {
         let drops = verb == Some(Verb::Drop) && !drops_index;
         match statement.subject {
             Subject::Database { name, drop: true } => {
-                self.emptied_databases.insert(name.to_lowercase());
+                self.emptied_databases.insert(name.folded());
             }
             Subject::Database { name, .. } if creates => {
-                self.created_databases.insert(name.to_lowercase());
+                self.created_databases.insert(name.folded());
             }
             Subject::Database { name, .. } => {
-                self.altered_databases.insert(name.to_lowercase());
+                self.altered_databases.insert(name.folded());
             }
             Subject::Tables(tables) => {
                 let full_name = |(database, table): &(Option<String>, String)| {

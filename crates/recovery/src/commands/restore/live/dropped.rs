@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::{Error, Session};
 use binlog_types::{CommitTs, TableId};
 
@@ -12,7 +13,7 @@ use binlog_types::{CommitTs, TableId};
 pub(super) type Name = (String, String);
 
 pub(super) fn name(database: &str, table: &str) -> Name {
-    (database.to_lowercase(), table.to_lowercase())
+    (database.folded(), table.folded())
 }
 
 /// What a TiDB has dropped and created since a moment, and what exists in it now.
@@ -52,7 +53,7 @@ impl Dropped {
             let creations = if by_br.is_some() { &mut dropped.made_by_br } else { &mut created };
             match kind.as_str() {
                 "drop schema" => {
-                    let database = database.to_lowercase();
+                    let database = database.folded();
                     dropped.made_by_br.retain(|(other, _)| *other != database);
                     dropped.databases.insert(database);
                 }
@@ -74,7 +75,7 @@ impl Dropped {
         let databases =
             session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await?;
         dropped.present_databases =
-            databases.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
+            databases.into_iter().flatten().flatten().map(|name| name.folded()).collect();
         dropped.present_tables = present_tables(session).await?;
         // A table's `create_time` cannot show its age, because TiDB sets it at every DDL.
         let is_old = |name: &&Name| !created.contains(*name) && !dropped.made_by_br.contains(*name);

@@ -31,6 +31,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
 use binlog_database::{Destination, Session};
 use binlog_range::{CheckedRange, Renames};
@@ -286,7 +287,7 @@ pub(crate) async fn read_tables(
     if session.is_sqlite() {
         let rows =
             session.fetch_texts("SELECT name FROM sqlite_master WHERE type = 'table'").await?;
-        let names = rows.into_iter().flatten().flatten().map(|name| name.to_lowercase());
+        let names = rows.into_iter().flatten().flatten().map(|name| name.folded());
         let is_selected = |name: &String| {
             name.split_once('.').is_some_and(|(schema, table)| filter.allows(schema, table))
         };

@@ -8,6 +8,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, ColumnType, Ddl, RowChange, SchemaChange, Table, TableRef};
 use binlog_changes::{TableVersion, TableVersions, VersionId};
 use binlog_types::CommitTs;
@@ -164,7 +165,7 @@ impl Sample {
 }
 
 fn columns(table: &Table) -> Vec<(String, ColumnType)> {
-    table.columns.iter().map(|column| (column.name.to_lowercase(), column.ty.clone())).collect()
+    table.columns.iter().map(|column| (column.name.folded(), column.ty.clone())).collect()
 }
 
 #[cfg(test)]

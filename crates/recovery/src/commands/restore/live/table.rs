@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Row, Value};
 use binlog_changes::TableVersion;
 use binlog_changes::codec::copy_value;
@@ -13,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 
 /// Returns `db.table` in lower case, for matching binlog tables with destination tables.
 pub(super) fn lowercase_name(schema: &str, table: &str) -> String {
-    sqlite_table_name(schema, table).to_lowercase()
+    sqlite_table_name(schema, table).folded()
 }
 
 /// The most states kept per row. Beyond that, states are dropped from the middle.

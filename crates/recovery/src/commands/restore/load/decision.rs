@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_formats::backup::TableName;
 use binlog_range::Renames;
 use binlog_snapshot::LoadTable;
@@ -46,7 +47,7 @@ impl TableToLoad {
 
     /// Returns `db.table` in lower case.
     pub(super) fn lowercase_name(&self) -> String {
-        format!("{}.{}", self.name.0, self.name.1).to_lowercase()
+        format!("{}.{}", self.name.0, self.name.1).folded()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Compares the columns in the database with those in the binlogs.
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::Session;
 
 use crate::error::Error;
@@ -16,8 +17,7 @@ pub(super) async fn check_columns(session: &mut Session, tables: &[TableRef]) ->
             .describe(schema, name)
             .await
             .map_err(|source| UndoError::Table { source: source.into() })?;
-        let is_known =
-            |name: &str| table.table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
+        let is_known = |name: &str| table.table.columns.iter().any(|c| c.name.is_same_name(name));
         let columns =
             found.iter().flat_map(|found| &found.columns).filter(|column| column.is_writable());
         let unknown: Vec<&str> =

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::Session;
 
 use crate::commands::undo::report::UndoReport;
@@ -37,7 +38,7 @@ fn note(foreign_key: &[Option<String>], tables: &BTreeMap<String, RowCounts>) ->
     let parent = format!("{parent_schema}.{parent}");
     // Some servers return names in lower case.
     let counts = |name: &str| {
-        tables.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, rows)| rows)
+        tables.iter().find(|(known, _)| known.is_same_name(name)).map(|(_, rows)| rows)
     };
     let loses_parents = counts(&parent).is_some_and(|rows| rows.deleted > 0);
     let gets_children = counts(&child).is_some_and(|rows| rows.inserted > 0);

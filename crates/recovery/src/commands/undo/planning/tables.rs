@@ -15,7 +15,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use binlog_catalog::accidents::deletes_data;
-use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, UndoMark};
+use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, SqlName as _, UndoMark};
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
 use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef, Transaction};
 use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
@@ -280,7 +280,7 @@ impl FollowedTables {
             followed.loss_reason.is_none()
                 && present.table.id != plain.table.id
                 && present.schema == *schema
-                && present.table.name.eq_ignore_ascii_case(name)
+                && present.table.name.is_same_name(name)
         };
         for followed in self.tables.values_mut().filter(is_plain) {
             let time = local_time(commit_ts.ts());

@@ -9,6 +9,7 @@ mod value_change;
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Index, Row, Table, Value};
 use binlog_changes::equal_values::{Equality, key_index};
@@ -162,5 +163,5 @@ fn inputs(table: &Table, column: &Column) -> BTreeSet<usize> {
 
 fn offset_of(table: &Table, word: &Token<'_>) -> Option<usize> {
     let name = word.name()?;
-    table.columns.iter().position(|column| column.name.eq_ignore_ascii_case(&name))
+    table.columns.iter().position(|column| column.name.is_same_name(&name))
 }

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::Column;
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::names::backtick;
 use binlog_snapshot::SnapshotReader;
 
 use super::follow::{Commits, follow, is_unwritten};
 use crate::commands::undo_ddl::batches::{BatchWork, for_each_batch};
-use crate::commands::undo_ddl::binlogs::is_same_name;
 use crate::commands::undo_ddl::join::{ColumnPair, Join, zero_value};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::{parse, text_rows};
@@ -98,7 +98,7 @@ impl Round {
             snapshot = Some(open_snapshot(run, table).await?);
         }
         let pair_of = |old: &Column| {
-            let pair = pairs.iter().find(|pair| is_same_name(&pair.side.name, &old.name));
+            let pair = pairs.iter().find(|pair| pair.side.name.is_same_name(&old.name));
             let gone = || Error::Config(format!("a DDL has dropped the column {}", old.name));
             pair.cloned().ok_or_else(gone)
         };

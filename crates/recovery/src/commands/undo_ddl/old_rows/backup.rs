@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::rename_databases;
-use binlog_catalog::internals::SCRATCH_PREFIX;
+use binlog_catalog::internals::{SCRATCH_PREFIX, SqlName as _};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind};
 use binlog_database::Destination;
 use binlog_database::names::backtick;
@@ -19,7 +19,7 @@ use crate::bookkeeping::own_tables::without_backslashes;
 use crate::commands::restore::load::restore_with_backup;
 use crate::commands::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 use crate::commands::restore::table::{RestoreTable, Stage as RestoreStage};
-use crate::commands::undo_ddl::binlogs::{Binlogs, TableName, is_same_name, name_of, range_of};
+use crate::commands::undo_ddl::binlogs::{Binlogs, TableName, name_of, range_of};
 use crate::commands::undo_ddl::journal::Stage;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::error::Error;
@@ -262,8 +262,7 @@ impl Past {
     fn check(&self, backup: &SelectedBackup) -> Result<(), Error> {
         let Some((schema, name)) = self.names.last() else { return Ok(()) };
         let mut tables = backup.files.tables.iter();
-        let is_there =
-            tables.any(|t| is_same_name(&t.database, schema) && is_same_name(&t.name, name));
+        let is_there = tables.any(|t| t.database.is_same_name(schema) && t.name.is_same_name(name));
         if self.is_required && !is_there {
             return Err(unusable(format!("it lacks the table {schema}.{name}")));
         }

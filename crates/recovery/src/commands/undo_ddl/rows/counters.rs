@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, TableKind, flag, tp};
 
-use crate::commands::undo_ddl::binlogs::is_same_name;
 use crate::commands::undo_ddl::damage::json_of;
 use crate::commands::undo_ddl::definition::Definition;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
@@ -123,7 +123,7 @@ fn extremes_queries(sequence: &TableUndo, tables: &[TableUndo]) -> Vec<String> {
         let mut names = tokens(&default).filter_map(|word| word.name());
         column.default_is_expr
             && column.ty.is_integer()
-            && names.any(|name| is_same_name(&name, &sequence.before.table.name))
+            && names.any(|name| name.is_same_name(&sequence.before.table.name))
     };
     let mut queries = Vec::new();
     for live in tables.iter().filter(|table| !table.is_blocked).map(|table| &table.lineage.table) {

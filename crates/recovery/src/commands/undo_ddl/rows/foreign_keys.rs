@@ -1,10 +1,10 @@
 //! Names the rows whose foreign keys point at a reused id, or at nothing.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::literal;
 use binlog_database::names::{backtick, mysql_table};
 
 use crate::advice::flashback::full_name;
-use crate::commands::undo_ddl::binlogs::is_same_name;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::{is_table, text_rows};
 use crate::error::Error;
@@ -47,7 +47,7 @@ impl ForeignKey {
     fn has_reused_id(&self, table: &TableUndo) -> Option<String> {
         let old_name = |reference: &Reference| {
             let mut columns = table.lineage.columns.iter().filter(|c| c.old.is_writable());
-            Some(&*columns.find(|c| is_same_name(&c.now.name, &reference.parent))?.old.name)
+            Some(&*columns.find(|c| c.now.name.is_same_name(&reference.parent))?.old.name)
         };
         let columns: Vec<&str> = self.columns.iter().map(old_name).collect::<Option<_>>()?;
         let has_old_parent = self.refers_to(&table.entry.side.quoted(), &columns);

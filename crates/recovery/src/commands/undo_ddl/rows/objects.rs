@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Database, SchemaChange, TableKind};
 
@@ -41,10 +42,10 @@ fn create_database(database: &Database) -> String {
 
 /// Puts sequences before tables, and each view after all that its definition names.
 pub(crate) fn sort_for_creation(tables: &mut [TableUndo]) {
-    let name_of = |table: &TableUndo| table.before.table.name.to_lowercase();
+    let name_of = |table: &TableUndo| table.before.table.name.folded();
     let views = tables.iter().filter(|table| table.before.table.kind == TableKind::View);
     let mut unranked: BTreeMap<String, String> =
-        views.map(|view| (name_of(view), view.entry.definition.to_lowercase())).collect();
+        views.map(|view| (name_of(view), view.entry.definition.folded())).collect();
     let mut ranks = BTreeMap::new();
     for table in tables.iter() {
         rank_view(name_of(table), &mut unranked, &mut ranks);

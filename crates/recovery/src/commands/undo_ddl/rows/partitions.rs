@@ -1,6 +1,7 @@
 //! Adds dropped partitions again, unless others have taken their names or their values.
 
 use binlog_catalog::Table;
+use binlog_catalog::internals::SqlName as _;
 use binlog_database::names::backtick;
 use serde_json::Value as Json;
 
@@ -23,11 +24,11 @@ struct Hole {
 }
 
 fn lowercase(names: &[String]) -> Vec<String> {
-    names.iter().map(|name| name.to_lowercase()).collect()
+    names.iter().map(|name| name.folded()).collect()
 }
 
 fn names_in(table: &Table) -> Vec<String> {
-    partitions_of(table).iter().map(|partition| partition.name.to_lowercase()).collect()
+    partitions_of(table).iter().map(|partition| partition.name.folded()).collect()
 }
 
 async fn live_names(run: &mut Run<'_>, table: &TableUndo) -> Result<Vec<String>, Error> {

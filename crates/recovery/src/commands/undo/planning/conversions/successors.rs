@@ -1,5 +1,6 @@
 //! Finds the columns of a table again in its next definition.
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Ddl, Table};
 use binlog_sink::new_column_ids;
 
@@ -11,7 +12,7 @@ pub(crate) fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Opt
     let is_new = |next: &Column| old.columns.iter().all(|column| column.id != next.id);
     let successor = |column: &Column| {
         let id = new_ids.get(&column.id).copied().unwrap_or(column.id);
-        let has_name = |next: &Column| next.name.eq_ignore_ascii_case(&column.name);
+        let has_name = |next: &Column| next.name.is_same_name(&column.name);
         let by_name = || new.columns.iter().position(|next| has_name(next) && is_new(next));
         new.columns.iter().position(|next| next.id == id).or_else(by_name)
     };
