@@ -190,6 +190,22 @@ impl<'a> Cursor<'a> {
         Some((Some(first), self.take_name()?))
     }
 
+    /// Takes `[[DATABASE.]TABLE.]COLUMN`, and returns the column. No string can stand in its place, so
+    /// double quotes are those of `ANSI_QUOTES`.
+    pub fn take_column(&mut self) -> Option<String> {
+        loop {
+            let token = self.peek()?;
+            let name = match token.text.strip_prefix('"') {
+                Some(rest) => rest.strip_suffix('"')?.replace("\"\"", "\""),
+                None => token.name()?,
+            };
+            self.skip(1);
+            if !self.take(".") {
+                return Some(name);
+            }
+        }
+    }
+
     /// Takes `CHARACTER SET name` or `CHARSET = name`, and returns the name.
     pub(crate) fn take_charset(&mut self) -> Option<String> {
         if !self.take_any(&["character", "charset"]) {

@@ -7,6 +7,7 @@ pub use crate::captured::{Coverage, Held, Hole, ListInUse};
 pub use crate::cascades::{
     Cascade, QualifiedName, cascades_in, reachable_cascades, related_tables,
 };
+pub use crate::column_pairs::{new_column_ids, unpaired_column};
 pub use crate::cursor::Cursor;
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;

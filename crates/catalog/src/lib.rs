@@ -14,6 +14,7 @@ pub mod accidents;
 mod captured;
 mod cascades;
 pub mod codec;
+mod column_pairs;
 mod cursor;
 #[doc(hidden)]
 pub mod ddl;

@@ -63,7 +63,6 @@ pub use binlog_database::{Destination, MySqlDestination};
 pub use checkpoint::checkpoint_of_row;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;
-pub use ddl::table_diff::new_column_ids;
 pub use doubts::Doubts;
 pub use error::{Error, ErrorLocation};
 pub use files::FileDestination;

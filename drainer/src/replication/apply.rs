@@ -270,7 +270,9 @@ impl Applier {
         doubts.extend(
             self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned(),
         );
-        let checked = doubt_guard::check(&mut self.queue.sink, doubts, events, settings).await;
+        let numbering = self.context.binlog_tail.borrow().numbering;
+        let checked =
+            doubt_guard::check(&mut self.queue.sink, doubts, events, settings, numbering).await;
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 

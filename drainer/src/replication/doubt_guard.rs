@@ -2,7 +2,7 @@
 //! clients.
 
 use binlog_catalog::Event;
-use binlog_sink::mysql_binlog::doubts_about_replicas;
+use binlog_sink::mysql_binlog::{Numbering, doubts_about_replicas};
 use binlog_sink::{Doubts, Sink};
 use binlog_types::{Doubt, DoubtCause};
 
@@ -22,9 +22,13 @@ pub(crate) async fn check(
     mut found: Vec<Doubt>,
     events: &[Event],
     settings: &BinlogSettings,
+    numbering: Option<Numbering>,
 ) -> Result<Option<Doubt>, binlog_sink::Error> {
     for event in events {
         if let Event::Ddl(ddl) = event {
+            if numbering.is_some_and(|numbering| numbering.has_misread(ddl)) {
+                sink.add_break(ddl.commit_ts, "a renamed column".to_owned()).await?;
+            }
             let of_ddl = Doubts::default();
             of_ddl.follow(ddl);
             found.extend(of_ddl.list());

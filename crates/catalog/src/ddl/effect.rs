@@ -147,9 +147,9 @@ fn generated_column(part: &[Token<'_>]) -> Option<String> {
         cursor.skip_if_exists();
     }
     if has_old_name {
-        cursor.take_name()?;
+        cursor.take_column()?;
     }
-    if has_generation_clause(part) { cursor.take_name() } else { None }
+    if has_generation_clause(part) { cursor.take_column() } else { None }
 }
 
 /// Whether a column's definition has `AS (` outside of brackets.
@@ -249,11 +249,11 @@ fn alter_effects(table: &Name, part: &[Token<'_>]) -> Vec<StatementEffect> {
     if cursor.take_any(&["change", "modify"]) {
         cursor.take("column");
         cursor.skip_if_exists();
-        return column(cursor.take_name());
+        return column(cursor.take_column());
     }
     if cursor.take("rename") {
         if cursor.take("column") {
-            return column(cursor.take_name());
+            return column(cursor.take_column());
         }
         if cursor.take_any(&["index", "key"]) {
             return Vec::new();
@@ -292,7 +292,7 @@ fn alter_effects(table: &Name, part: &[Token<'_>]) -> Vec<StatementEffect> {
     }
     cursor.take("column");
     cursor.skip_if_exists();
-    column(cursor.take_name())
+    column(cursor.take_column())
 }
 
 #[cfg(test)]

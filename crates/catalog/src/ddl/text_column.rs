@@ -23,7 +23,7 @@ pub(crate) fn parse_column(
     sql: &str,
     charset: &str,
 ) -> Result<ColumnDefinition, String> {
-    let name = cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?;
+    let name = cursor.take_column().ok_or_else(|| cursor.unexpected_token_error())?;
     let column =
         Column { name, ty: parse_type(cursor, charset)?, public: true, ..Column::default() };
     let mut definition = ColumnDefinition { column, ..ColumnDefinition::default() };
@@ -129,7 +129,7 @@ fn parse_option(
     } else if cursor.take("first") {
         definition.is_first = true;
     } else if cursor.take("after") {
-        definition.after = Some(cursor.take_name()?);
+        definition.after = Some(cursor.take_column()?);
     } else if cursor.take("references") {
         cursor.take_until(|word| word.is_word("first") || word.is_word("after"));
     } else if cursor.take_any(&[

@@ -95,7 +95,7 @@ impl TableEditor<'_> {
         } else if cursor.take("change") {
             cursor.take("column");
             cursor.skip_if_exists();
-            let old_name = cursor.take_name();
+            let old_name = cursor.take_column();
             self.change_column(cursor, old_name)
         } else if cursor.take("rename") {
             self.rename(cursor)
@@ -218,7 +218,7 @@ impl TableEditor<'_> {
         let is_index = cursor.take_any(&["index", "key"]);
         cursor.take("column");
         cursor.skip_if_exists();
-        let name = cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?;
+        let name = cursor.take_column().ok_or_else(|| cursor.unexpected_token_error())?;
         if is_index {
             return self.drop_index(&name);
         }
@@ -312,7 +312,7 @@ impl TableEditor<'_> {
         cursor.take("column");
         let offset = position(
             &self.table.columns,
-            &cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?,
+            &cursor.take_column().ok_or_else(|| cursor.unexpected_token_error())?,
         )?;
         let column = &mut self.table.columns[offset];
         column.default = None;

@@ -12,8 +12,8 @@ use super::image::Image;
 use super::text::{value_of_text, zero_value};
 use super::{NO_COLUMNS, ROW_ID, datum_of, value_of};
 use crate::codec::{CodecError, Datum, Reader};
+use crate::column_pairs::new_column_ids;
 use crate::encode::Mutation;
-use crate::sql_name::SqlName as _;
 use crate::{Column, Error, Table, Value};
 
 /// Converts the stored rows of one version of a table.
@@ -103,10 +103,10 @@ impl RowConverter {
             .flat_map(|index| &index.columns)
             .filter_map(|part| table.columns.get(part.offset))
             .collect();
+        let new_ids =
+            before_ddl.map(|before| new_column_ids(before, table, None)).unwrap_or_default();
         let columns = all.iter().map(|column| {
-            let replaces = |new: &&Column| {
-                new.public && new.id != column.id && new.name.is_same_name(&column.name)
-            };
+            let replaces = |new: &&Column| new_ids.get(&column.id) == Some(&new.id);
             let mut encoded_id = Vec::new();
             Datum::Int(column.id).encode(&mut encoded_id);
             StoredColumn {

@@ -6,7 +6,7 @@ use binlog_types::Zone;
 
 use super::cast::{cast, is_compatible};
 use super::text::{value_of_text, zero_value};
-use crate::sql_name::SqlName as _;
+use crate::column_pairs::new_column_ids;
 use crate::{Column, Error, Row, Table, Value, tp};
 
 /// Where a column of the new version gets its value.
@@ -43,11 +43,11 @@ impl Projection {
     /// # Errors
     /// When the default of an added column does not fit its type.
     pub fn new(from: Arc<Table>, to: Arc<Table>) -> Result<Self, Error> {
+        let new_ids = new_column_ids(&from, &to, None);
         let old_offset = |column: &Column| {
-            let by_id = from.columns.iter().position(|c| c.id == column.id);
-            let gone = |c: &Column| !to.columns.iter().any(|t| t.id == c.id && t.public);
+            let by_id = from.columns.iter().position(|old| old.id == column.id);
             by_id.or_else(|| {
-                from.columns.iter().position(|c| c.name.is_same_name(&column.name) && gone(c))
+                from.columns.iter().position(|old| new_ids.get(&old.id) == Some(&column.id))
             })
         };
         let mut columns = Vec::with_capacity(to.columns.len());

@@ -13,6 +13,7 @@ use super::create::{describe_table, index_definition, table_options};
 use super::dialect::Dialect;
 use super::hidden_key;
 use super::index_diff::IndexDiff;
+use super::innodb_limits::RowLayout;
 use super::statement::PlannedSql;
 use super::supported_parts::supported_indexes;
 use super::table_diff::TableDiff;
@@ -58,6 +59,8 @@ pub(super) fn alter_table(
         schema: &before.schema,
         before: old,
         after: new,
+        old_layout: RowLayout::of(dialect, old),
+        new_layout: RowLayout::of(dialect, new),
         label: &label,
         warnings,
         clauses,

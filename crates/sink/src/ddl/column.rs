@@ -290,7 +290,7 @@ pub(super) fn type_text(
         tp::JSON => "JSON".to_owned(),
         tp::ENUM => with_values("ENUM"),
         tp::SET => with_values("SET"),
-        tp::VARCHAR | tp::VAR_STRING if adjustments.becomes_text => {
+        tp::VARCHAR | tp::VAR_STRING | tp::STRING if adjustments.becomes_text => {
             let text = match (is_binary, needs_medium_text(column)) {
                 (true, false) => "BLOB",
                 (true, true) => "MEDIUMBLOB",

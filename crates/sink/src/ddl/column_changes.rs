@@ -7,7 +7,8 @@ use binlog_database::names::{backtick, mysql_table};
 use super::column::{DefaultFor, column_definition, ddl_time};
 use super::conversion::{Conversion, ConversionStep, conversion};
 use super::dialect::Dialect;
-use super::innodb_limits::Adjustments;
+use super::innodb_limits::{Adjustments, RowLayout};
+use super::numbering::Numbering;
 use super::statement::PlannedSql;
 use super::supported_parts::visible_columns;
 use super::table_diff::TableDiff;
@@ -22,6 +23,8 @@ pub(super) struct ColumnChanges<'a, 'n> {
     pub(super) schema: &'a str,
     pub(super) before: &'a Table,
     pub(super) after: &'a Table,
+    pub(super) old_layout: RowLayout,
+    pub(super) new_layout: RowLayout,
     pub(super) label: &'a str,
     pub(super) warnings: &'n mut WarnOnce,
     pub(super) clauses: Vec<PlannedSql>,
@@ -42,6 +45,7 @@ impl ColumnChanges<'_, '_> {
             .map(|(old, new)| Column { name: old.name.clone(), ..(*new).clone() })
             .collect();
         self.free_taken_names(&mut present);
+        self.make_room(&present);
         let mut previous: Option<&str> = None;
         for (new_index, column) in visible_columns(self.after).enumerate() {
             let position = match previous {
@@ -65,6 +69,24 @@ impl ColumnChanges<'_, '_> {
             }
             present.insert(new_index.min(present.len()), column.clone());
             previous = Some(&column.name);
+        }
+    }
+
+    /// Turns unchanged columns into TEXT before others are added or grow, because the row must fit
+    /// after each clause.
+    fn make_room(&mut self, present: &[Column]) {
+        if self.dialect.numbering < Numbering::EXACT_COLUMNS || self.dialect.is_tidb() {
+            return;
+        }
+        for column in present {
+            if self.new_layout.is_text(column)
+                && let Some(old) = self.diff.old_version(column)
+                && !self.old_layout.is_text(old)
+                && old.ty == column.ty
+            {
+                let definition = self.definition(column, DefaultFor::NewRows);
+                self.clauses.push(format!("MODIFY COLUMN {definition}").into());
+            }
         }
     }
 
@@ -133,6 +155,12 @@ impl ColumnChanges<'_, '_> {
         }
         for step in after {
             self.add_conversion_step(step, &column.name, old, is_timestamp);
+        }
+        let becomes_char =
+            column.ty.tp == tp::STRING && old.is_some_and(|old| old.ty.tp != tp::STRING);
+        if becomes_char && self.new_layout.is_text(column) {
+            let name = backtick(&column.name);
+            self.update_rows(&name, &format!("RTRIM({name})"), &format!("{name} LIKE '% '"));
         }
     }
 
@@ -242,7 +270,7 @@ impl ColumnChanges<'_, '_> {
     fn is_changed(&mut self, old: Option<&Column>, new: &Column) -> bool {
         let Some(old) = old else { return true };
         let renamed = Column { name: new.name.clone(), ..old.clone() };
-        let adjustments = Adjustments::new(self.dialect, self.before, old);
+        let adjustments = Adjustments::in_layout(self.dialect, self.before, &self.old_layout, old);
         let before = column_definition(
             self.dialect,
             &renamed,
@@ -261,7 +289,8 @@ impl ColumnChanges<'_, '_> {
     }
 
     fn definition(&mut self, column: &Column, default: DefaultFor) -> String {
-        let adjustments = Adjustments::new(self.dialect, self.after, column);
+        let adjustments =
+            Adjustments::in_layout(self.dialect, self.after, &self.new_layout, column);
         column_definition(self.dialect, column, self.label, adjustments, default, self.warnings)
     }
 }

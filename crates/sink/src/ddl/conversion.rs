@@ -102,8 +102,15 @@ pub(super) fn conversion(dialect: &Dialect, old: &ColumnType, new: &ColumnType) 
     let is_float = matches!(old.tp, tp::FLOAT | tp::DOUBLE);
     let plain =
         WITHOUT_EXPONENT.replace("{digits}", FLOAT_DIGITS).replace("{exponent}", FLOAT_EXPONENT);
-    let after =
-        if new.is_text() && is_float { vec![rows(&plain, HAS_EXPONENT)] } else { Vec::new() };
+    let loses_digits = is_float && new.tp == old.tp && (0..old.decimal).contains(&new.decimal);
+    let after = if new.is_text() && is_float {
+        vec![rows(&plain, HAS_EXPONENT)]
+    } else if loses_digits && dialect.numbering >= Numbering::EXACT_COLUMNS {
+        // MySQL rounds a value only when it is written.
+        vec![rows("{} + 0E0", "{} IS NOT NULL")]
+    } else {
+        Vec::new()
+    };
     Conversion { before, after }
 }
 

@@ -7,7 +7,7 @@ use binlog_database::names::{backtick, mysql_table};
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
 use super::hidden_key;
-use super::innodb_limits::{Adjustments, prefix_lengths};
+use super::innodb_limits::{Adjustments, RowLayout, prefix_lengths};
 use super::partition::definition::partition_clause;
 use super::supported_parts::{supported_indexes, visible_columns};
 use crate::warn_once::WarnOnce;
@@ -31,8 +31,9 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     let name = mysql_table(&table.schema, &table.table.name);
     let table = &*table.table;
     let mut lines = Vec::new();
+    let layout = RowLayout::of(dialect, table);
     for column in visible_columns(table) {
-        let adjustments = Adjustments::new(dialect, table, column);
+        let adjustments = Adjustments::in_layout(dialect, table, &layout, column);
         lines.push(column_definition(
             dialect,
             column,

@@ -3,12 +3,15 @@
 //! These servers have lower limits on row and key length than TiDB. Some columns also need more
 //! space there, because their character set becomes utf8mb4.
 
+use std::collections::HashSet;
+
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
 use binlog_database::DbKind;
 
 use super::dialect::Dialect;
 use super::expression::has_collated_column;
 use super::hidden_key;
+use super::numbering::Numbering;
 use super::supported_parts::{is_over_columns, visible_columns};
 use crate::sql::generated::is_zoned;
 
@@ -16,7 +19,7 @@ use crate::sql::generated::is_zoned;
 const MAX_KEY_BYTES: u64 = 3072;
 /// Maximum length of a row in bytes, without the contents of TEXTs and BLOBs.
 const MAX_ROW_BYTES: u64 = 65_535;
-/// If a row would be too long, only columns longer than this many bytes become TEXT or BLOB.
+/// If a row would be too long, columns longer than this many bytes become TEXT or BLOB first.
 const MIN_CHANGED_BYTES: u64 = 768;
 
 /// If a column cannot be longer than this, InnoDB always stores its values inside the page:
@@ -47,19 +50,30 @@ pub(super) struct Adjustments {
 
 impl Adjustments {
     pub(super) fn new(dialect: &Dialect, table: &Table, column: &Column) -> Self {
+        Self::in_layout(dialect, table, &RowLayout::of(dialect, table), column)
+    }
+
+    /// Like [`Adjustments::new`], for a caller that goes through all columns.
+    pub(super) fn in_layout(
+        dialect: &Dialect,
+        table: &Table,
+        layout: &RowLayout,
+        column: &Column,
+    ) -> Self {
         let becomes_plain = dialect.has_plain_zoned_columns && is_zoned(table, column);
         if dialect.is_tidb() {
             return Adjustments { becomes_plain, ..Adjustments::default() };
         }
-        let widened = widened_columns(dialect, table);
+
         Adjustments {
             becomes_plain,
-            widened_length: widened
+            widened_length: layout
+                .widened
                 .contains(&column.id)
                 .then(|| MAX_INLINE_BYTES / max_character_bytes(dialect, table, column) + 1),
             auto_increment_obstacle: auto_increment_obstacle(dialect, table, column),
             keeps_charset: column.ty.is_text() && keeps_charset(table, column),
-            becomes_text: becomes_text(dialect, table, column, &widened),
+            becomes_text: layout.texts.contains(&column.id),
             needs_explicit_collation: column.is_generated() && !has_collated_column(table, column),
         }
     }
@@ -221,36 +235,107 @@ fn widened_columns(dialect: &Dialect, table: &Table) -> Vec<i64> {
     widened
 }
 
-/// Whether the column must become a TEXT or BLOB, so that the row is short enough. The newest
-/// columns are changed first, so that adding a column never changes an old one.
-fn becomes_text(dialect: &Dialect, table: &Table, column: &Column, widened: &[i64]) -> bool {
-    let bytes = |c: &Column| match c.ty.tp {
-        tp::TINY_BLOB | tp::BLOB | tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON => 12,
-        _ if widened.contains(&c.id) => MAX_INLINE_BYTES + 6,
-        _ => value_length(c, None) * max_character_bytes(dialect, table, c) + 2,
-    };
-    let can_change = |c: &Column| {
-        matches!(c.ty.tp, tp::VARCHAR | tp::VAR_STRING)
-            && bytes(c) > MIN_CHANGED_BYTES
-            && !c.is_generated()
-            && !table.indexes.iter().any(|i| {
-                i.columns.iter().any(|part| part.offset == c.offset && part.prefix.is_none())
-            })
-    };
-    let mut total: u64 = visible_columns(table).map(bytes).sum();
-    if total <= MAX_ROW_BYTES || !can_change(column) {
-        return false;
-    }
-    let mut changeable: Vec<&Column> = visible_columns(table).filter(|c| can_change(c)).collect();
-    changeable.sort_by_key(|c| std::cmp::Reverse(c.id));
-    for other in changeable {
-        if other.id == column.id {
-            return true;
+/// The ids of the columns that get another type, so that the rows of a table fit.
+#[derive(Debug)]
+pub(super) struct RowLayout {
+    widened: HashSet<i64>,
+    texts: HashSet<i64>,
+}
+
+impl RowLayout {
+    /// Changes the newest columns first, so that adding a column rarely changes an old one.
+    pub(super) fn of(dialect: &Dialect, table: &Table) -> Self {
+        let widened = widened_columns(dialect, table).into_iter().collect();
+        let mut layout = RowLayout { widened, texts: HashSet::new() };
+        let mut strings: Vec<&Column> = visible_columns(table).collect();
+        strings.retain(|column| can_become_text(table, column));
+        strings.sort_by_key(|column| std::cmp::Reverse(column.id));
+        layout.change_long_varchars(dialect, table, &strings);
+        if dialect.numbering >= Numbering::EXACT_COLUMNS {
+            layout.change_until_it_fits(dialect, table, &strings);
         }
-        total = total.saturating_sub(bytes(other));
-        if total <= MAX_ROW_BYTES {
-            return false;
+        layout
+    }
+
+    /// Whether the column becomes a TEXT or BLOB.
+    pub(super) fn is_text(&self, column: &Column) -> bool {
+        self.texts.contains(&column.id)
+    }
+
+    /// Works with an estimate. Existing replicas have the types that follow from it, so it must stay.
+    fn change_long_varchars(&mut self, dialect: &Dialect, table: &Table, strings: &[&Column]) {
+        let bytes = |c: &Column| match c.ty.tp {
+            tp::TINY_BLOB | tp::BLOB | tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON => 12,
+            _ if self.widened.contains(&c.id) => MAX_INLINE_BYTES + 6,
+            _ => value_length(c, None) * max_character_bytes(dialect, table, c) + 2,
+        };
+        let mut total: u64 = visible_columns(table).map(bytes).sum();
+        for column in strings {
+            if total > MAX_ROW_BYTES
+                && column.ty.tp != tp::STRING
+                && bytes(column) > MIN_CHANGED_BYTES
+            {
+                self.texts.insert(column.id);
+                total -= bytes(column);
+            }
         }
     }
-    false
+
+    /// Counts as the server does, and so changes only tables that it would refuse.
+    fn change_until_it_fits(&mut self, dialect: &Dialect, table: &Table, strings: &[&Column]) {
+        let nullable = visible_columns(table).filter(|c| !c.ty.is_not_null()).count() as u64;
+        let hidden_key_bytes = if hidden_key::is_needed(dialect, table) { 8 } else { 0 };
+        let values: u64 = visible_columns(table).map(|c| self.row_bytes(dialect, table, c)).sum();
+        let mut total = values + nullable.div_ceil(8) + hidden_key_bytes;
+        for column in strings {
+            let bytes = self.row_bytes(dialect, table, column);
+            if total > MAX_ROW_BYTES && bytes > MOVED_VALUE_BYTES {
+                self.texts.insert(column.id);
+                self.widened.remove(&column.id);
+                total -= bytes - self.row_bytes(dialect, table, column);
+            }
+        }
+    }
+
+    /// What a column counts towards [`MAX_ROW_BYTES`]:
+    /// <https://dev.mysql.com/doc/refman/8.4/en/storage-requirements.html>.
+    fn row_bytes(&self, dialect: &Dialect, table: &Table, column: &Column) -> u64 {
+        let ty = &column.ty;
+        let unit = max_character_bytes(dialect, table, column);
+        let string_bytes = value_length(column, None) * unit;
+        let length = ty.flen.clamp(0, 255).unsigned_abs();
+        let scale = ty.decimal.clamp(0, 255).unsigned_abs();
+        let digit_bytes = |digits: u64| digits / 9 * 4 + (digits % 9).div_ceil(2);
+        match ty.tp {
+            _ if self.texts.contains(&column.id) => 10 + u64::from(string_bytes > MAX_ROW_BYTES),
+            _ if self.widened.contains(&column.id) => (MAX_INLINE_BYTES / unit + 1) * unit + 2,
+            tp::VARCHAR | tp::VAR_STRING => string_bytes + 1 + u64::from(string_bytes > 255),
+            tp::STRING => string_bytes,
+            tp::TINY | tp::YEAR => 1,
+            tp::SHORT => 2,
+            tp::INT24 | tp::DATE => 3,
+            tp::LONG | tp::FLOAT => 4,
+            tp::DURATION => 3 + scale.div_ceil(2),
+            tp::TIMESTAMP => 4 + scale.div_ceil(2),
+            tp::DATETIME => 5 + scale.div_ceil(2),
+            tp::NEW_DECIMAL => digit_bytes(length.saturating_sub(scale)) + digit_bytes(scale),
+            tp::BIT => length.div_ceil(8),
+            tp::ENUM => 1 + u64::from(ty.elems.len() > 255),
+            tp::SET if ty.elems.len() <= 32 => ty.elems.len().div_ceil(8) as u64,
+            tp::LONGLONG | tp::DOUBLE | tp::SET => 8,
+            tp::TINY_BLOB => 9,
+            tp::BLOB => 10,
+            tp::MEDIUM_BLOB => 11,
+            _ => 12,
+        }
+    }
+}
+
+fn can_become_text(table: &Table, column: &Column) -> bool {
+    let mut index_parts = table.indexes.iter().flat_map(|index| &index.columns);
+    // A BLOB would not pad its values when a BINARY grows.
+    let is_char = column.ty.tp == tp::STRING && column.ty.is_text();
+    (is_char || matches!(column.ty.tp, tp::VARCHAR | tp::VAR_STRING))
+        && !column.is_generated()
+        && !index_parts.any(|part| part.offset == column.offset && part.prefix.is_none())
 }

@@ -9,7 +9,6 @@
 
 mod alter;
 mod auto_increment;
-mod changed_columns;
 mod column;
 mod column_changes;
 mod conversion;

@@ -6,7 +6,12 @@
 
 use std::fmt;
 
+use binlog_catalog::meta::job_type;
+use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::{Ddl, SchemaChange};
 use serde::{Deserialize, Serialize};
+
+use super::table_diff::TableDiff;
 
 /// A version of the GTID numbering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -21,12 +26,27 @@ impl Numbering {
     /// Lets the GTIDs of a client show whom it has followed: an empty transaction takes the first
     /// GTID, and the UUIDs before and after a skip or a gap begin alike.
     pub(crate) const MARKED_HISTORY: Self = Numbering(3);
+    /// Pairs renamed columns in every spelling, and fits the widest tables into MySQL's rows.
+    pub(crate) const EXACT_COLUMNS: Self = Numbering(4);
     /// The numbering of new directories.
-    pub const NEWEST: Self = Self::MARKED_HISTORY;
+    pub const NEWEST: Self = Self::EXACT_COLUMNS;
 
     /// Returns the numbering with this number, or `None` if this release does not know it.
     pub fn new(number: u32) -> Option<Self> {
         Some(Numbering(number)).filter(|numbering| numbering.is_known())
+    }
+
+    /// Whether the releases with this numbering gave `ddl` the GTIDs of a DROP and an ADD, although
+    /// it renames a column. That plan loses values, so it is not kept. The caller must begin a new
+    /// UUID instead.
+    pub fn has_misread(self, ddl: &Ddl) -> bool {
+        let [SchemaChange::AlterTable { before, after }] = &ddl.changes[..] else { return false };
+        if self >= Self::EXACT_COLUMNS || ddl.job_type != job_type::MULTI_SCHEMA_CHANGE {
+            return false;
+        }
+        let kept = TableDiff::new(&before.table, &after.table, ddl).kept;
+        kept.iter()
+            .any(|(old, new)| old.id != new.id && !was_paired(&old.name, &new.name, &ddl.query))
     }
 
     pub(crate) fn is_known(self) -> bool {
@@ -37,5 +57,31 @@ impl Numbering {
 impl fmt::Display for Numbering {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
+    }
+}
+
+/// The rule of the numberings 1 to 3: only ASCII has a letter case, and no name is qualified.
+fn was_paired(old: &str, new: &str, query: &str) -> bool {
+    let spells = |token: &Token<'_>, name: &str| {
+        token.name().is_some_and(|text| text.eq_ignore_ascii_case(name))
+    };
+    let words: Vec<Token<'_>> = tokens(query).collect();
+    old.eq_ignore_ascii_case(new)
+        || words.windows(3).any(|clause| {
+            !clause[0].is_symbol('.') && spells(&clause[1], old) && spells(&clause[2], new)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn the_earlier_rule_missed_other_letters_and_qualified_names() {
+        assert!(was_paired("cost", "price", "ALTER TABLE t CHANGE COST price INT"));
+        assert!(was_paired("цена", "цена", "ALTER TABLE t MODIFY t.цена INT"));
+        assert!(!was_paired("цена", "price", "ALTER TABLE t CHANGE Цена price INT"));
+        assert!(!was_paired("cost", "price", "ALTER TABLE t CHANGE t.cost price INT"));
     }
 }

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{split_batch, with_exact_strings};
+use binlog_catalog::internals::unpaired_column;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, SchemaChange, TableKind, TableRef};
 use binlog_database::DbKind;
@@ -354,6 +355,16 @@ impl Planner<'_> {
             }
             self.use_original_text(after);
             return Ok(());
+        }
+        if unpaired_column(&before.table, &after.table, self.ddl).is_some() {
+            return Err(Error::Unsupported {
+                location: self.location_of(&after.schema, &after.table.name),
+                feature: "this change of columns, because it is not clear which new column has the \
+                          values of which old one",
+                destination: self.dialect.name(),
+                advice: "Run the DDL in the destination, then skip it (binlogctl skip)",
+                query: binlog_database::shorten_sql(&self.ddl.query),
+            });
         }
         unsupported_features::report(self.dialect, Some(&before.table), after, self.warnings);
         let statements = if self.is_sqlite() {

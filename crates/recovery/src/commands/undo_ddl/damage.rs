@@ -1,9 +1,9 @@
 //! Finds the DDL, and what it has removed from each table.
 
+use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableFilter, TableRef};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, RequiredNames};
-use binlog_sink::new_column_ids;
 use binlog_types::{ClusterId, CommitTs, Ts};
 use serde_json::Value as Json;
 
@@ -168,7 +168,7 @@ pub(super) fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTa
 }
 
 fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
-    let new_ids = new_column_ids(before, after, ddl);
+    let new_ids = new_column_ids(before, after, Some(ddl));
     let is_kept = |old: &Column| {
         new_ids.contains_key(&old.id)
             || after.columns.iter().any(|new| new.id == old.id && new.is_visible())

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{SqlName as _, new_column_ids};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
-use binlog_sink::new_column_ids;
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 
 use super::binlogs::{TableName, name_of};
@@ -225,7 +224,7 @@ impl Lineage {
     }
 
     fn alter(&mut self, after: &TableRef, ddl: &Ddl) {
-        let new_ids = new_column_ids(&self.table.table, &after.table, ddl);
+        let new_ids = new_column_ids(&self.table.table, &after.table, Some(ddl));
         for column in &mut self.columns {
             let id = *new_ids.get(&column.now.id).unwrap_or(&column.now.id);
             let successor = match column.dropped_by {

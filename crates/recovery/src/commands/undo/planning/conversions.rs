@@ -12,9 +12,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, Ddl, Projection, Row, Table};
 use binlog_changes::equal_values::Equality;
-use binlog_sink::new_column_ids;
 use binlog_types::JobId;
 
 use self::partitions::LostPartitions;
@@ -95,7 +95,7 @@ impl Conversions {
             self.add_type_changes(Arc::make_mut(&mut old), ddl);
         }
         if let Some(new_ids) =
-            ddl.map(|ddl| new_column_ids(&old, table, ddl)).filter(|ids| !ids.is_empty())
+            ddl.map(|ddl| new_column_ids(&old, table, Some(ddl))).filter(|ids| !ids.is_empty())
         {
             for column in &mut Arc::make_mut(&mut old).columns {
                 column.id = new_ids.get(&column.id).copied().unwrap_or(column.id);

@@ -12,9 +12,9 @@ mod values;
 use std::collections::{BTreeSet, HashMap};
 use std::mem::take;
 
+use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, Ddl, Event, Row, RowChange, SchemaChange, Table, Transaction};
 use binlog_changes::TableVersions;
-use binlog_sink::new_column_ids;
 use binlog_types::{ByteSize, RecordId, TableId};
 
 use self::net_effects::NetEffects;
@@ -56,7 +56,7 @@ impl FirstIds {
     }
 
     fn add(&mut self, before: &Table, after: &Table, ddl: &Ddl) {
-        let new_ids = new_column_ids(before, after, ddl);
+        let new_ids = new_column_ids(before, after, Some(ddl));
         for old in before.columns.iter().map(|column| column.id) {
             let new = new_ids.get(&old).copied().unwrap_or(old);
             let first = self.get(before, old);

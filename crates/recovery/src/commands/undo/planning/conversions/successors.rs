@@ -1,20 +1,16 @@
 //! Finds the columns of a table again in its next definition.
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, Ddl, Table};
-use binlog_sink::new_column_ids;
 
 /// Returns the position in `new` of each column of `old`. `None`: the column is dropped.
 ///
 /// A column gets a new id when a DDL rewrites its values. Without the DDL, only its name tells.
 pub(crate) fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Option<usize>> {
-    let new_ids = ddl.map(|ddl| new_column_ids(old, new, ddl)).unwrap_or_default();
-    let is_new = |next: &Column| old.columns.iter().all(|column| column.id != next.id);
+    let new_ids = new_column_ids(old, new, ddl);
     let successor = |column: &Column| {
         let id = new_ids.get(&column.id).copied().unwrap_or(column.id);
-        let has_name = |next: &Column| next.name.is_same_name(&column.name);
-        let by_name = || new.columns.iter().position(|next| has_name(next) && is_new(next));
-        new.columns.iter().position(|next| next.id == id).or_else(by_name)
+        new.columns.iter().position(|next| next.id == id)
     };
     old.columns.iter().map(successor).collect()
 }
