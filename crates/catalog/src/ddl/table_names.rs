@@ -4,6 +4,7 @@ use super::kind::{Object, Verb};
 use super::query_names::{Edit, QueryNames, full_name};
 use crate::cursor::Cursor;
 use crate::sql::{Token, backtick, tokens};
+use crate::sql_name::SqlName as _;
 
 /// A table's name in the text.
 struct Mention {
@@ -13,17 +14,20 @@ struct Mention {
     role: Role,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone)]
 enum Role {
     Table,
     /// The grammar allows no database here.
     BareTable,
+    /// It qualifies this column of the statement's own table. The bytes include the column.
+    Column(String),
 }
 
 /// Replaces each table name with `new_name(database, table)`. Unqualified names belong to
 /// `database`. If any name changes, all names are written with their database.
 ///
-/// Also corrects the column qualifiers in a view's query that only TiDB would resolve.
+/// Also corrects the column qualifiers in a view's query that only TiDB would resolve. Removes those
+/// in the definition of a table, which MySQL 8 refuses.
 pub fn rename_tables(
     text: &str,
     database: &str,
@@ -36,11 +40,13 @@ pub fn rename_tables(
         for Mention { bytes, database: own_database, table, role } in mentions {
             let old_database = own_database.as_deref().unwrap_or(database);
             let (new_database, new_table) = new_name(old_database, &table);
-            let is_needed = new_database != old_database || new_table != table;
-            let text = if role == Role::Table {
-                full_name(&new_database, &new_table)
-            } else {
-                backtick(&new_table)
+            let is_needed = new_database != old_database
+                || new_table != table
+                || matches!(role, Role::Column(_));
+            let text = match role {
+                Role::Table => full_name(&new_database, &new_table),
+                Role::BareTable => backtick(&new_table),
+                Role::Column(name) => backtick(&name),
             };
             edits.push(Edit { bytes, text, is_needed });
         }
@@ -88,12 +94,12 @@ fn mentions<'a>(words: &'a [Token<'a>]) -> (Vec<Mention>, &'a [Token<'a>]) {
     if matches!(verb, Some(Verb::Drop | Verb::Rename | Verb::Flashback)) {
         let role = if verb == Some(Verb::Flashback) { Role::BareTable } else { Role::Table };
         while cursor.take_any(&[",", "to"]) {
-            found.extend(take_mention(&mut cursor, role));
+            found.extend(take_mention(&mut cursor, role.clone()));
         }
     } else if object == Some(Object::View) {
         return (found, cursor.rest());
-    } else {
-        found.extend(in_definition(cursor));
+    } else if let Some(own) = found.first() {
+        found.extend(in_definition(cursor, &own.table));
     }
     (found, &[])
 }
@@ -104,14 +110,35 @@ fn take_mention(cursor: &mut Cursor<'_>, role: Role) -> Option<Mention> {
     Some(Mention { bytes: cursor.bytes_since(first), database, table, role })
 }
 
-/// Finds the other tables in a CREATE TABLE or ALTER TABLE.
-fn in_definition(mut cursor: Cursor<'_>) -> Vec<Mention> {
+/// Takes `[DATABASE.]TABLE.COLUMN`, if the table is `own_table`.
+fn take_qualified_column(cursor: &mut Cursor<'_>, own_table: &str) -> Option<Mention> {
+    let mut ahead = *cursor;
+    let mut names = Vec::new();
+    while ahead.is_at_qualifier() {
+        names.push(ahead.take_name()?);
+        ahead.skip(1);
+    }
+    // In a table named `1`, the number 1.5 is no column.
+    let is_number = cursor.peek()?.text.bytes().all(|byte| byte.is_ascii_digit());
+    let table = names.pop().filter(|table| table.is_same_name(own_table) && !is_number)?;
+    let role = Role::Column(ahead.take_name()?);
+    let bytes = ahead.bytes_since(cursor.position());
+    *cursor = ahead;
+    Some(Mention { bytes, database: names.pop(), table, role })
+}
+
+/// Finds the further mentions of tables in a CREATE TABLE or ALTER TABLE of `own_table`.
+fn in_definition(mut cursor: Cursor<'_>, own_table: &str) -> Vec<Mention> {
     let mut found = Vec::new();
     cursor.take("(");
     let mut table_follows = cursor.take("like");
     while let Some(word) = cursor.peek() {
         if std::mem::take(&mut table_follows) {
             found.extend(take_mention(&mut cursor, Role::Table));
+            continue;
+        }
+        if let Some(qualifier) = take_qualified_column(&mut cursor, own_table) {
+            found.push(qualifier);
             continue;
         }
         cursor.skip(1);
@@ -231,5 +258,15 @@ mod tests {
         }
         let plain = "CREATE VIEW v AS SELECT s.u.a, x.b FROM u JOIN w x USING (a)";
         assert_eq!(rename_tables(plain, "s", new_name), plain);
+    }
+
+    #[test]
+    fn columns_lose_their_qualifiers() {
+        let text = "ALTER TABLE t MODIFY d.T.v DOUBLE DEFAULT 1.5, ADD t.key INT AFTER `t`.`v`";
+        let renamed = rename_tables(text, "d", |_, _| ("e".to_owned(), "u".to_owned()));
+        assert_eq!(
+            renamed,
+            "ALTER TABLE `e`.`u` MODIFY `v` DOUBLE DEFAULT 1.5, ADD `key` INT AFTER `v`"
+        );
     }
 }
