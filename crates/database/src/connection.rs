@@ -8,13 +8,15 @@ use std::sync::Arc;
 
 use binlog_types::Zone;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
-use sqlx::{AssertSqlSafe, Connection as _, Row as _};
+use sqlx::{AssertSqlSafe, Connection as _};
 use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::error_class::{ErrorClass, classify, is_refused_value};
-use crate::opening::{self, SessionId};
+use crate::opening;
+use crate::process_list::{self, SessionId};
 use crate::server_identity::ServerInstance;
+use crate::time_limit::with_timeout;
 use crate::views;
 use crate::writer::Writer;
 use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, literal};
@@ -42,6 +44,8 @@ pub struct Connection {
     session: Option<MySqlConnection>,
     /// Kept after the session is lost, because the server may still be running its last statement.
     last_session_id: Option<SessionId>,
+    /// A lost session could not be ended.
+    has_stray_session: bool,
     /// The server that each new session must reach. `None`: any server.
     required_server: Option<Arc<ServerInstance>>,
     /// Runs first in each transaction. Two clusters that replicate to each other recognise their
@@ -64,6 +68,7 @@ impl Connection {
             destination: destination.clone(),
             session: None,
             last_session_id: None,
+            has_stray_session: false,
             required_server: None,
             update_mark_statement: None,
             observer: None,
@@ -143,11 +148,17 @@ impl Connection {
 
     /// Writes rows in their own transaction. Retries while the server is busy or down, so the
     /// statement may take effect twice.
+    ///
+    /// In a cluster, a lost session may be on a server where nobody can end it. So the COMMIT goes
+    /// out only after the statement's answer. A late statement then never commits, and a late COMMIT
+    /// conflicts with the writes that have overtaken it.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+        let has_several_servers =
+            self.required_server.as_ref().is_some_and(|server| server.has_peers());
         let mut retries = Retries::default();
         loop {
-            let result = if self.update_mark_statement.is_some() {
-                let result = self.execute_with_mark(sql).await;
+            let result = if self.update_mark_statement.is_some() || has_several_servers {
+                let result = self.execute_and_commit(sql).await;
                 if result.is_err() {
                     self.rollback().await;
                 }
@@ -162,9 +173,14 @@ impl Connection {
         }
     }
 
-    async fn execute_with_mark(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
-        self.begin().await?;
-        let rows = self.execute_in_transaction(sql).await?;
+    async fn execute_and_commit(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+        let rows = if self.update_mark_statement.is_some() {
+            self.begin().await?;
+            self.execute_in_transaction(sql).await?
+        } else {
+            // One packet saves a round trip.
+            self.execute_in_transaction(&Arc::new(format!("START TRANSACTION;{sql}"))).await?
+        };
         self.commit().await?;
         Ok(rows)
     }
@@ -220,8 +236,9 @@ impl Connection {
         }
     }
 
-    pub(crate) fn open_session(&mut self) -> Option<&mut MySqlConnection> {
-        self.session.as_mut()
+    /// Whether a lost session could not be ended since the last call. Its DDL may still arrive.
+    pub fn take_stray_session(&mut self) -> bool {
+        std::mem::take(&mut self.has_stray_session)
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -256,12 +273,13 @@ impl Connection {
 
     async fn execute_with_timeout(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let limit = self.destination.read_timeout;
+        if limit.is_none() {
+            return self.execute_long(sql).await;
+        }
         let result = match self.session().await {
             Ok(session) => {
                 let query = sqlx::raw_sql(AssertSqlSafe(Arc::clone(sql)));
-                opening::with_timeout(limit, query.execute(session))
-                    .await
-                    .map(|d| d.rows_affected())
+                with_timeout(limit, query.execute(session)).await.map(|d| d.rows_affected())
             }
             Err(error) => Err(error),
         };
@@ -274,8 +292,11 @@ impl Connection {
             if self.must_keep_session {
                 return Err(sqlx::Error::Io(std::io::ErrorKind::NotConnected.into()));
             }
-            let (mut session, id) =
-                opening::open(&self.destination, self.last_session_id.as_ref()).await?;
+            let (mut session, id) = opening::open(&self.destination).await?;
+            // The previous session may still be running a statement.
+            if let Some(previous) = &self.last_session_id {
+                self.has_stray_session |= !Box::pin(previous.end(&mut session, &id)).await;
+            }
             if let Some(server) = &self.required_server {
                 server.check(&mut session).await?;
             }
@@ -312,10 +333,13 @@ impl Connection {
     /// Runs a query once, within the read timeout.
     pub async fn fetch_once(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
         let limit = self.destination.read_timeout;
+        if limit.is_none() {
+            return self.fetch_long(sql).await;
+        }
         let result = match self.session().await {
             Ok(session) => {
                 let query = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
-                opening::with_timeout(limit, query.fetch_all(session)).await
+                with_timeout(limit, query.fetch_all(session)).await
             }
             Err(error) => Err(error),
         };
@@ -333,23 +357,18 @@ impl Connection {
         }
     }
 
-    /// Kills statements left over from an earlier run, because they could take effect after new
-    /// ones. Identifies them by `run_comment`. An account needs no privilege to kill its own
-    /// sessions.
-    pub async fn kill_old_statements(&mut self, run_comment: &str) -> sqlx::Result<()> {
-        let sql = format!(
-            "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST WHERE ID <> \
-             CONNECTION_ID() AND LEFT(INFO, 200) LIKE '%{}%'",
-            run_comment.replace('\\', "\\\\").replace('\'', "''")
-        );
-        let rows = self.fetch(&sql).await?;
-        let session = self.session().await?;
-        for row in rows {
-            let id = row.try_get::<u64, _>(0)?;
-            tracing::warn!(id, "ending a statement of an earlier run");
-            opening::end_session(session, id).await;
+    /// Kills the statements that begin with `comment`, such as those of an earlier run, which could
+    /// take effect after new ones. An account needs no privilege to kill its own sessions.
+    pub async fn kill_old_statements(&mut self, comment: &str) -> sqlx::Result<()> {
+        let mut retries = Retries::default();
+        loop {
+            let result =
+                async { process_list::end_statements(self.session().await?, comment).await }.await;
+            match self.drop_session_if_lost(result) {
+                Err(error) if retries.wait(&error).await => {}
+                result => return result,
+            }
         }
-        Ok(())
     }
 
     /// Opens the connection. An error names the server.

@@ -1,15 +1,12 @@
 //! Opens sessions with the settings that the sink needs.
 
-use std::time::Duration;
-
 use sqlx::mysql::{MySqlConnectOptions, MySqlConnection, MySqlSslMode};
-use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
+use sqlx::{AssertSqlSafe, ConnectOptions};
 
 use crate::error_class::server_code;
+use crate::process_list::SessionId;
+use crate::time_limit::{OPEN_TIMEOUT, with_timeout};
 use crate::{MySqlDestination, literal};
-
-/// Time limit for opening a session, and for asking the server about another session or ending it.
-pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Settings that every server must accept. The SQL modes have these effects:
 ///
@@ -33,7 +30,7 @@ const REQUIRED_MODES: &str = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,STRICT_A
 
 /// Settings that some servers do not have, or allow only to some accounts. The server may refuse
 /// them.
-const OPTIONAL_SETTINGS: [&str; 16] = [
+const OPTIONAL_SETTINGS: [&str; 17] = [
     // Restore the usual defaults, in case the server's configuration overrides them.
     "SET SESSION sql_safe_updates = 0",
     "SET SESSION sql_select_limit = 18446744073709551615",
@@ -55,6 +52,8 @@ const OPTIONAL_SETTINGS: [&str; 16] = [
     "SET SESSION explicit_defaults_for_timestamp = 1",
     "SET SESSION allow_auto_random_explicit_insert = 1",
     "SET SESSION tidb_txn_mode = 'optimistic'",
+    // A late COMMIT must fail at its conflict, and not run its statements again.
+    "SET SESSION tidb_disable_txn_auto_retry = 1",
     // In pessimistic transactions, report duplicate keys at each statement instead of at COMMIT.
     "SET SESSION tidb_constraint_check_in_place_pessimistic = 1",
     "SET SESSION tidb_placement_mode = 'ignore'",
@@ -66,137 +65,12 @@ const OPTIONAL_SETTINGS: [&str; 16] = [
 const ROUND_TIMES_SETTING: &str = "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, '' /*M!100401 \
     , ',TIME_ROUND_FRACTIONAL' */)";
 
-/// Identifies a session, so that a later one can end it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SessionId {
-    id: u64,
-    /// Name of the server, because several servers may share one address.
-    server: String,
-    /// `None` if the server hides the client's address, or has no named locks.
-    fingerprint: Option<Fingerprint>,
-}
-
-/// Distinguishes a session from a later one with the same ID. A server reuses its IDs after a
-/// restart.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Fingerprint {
-    /// The client's address and port, as the server sees them.
-    Address(String),
-    /// The name of a lock that the session holds. Used for a unix socket, where all clients have
-    /// the same address.
-    Lock(String),
-}
-
-impl SessionId {
-    async fn of(
-        connection: &mut MySqlConnection,
-        destination: &MySqlDestination,
-    ) -> sqlx::Result<Self> {
-        let sql = "SELECT CAST(CONNECTION_ID() AS UNSIGNED), CONCAT(@@hostname, ':', @@port)";
-        let row = sqlx::raw_sql(sql).fetch_one(&mut *connection).await?;
-        let id = row.try_get(0)?;
-        let fingerprint = match destination.socket {
-            Some(_) => take_new_lock(connection).await.map(Fingerprint::Lock),
-            None => address_of(connection, id).await.map(Fingerprint::Address),
-        };
-        Ok(SessionId { id, server: row.try_get_unchecked(1)?, fingerprint })
-    }
-
-    /// Whether the session is known to have ended, so that its ID may belong to another client.
-    async fn has_ended(&self, connection: &mut MySqlConnection) -> bool {
-        match &self.fingerprint {
-            Some(Fingerprint::Address(address)) => {
-                address_of(connection, self.id).await.is_some_and(|current| current != *address)
-            }
-            Some(Fingerprint::Lock(name)) => {
-                let sql =
-                    format!("SELECT 'free' FROM DUAL WHERE IS_FREE_LOCK({})", literal::text(name));
-                first_text(connection, sql).await.is_some()
-            }
-            None => false,
-        }
-    }
-
-    /// Whether the server says that the session is idle or closed. False if the server does not
-    /// answer.
-    pub(crate) async fn is_idle(&self, destination: &MySqlDestination) -> bool {
-        let check = with_timeout(Some(OPEN_TIMEOUT), async {
-            let mut connection = connect(destination).await?;
-            if SessionId::of(&mut connection, destination).await?.server != self.server {
-                return Ok(false);
-            }
-            let sql = format!(
-                "SELECT COMMAND FROM information_schema.PROCESSLIST WHERE ID = {}",
-                self.id
-            );
-            let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(&mut connection).await?;
-            let command: Option<String> =
-                rows.first().map(|row| row.try_get_unchecked(0)).transpose()?;
-            connection.close().await?;
-            Ok(command.is_none_or(|command| command.eq_ignore_ascii_case("sleep")))
-        });
-        check.await.unwrap_or_else(|error: sqlx::Error| {
-            tracing::debug!(%error, id = self.id, "cannot check whether a session is idle");
-            false
-        })
-    }
-}
-
-/// Returns the client address of session `id`, or `None` if the process list does not show that
-/// session.
-async fn address_of(connection: &mut MySqlConnection, id: u64) -> Option<String> {
-    first_text(
-        connection,
-        format!("SELECT HOST FROM information_schema.PROCESSLIST WHERE ID = {id}"),
-    )
-    .await
-}
-
-/// Takes a lock with a name that nobody else uses, and returns the name. `None`: the server has no
-/// locks.
-async fn take_new_lock(connection: &mut MySqlConnection) -> Option<String> {
-    let name = first_text(connection, "SELECT CONCAT('tidb-binlog ', UUID())".to_owned()).await?;
-    let sql = format!("SELECT 'taken' FROM DUAL WHERE GET_LOCK({}, 0)", literal::text(&name));
-    first_text(connection, sql).await.map(|_| name)
-}
-
-/// The first value of a query. `None`: there is none, or the query has failed.
-async fn first_text(connection: &mut MySqlConnection, sql: String) -> Option<String> {
-    let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.ok()?;
-    rows.first()?.try_get_unchecked(0).ok()
-}
-
-/// Returns the result of `work`, or an error after the time limit.
-pub(crate) async fn with_timeout<T>(
-    limit: Option<Duration>,
-    work: impl Future<Output = sqlx::Result<T>>,
-) -> sqlx::Result<T> {
-    let Some(limit) = limit else { return work.await };
-    let result = tokio::time::timeout(limit, work).await;
-    result.unwrap_or_else(|_| Err(timeout_error(format!("no answer within {limit:?}"))))
-}
-
-/// Returns an I/O error, which makes the caller drop the connection. Otherwise, the next statement
-/// could receive the late response to this one.
-pub(crate) fn timeout_error(text: String) -> sqlx::Error {
-    sqlx::Error::Io(std::io::Error::new(std::io::ErrorKind::TimedOut, text))
-}
-
-/// Opens a session. Ends the previous one, because it may still be running a statement.
-pub async fn open(
-    destination: &MySqlDestination,
-    previous_session: Option<&SessionId>,
-) -> sqlx::Result<(MySqlConnection, SessionId)> {
+/// Opens a session.
+pub async fn open(destination: &MySqlDestination) -> sqlx::Result<(MySqlConnection, SessionId)> {
     with_timeout(Some(OPEN_TIMEOUT), async {
         let mut connection = connect(destination).await?;
         let session_id = SessionId::of(&mut connection, destination).await?;
-        // On another server, the same ID may belong to an unrelated session.
-        if let Some(previous) = previous_session
-            && previous.server == session_id.server
-            && !previous.has_ended(&mut connection).await
-        {
-            end_session(&mut connection, previous.id).await;
-        }
+
         Ok((connection, session_id))
     })
     .await
@@ -272,27 +146,4 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
             .await?;
     }
     Ok(connection)
-}
-
-/// Ends a session, and waits until it has ended. Otherwise its last statement could take effect
-/// after later ones. Errors are only logged, because the session has most often ended already.
-pub(crate) async fn end_session(connection: &mut MySqlConnection, id: u64) {
-    for _ in 0..50 {
-        let kill = sqlx::raw_sql(AssertSqlSafe(format!("KILL {id}"))).execute(&mut *connection);
-        match with_timeout(Some(OPEN_TIMEOUT), kill).await {
-            Ok(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-            // 1094: no such thread.
-            Err(error) => {
-                if server_code(&error) != Some(1094) {
-                    tracing::debug!(%error, id, "cannot end the broken session");
-                }
-                return;
-            }
-        }
-    }
-    tracing::warn!(
-        id,
-        "the server is still running a statement of a lost connection, which may take effect after \
-         later changes"
-    );
 }

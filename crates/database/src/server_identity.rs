@@ -14,6 +14,7 @@ use sqlx::mysql::MySqlConnection;
 use tokio::time::Instant;
 
 use crate::DbKind;
+use crate::time_limit::{OPEN_TIMEOUT, with_timeout};
 
 /// How much the computed start time of the same server may vary: servers report their uptime in
 /// whole seconds.
@@ -46,7 +47,8 @@ impl ServerState {
             &format!("SELECT 'version', {}", crate::VERSION),
             "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'wsrep_cluster_state_uuid')",
         ] {
-            for row in sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).fetch_all(&mut *connection).await? {
+            let rows = sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).fetch_all(&mut *connection);
+            for row in with_timeout(Some(OPEN_TIMEOUT), rows).await? {
                 let name: String = row.try_get_unchecked(0)?;
                 properties.insert(name.to_ascii_lowercase(), row.try_get_unchecked(1)?);
             }
@@ -89,6 +91,11 @@ impl ServerInstance {
     /// an error.
     pub async fn of(connection: &mut MySqlConnection, has_checkpoint: bool) -> sqlx::Result<Self> {
         Ok(ServerInstance { initial: ServerState::of(connection).await?, has_checkpoint })
+    }
+
+    /// Whether other servers write the same data.
+    pub(crate) fn has_peers(&self) -> bool {
+        self.initial.is_cluster || self.initial.name == TIDB_NAME
     }
 
     /// Checks that a new connection leads to a server that has all acknowledged rows. The sink must

@@ -16,6 +16,7 @@ use crate::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
 use crate::names::{backtick, mysql_table, sqlite_table, sqlite_table_name};
+use crate::watchdog::Watchdog;
 use crate::{DbKind, Destination, VERSION, describe, literal};
 
 /// Error codes for a syntax error, an unknown statement or an unknown option.
@@ -114,7 +115,7 @@ impl Session {
     }
 
     /// The open connection to a server, for streaming rows. `None` for SQLite, or if it is lost.
-    pub fn server_connection(&mut self) -> Option<&mut MySqlConnection> {
+    pub fn server_connection(&mut self) -> Option<(&mut MySqlConnection, Watchdog<'_>)> {
         match &mut self.backend {
             Backend::MySql(connection) => connection.open_session(),
             Backend::Sqlite(_) => None,

@@ -15,7 +15,8 @@ use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
 
 use crate::error_class::has_no_named_locks;
-use crate::{DbKind, VERSION, literal, opening};
+use crate::time_limit::{OPEN_TIMEOUT, with_timeout};
+use crate::{DbKind, VERSION, literal, process_list};
 
 /// One sink's right to write.
 #[derive(Debug)]
@@ -45,9 +46,8 @@ impl Writer {
         table: &str,
         cluster: u64,
     ) -> sqlx::Result<Self> {
-        let row = sqlx::raw_sql(AssertSqlSafe(format!("SELECT UUID(), {VERSION}")))
-            .fetch_one(&mut *session)
-            .await?;
+        let row = fetch(session, format!("SELECT UUID(), {VERSION}")).await?.pop();
+        let row = row.ok_or(sqlx::Error::RowNotFound)?;
         let id: String = row.try_get_unchecked(0)?;
         let version: String = row.try_get_unchecked(1)?;
         // The name of a lock has at most 64 characters.
@@ -112,22 +112,17 @@ impl Writer {
 
     async fn end_other_sessions(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
         let Some(prefix) = &self.lock_prefix else { return Ok(()) };
-        let sql = format!(
-            "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST \
-             WHERE ID <> CONNECTION_ID() AND IS_USED_LOCK(CONCAT({prefix}, ' ', ID)) IS NOT NULL"
-        );
-        for row in fetch_unless_unsupported(session, sql).await? {
-            let id = row.try_get::<u64, _>(0)?;
-            tracing::info!(id, "ending a session of an earlier run");
-            opening::end_session(session, id).await;
+        let has_lock = format!("IS_USED_LOCK(CONCAT({prefix}, ' ', ID)) IS NOT NULL");
+        match process_list::end_sessions(session, &has_lock).await {
+            Err(error) if has_no_named_locks(&error) => Ok(()),
+            result => result,
         }
-        Ok(())
     }
 }
 
 async fn fetch(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<MySqlRow>> {
     let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(session);
-    opening::with_timeout(Some(opening::OPEN_TIMEOUT), rows).await
+    with_timeout(Some(OPEN_TIMEOUT), rows).await
 }
 
 async fn first_text(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Option<String>> {

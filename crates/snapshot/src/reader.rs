@@ -8,7 +8,7 @@ mod schema;
 use binlog_catalog::{Row, TableRef};
 use binlog_database::error_class::server_code;
 use binlog_database::names::mysql_table;
-use binlog_database::{DbKind, MySqlDestination, opening};
+use binlog_database::{DbKind, MySqlDestination, SessionId, Watchdog, opening};
 use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
@@ -30,8 +30,10 @@ const NO_SAFE_POINT: &str = "can not get 'tikv_gc_safe_point'";
 #[derive(Debug)]
 pub struct SnapshotReader {
     connection: MySqlConnection,
-    /// For messages.
-    server: String,
+    server: MySqlDestination,
+    session: SessionId,
+    /// The id that TiDB's session had when it last set a snapshot.
+    connection_id: u64,
     kind: DbKind,
     position: Option<CommitTs>,
     is_prepared_for_pages: bool,
@@ -53,12 +55,14 @@ impl SnapshotReader {
     /// If the server cannot be reached, or refuses the session.
     pub async fn connect(server: &MySqlDestination) -> Result<Self, Error> {
         let connected = opening::open(server, None).await;
-        let (connection, _) = connected.map_err(|source| {
+        let (connection, session) = connected.map_err(|source| {
             Error::live(binlog_database::Error::Connect { destination: server.to_string(), source })
         })?;
         let mut reader = SnapshotReader {
             connection,
-            server: server.to_string(),
+            server: server.clone(),
+            connection_id: session.number(),
+            session,
             kind: DbKind::MySql,
             position: None,
             is_prepared_for_pages: false,
@@ -118,17 +122,32 @@ impl SnapshotReader {
             return Ok(false);
         }
         // From now on, TiDB refuses statements that write.
-        match self.run(&format!("SET SESSION tidb_snapshot = '{position}'")).await {
+        match self.set_snapshot(position).await {
             Ok(()) => {
                 self.position = Some(position);
                 Ok(true)
             }
             Err(error) if error.is_too_old() => Ok(false),
             Err(Error::Live(source)) if source.to_string().contains(NO_SAFE_POINT) => {
-                Err(Error::NoSafePoint { server: self.server.clone(), source })
+                Err(Error::NoSafePoint { server: self.server.to_string(), source })
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Sets the snapshot again if a proxy has moved the session, because that may have been after it.
+    async fn set_snapshot(&mut self, position: CommitTs) -> Result<(), Error> {
+        const ID: &str = "SELECT CONNECTION_ID()";
+        let set = format!("SET SESSION tidb_snapshot = '{position}'");
+        self.run(&set).await?;
+        let row = self.query(ID.to_owned(), None).collect().await?.pop();
+        let id = row.ok_or(sqlx::Error::RowNotFound).and_then(|row| row.try_get_unchecked(0));
+        let id = id.map_err(with_statement(ID))?;
+        if id != self.connection_id {
+            self.run(&set).await?;
+            self.connection_id = id;
+        }
+        Ok(())
     }
 
     /// Pins all later reads to a snapshot of the current state.
@@ -304,21 +323,28 @@ impl SnapshotReader {
     /// If the server refuses the query.
     pub async fn result_types(&mut self, sql: &str) -> Result<Vec<String>, Error> {
         use sqlx::{Column as _, Executor as _, SqlSafeStr as _, Statement as _, TypeInfo as _};
-        let prepared = self.connection.prepare(AssertSqlSafe(sql).into_sql_str()).await;
-        let prepared = prepared.map_err(with_statement(sql))?;
-        self.connection.clear_cached_statements().await.map_err(with_statement(sql))?;
+        let watchdog = Watchdog { server: &self.server, session: &self.session };
+        let prepared = self.connection.prepare(AssertSqlSafe(sql).into_sql_str());
+        let prepared = watchdog.wait(sql, prepared).await.map_err(with_statement(sql))?;
+        watchdog
+            .wait(sql, self.connection.clear_cached_statements())
+            .await
+            .map_err(with_statement(sql))?;
         Ok(prepared.columns().iter().map(|column| column.type_info().name().to_owned()).collect())
     }
 
     /// Runs a query, and streams its rows.
     pub fn stream(&mut self, statement: String) -> TextRows<'_> {
-        TextRows::new(&mut self.connection, statement)
+        self.query(statement, self.position.map(|_| self.connection_id))
+    }
+
+    fn query(&mut self, statement: String, expected_id: Option<u64>) -> TextRows<'_> {
+        let watchdog = Watchdog { server: &self.server, session: &self.session };
+        TextRows::new(&mut self.connection, watchdog, expected_id, statement)
     }
 
     async fn run(&mut self, sql: &str) -> Result<(), Error> {
-        let result =
-            sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(&mut self.connection).await;
-        result.map(drop).map_err(with_statement(sql))
+        self.query(sql.to_owned(), None).collect().await.map(drop)
     }
 
     /// Runs a query with a small result. Returns all values as text.
@@ -326,11 +352,10 @@ impl SnapshotReader {
     /// # Errors
     /// If the server refuses it.
     pub async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
-        let rows =
-            sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).fetch_all(&mut self.connection).await;
+        let rows = self.stream(sql.to_owned()).collect().await?;
         let texts =
             |row: &MySqlRow| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect();
-        rows.and_then(|rows| rows.iter().map(texts).collect()).map_err(with_statement(sql))
+        rows.iter().map(texts).collect::<sqlx::Result<_>>().map_err(with_statement(sql))
     }
 
     /// Runs a query whose result is one number.

@@ -4,41 +4,85 @@ use std::time::Duration;
 
 use binlog_catalog::{Column, Row, Table, TableRef, Value, tp};
 use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
+use binlog_database::{DbKind, Watchdog, literal};
 use futures::stream::BoxStream;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
 
 use crate::error::Error;
 
-/// A connection that is silent for this long counts as broken.
-const READ_TIMEOUT: Duration = Duration::from_secs(3600);
+/// A server that cannot get rid of its rows still calls the query running. So a connection also
+/// counts as broken if it is silent for this long between two rows.
+const MAX_PAUSE: Duration = Duration::from_secs(600);
+/// The same before the first row, for which the server may have to sort a table.
+const MAX_FIRST_PAUSE: Duration = Duration::from_secs(3600);
 
 /// The rows of a query.
 pub struct TextRows<'a> {
     stream: BoxStream<'a, sqlx::Result<MySqlRow>>,
+    watchdog: Watchdog<'a>,
     statement: String,
+    /// The session's id, which the stream has before the query's rows. `None`: it has been read.
+    expected_id: Option<u64>,
+    max_silence: Duration,
 }
 
 impl<'a> TextRows<'a> {
-    pub(crate) fn new(connection: &'a mut MySqlConnection, statement: String) -> Self {
-        TextRows {
-            stream: sqlx::raw_sql(AssertSqlSafe(statement.clone())).fetch(connection),
-            statement,
+    /// With `expected_id`, the query fails unless the session still has this id. TiProxy moves
+    /// sessions to other servers, and TiDB then keeps `tidb_snapshot`, but uses today's tables:
+    /// <https://docs.pingcap.com/tidb/stable/tiproxy-overview>. Both statements are in one packet,
+    /// so that no move can come between them.
+    pub(crate) fn new(
+        connection: &'a mut MySqlConnection,
+        watchdog: Watchdog<'a>,
+        expected_id: Option<u64>,
+        statement: String,
+    ) -> Self {
+        let check = if expected_id.is_some() { "SELECT CONNECTION_ID();" } else { "" };
+        let stream = sqlx::raw_sql(AssertSqlSafe(format!("{check}{statement}"))).fetch(connection);
+        TextRows { stream, watchdog, statement, expected_id, max_silence: MAX_FIRST_PAUSE }
+    }
+
+    /// Returns a result that is small enough for the network's buffers, however long it takes.
+    pub(crate) async fn collect(mut self) -> Result<Vec<MySqlRow>, Error> {
+        self.max_silence = Duration::MAX;
+        let mut rows = Vec::new();
+        while let Some(row) = self.next().await? {
+            rows.push(row);
         }
+        Ok(rows)
     }
 
     /// Returns the next row, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
-        // Most rows have already arrived, and a timer for each would be costly.
-        let row = match self.stream.next().now_or_never() {
-            Some(row) => Ok(row),
-            None => tokio::time::timeout(READ_TIMEOUT, self.stream.next()).await,
-        };
-        let row =
-            row.map_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into())), Option::transpose);
+        let row = self.next_checked().await;
         row.map_err(binlog_database::Error::in_statement(&self.statement)).map_err(Error::live)
+    }
+
+    async fn next_checked(&mut self) -> sqlx::Result<Option<MySqlRow>> {
+        if let Some(expected) = self.expected_id {
+            let row = self.receive().await?.ok_or(sqlx::Error::RowNotFound)?;
+            if row.try_get_unchecked::<u64, _>(0)? != expected {
+                let why =
+                    "a proxy has moved the session to another server, so its snapshot is lost";
+                return Err(sqlx::Error::Io(std::io::Error::other(why)));
+            }
+            self.expected_id = None;
+        }
+        let row = self.receive().await?;
+        self.max_silence = MAX_PAUSE;
+        Ok(row)
+    }
+
+    async fn receive(&mut self) -> sqlx::Result<Option<MySqlRow>> {
+        // Most rows have already arrived, and a timer for each would be costly.
+        if let Some(row) = self.stream.next().now_or_never() {
+            return row.transpose();
+        }
+        let row = self.watchdog.wait(&self.statement, self.stream.try_next()).boxed();
+        let answer = tokio::time::timeout(self.max_silence, row).await;
+        answer.map_err(|elapsed| sqlx::Error::Io(elapsed.into()))?
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use binlog_catalog::meta::JobStep;
 use binlog_database::MySqlDestination;
+use binlog_database::connection::Connection;
 use binlog_database::error_class::server_code;
 use binlog_snapshot::SnapshotReader;
 use futures::FutureExt as _;
@@ -103,21 +104,13 @@ impl Drop for WatchedQuery {
         let Some(server) = self.server.take() else { return };
         let tag = std::mem::take(&mut self.tag);
         tokio::spawn(async move {
-            if let Err(error) = kill(&server, &tag).await {
+            let mut connection = Connection::new(&server);
+            if let Err(error) = connection.kill_old_statements(&tag).await {
                 tracing::debug!(%error, "cannot end a query in TiDB");
             }
+            connection.close().await;
         });
     }
-}
-
-async fn kill(server: &MySqlDestination, tag: &str) -> Result<(), binlog_snapshot::Error> {
-    let mut reader = SnapshotReader::connect(server).await?;
-    let find = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE '{tag}%'");
-    for id in reader.fetch(&find).await?.concat().into_iter().flatten() {
-        reader.fetch(&format!("KILL /*T! TIDB */ {id}")).await?;
-    }
-    reader.close().await;
-    Ok(())
 }
 
 /// Passes on TiDB's own number and text, if the error is TiDB's answer to a client's query.

@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::SqlServer;
 
+const READ_ID: &str = "SELECT CONNECTION_ID();";
 const SET_SNAPSHOT: &str = "SET SESSION tidb_snapshot = ";
 const READ_PRESENT_TS: &str = "SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
 /// Three bytes of length, and the sequence number.
@@ -126,7 +127,11 @@ impl<T: Fn(Ts, &str) -> String> Proxy<T> {
             }
             while let Some(mut packet) = take_packet(&mut received) {
                 if let Some(sql) = statement_in(&packet) {
-                    packet = query(&self.for_mariadb(sql, &mut session).await?);
+                    // A reader sends two statements in one packet.
+                    let (check, sql) =
+                        sql.strip_prefix(READ_ID).map_or(("", sql), |rest| (READ_ID, rest));
+                    let sql = self.for_mariadb(sql, &mut session).await?;
+                    packet = query(&format!("{check}{sql}"));
                 }
                 for (_, server) in &mut session.servers {
                     server.write_all(&packet).await?;

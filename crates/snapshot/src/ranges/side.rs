@@ -142,8 +142,8 @@ impl<'a> Rows<'a> {
                 sql,
             ));
         }
-        let connection = session.server_connection().ok_or_else(lost)?;
-        Ok(Rows::Server(TextRows::new(connection, sql)))
+        let (connection, watchdog) = session.server_connection().ok_or_else(lost)?;
+        Ok(Rows::Server(TextRows::new(connection, watchdog, None, sql)))
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<RawRow>, Error> {
