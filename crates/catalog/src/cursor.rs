@@ -226,7 +226,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// Splits a list, such as the clauses of an ALTER TABLE, at the commas outside of brackets.
-pub(crate) fn split_at_commas<'a>(words: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
+pub fn split_at_commas<'a>(words: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
     let mut cursor = Cursor::new(words);
     let mut items = vec![cursor.take_list_item()];
     while cursor.take(",") {

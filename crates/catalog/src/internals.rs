@@ -8,9 +8,10 @@ pub use crate::cascades::{
     Cascade, QualifiedName, cascades_in, reachable_cascades, related_tables,
 };
 pub use crate::column_pairs::{new_column_ids, unpaired_column};
-pub use crate::cursor::Cursor;
+pub use crate::cursor::{Cursor, split_at_commas};
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;
+pub use crate::ddl::text_table::table_of_definition;
 pub use crate::later_names::{NameInUse, later_names};
 pub use crate::row::{BufferedRow, Partitioning, RowBuffer, RowKind};
 pub use crate::sql_name::SqlName;

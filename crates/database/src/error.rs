@@ -2,7 +2,7 @@
 
 use binlog_catalog::sql::statement_for_message;
 
-use crate::error_class::{ErrorClass, classify, is_refused_value, server_code};
+use crate::error_class::{ErrorClass, advice, classify, is_refused_value, server_code};
 
 /// An error of a connection or a session.
 #[derive(Debug, thiserror::Error)]
@@ -16,7 +16,7 @@ pub enum Error {
         source: sqlx::Error,
     },
     /// A statement failed.
-    #[error("{source}; statement: {statement}")]
+    #[error("{source}{}; statement: {statement}", advice(source))]
     Statement {
         /// The start of the statement.
         statement: String,

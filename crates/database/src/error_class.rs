@@ -48,6 +48,16 @@ pub fn classify(error: &sqlx::Error) -> ErrorClass {
     }
 }
 
+/// A sentence that says what to do, if the server's own message misleads. It begins with a blank.
+pub fn advice(error: &sqlx::Error) -> &'static str {
+    // Only the limit of a page is written as "(> 8126)". It applies only in InnoDB's strict mode.
+    if server_code(error) == Some(1118) && error.to_string().contains("(> ") {
+        return " Grant the account SESSION_VARIABLES_ADMIN, so that it can turn \
+                innodb_strict_mode off, or turn that off in the server";
+    }
+    ""
+}
+
 // SQLite's primary result codes. Extended codes add detail in the upper bytes.
 const SQLITE_BUSY: u32 = 5;
 const SQLITE_LOCKED: u32 = 6;

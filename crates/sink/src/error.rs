@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use binlog_database::error_class::{ErrorClass, classify, server_code};
+use binlog_database::error_class::{ErrorClass, advice, classify, server_code};
 use binlog_database::server_identity::LostCommits;
 use binlog_database::shorten_sql;
 use binlog_types::CommitTs;
@@ -46,7 +46,7 @@ pub enum Error {
     #[error(transparent)]
     Database(#[from] binlog_database::Error),
     /// A statement that applies an event failed.
-    #[error("{location}: {source}; statement: {statement}")]
+    #[error("{location}: {source}{}; statement: {statement}", advice(source))]
     Statement {
         /// Table and event.
         location: ErrorLocation,

@@ -62,6 +62,7 @@ pub use binlog_formats::files::UploadOptions;
 pub use binlog_database::{Destination, MySqlDestination};
 pub use checkpoint::checkpoint_of_row;
 pub use ddl::recycle_bin::RecycleBin;
+pub use ddl::refused_text::execute_fitted_ddl;
 pub use ddl::scope::DdlScope;
 pub use doubts::Doubts;
 pub use error::{Error, ErrorLocation};

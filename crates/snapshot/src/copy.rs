@@ -12,7 +12,7 @@ use binlog_catalog::{
 use binlog_changes::codec::row_size;
 use binlog_cli::time_left;
 use binlog_database::{Destination, Session, StatementOutcome};
-use binlog_sink::{GuardedChange, Sink, SinkOptions, SinkQueue};
+use binlog_sink::{GuardedChange, Sink, SinkOptions, SinkQueue, execute_fitted_ddl};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -359,7 +359,7 @@ impl CopyWriter {
 
 /// Runs a DDL in the destination.
 async fn execute(session: &mut Session, sql: &str) -> Result<(), Error> {
-    match session.execute_ddl(None, sql, false).await.map_err(Error::copy)? {
+    match Box::pin(execute_fitted_ddl(session, None, sql, false)).await.map_err(Error::copy)? {
         StatementOutcome::Done => Ok(()),
         StatementOutcome::AlreadyDone(why)
         | StatementOutcome::Unsupported(why)

@@ -26,7 +26,7 @@ mod subject;
 mod table_names;
 mod text_column;
 mod text_schema;
-mod text_table;
+pub(crate) mod text_table;
 mod views;
 
 pub use batch::{join_batch, split_batch, split_statements};

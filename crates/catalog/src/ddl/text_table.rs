@@ -19,6 +19,13 @@ pub(crate) enum IndexKind {
     Plain,
 }
 
+/// Reads the columns and indexes of a CREATE TABLE. The cursor is after the table's name.
+pub fn table_of_definition(sql: &str, mut cursor: Cursor<'_>) -> Option<Table> {
+    let mut editor = TableEditor { table: Table::default(), sql, last_id: &mut 0 };
+    editor.create(&mut cursor).ok()?;
+    editor.finish().ok()
+}
+
 /// Changes a table by one statement.
 pub(crate) struct TableEditor<'a> {
     pub(crate) table: Table,

@@ -242,6 +242,16 @@ fn needs_medium_text(Column { ty, .. }: &Column) -> bool {
     ty.flen > 65_535 / character_bytes
 }
 
+/// The type of a string column that must leave the row.
+pub(super) fn text_type(column: &Column) -> &'static str {
+    match (column.ty.is_bytes(), needs_medium_text(column)) {
+        (true, false) => "BLOB",
+        (true, true) => "MEDIUMBLOB",
+        (false, false) => "TEXT",
+        (false, true) => "MEDIUMTEXT",
+    }
+}
+
 pub(super) fn type_text(
     dialect: &Dialect,
     column: &Column,
@@ -291,12 +301,7 @@ pub(super) fn type_text(
         tp::ENUM => with_values("ENUM"),
         tp::SET => with_values("SET"),
         tp::VARCHAR | tp::VAR_STRING | tp::STRING if adjustments.becomes_text => {
-            let text = match (is_binary, needs_medium_text(column)) {
-                (true, false) => "BLOB",
-                (true, true) => "MEDIUMBLOB",
-                (false, false) => "TEXT",
-                (false, true) => "MEDIUMTEXT",
-            };
+            let text = text_type(column);
             warnings.report(format!(
                 "{label}: column `{}` becomes {text}, because rows would be too long for {}",
                 column.name,

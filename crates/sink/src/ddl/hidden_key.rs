@@ -1,4 +1,4 @@
-//! Adds a hidden primary key to tables that have no key in the source.
+//! Adds a hidden primary key to tables that have no primary key in the source.
 //!
 //! MySQL can be configured to reject tables without a primary key, or to add an invisible primary
 //! key to them. With either setting, the sink creates the invisible column that MySQL would add.
@@ -23,24 +23,12 @@ pub(super) fn create_clauses() -> [String; 2] {
     ]
 }
 
-/// Whether the table needs a hidden key. MySQL accepts a unique index on NOT NULL columns in place
-/// of a primary key.
+/// Whether the table needs a hidden key. For these settings, a unique index is no primary key, even
+/// on NOT NULL columns.
 pub(super) fn is_needed(dialect: &Dialect, table: &Table) -> bool {
-    let is_unique_not_null = |index: &Index| {
-        index.public
-            && index.unique
-            && is_over_columns(table, index)
-            && index.columns.iter().all(|part| {
-                part.prefix.is_none()
-                    && table.columns.get(part.offset).is_some_and(|c| {
-                        c.ty.is_not_null() && (!c.is_generated() || c.generated_stored)
-                    })
-            })
-    };
     let is_primary_key =
         |index: &Index| index.primary && index.public && is_over_columns(table, index);
-    dialect.needs_hidden_keys
-        && !table.indexes.iter().any(|index| is_primary_key(index) || is_unique_not_null(index))
+    dialect.needs_hidden_keys && !table.indexes.iter().any(is_primary_key)
 }
 
 /// A primary key that a statement adds.

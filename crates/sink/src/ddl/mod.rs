@@ -25,6 +25,7 @@ pub(crate) mod numbering;
 pub(crate) mod partition;
 mod planner;
 pub(crate) mod recycle_bin;
+pub(crate) mod refused_text;
 mod rename;
 pub(crate) mod scope;
 pub(crate) mod shown;

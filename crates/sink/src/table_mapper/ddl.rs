@@ -2,8 +2,8 @@
 //! the text if the destination needs another form.
 
 use binlog_catalog::Ddl;
-use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::ddl::{Statement, Subject, rename_tables};
+use binlog_catalog::internals::{Cursor, DdlKind, Object, SqlName as _, Verb};
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_database::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};
@@ -12,6 +12,7 @@ use super::TableMapper;
 use super::error::MapperError as Error;
 use super::spelling::respell;
 use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
+use crate::ddl::refused_text::execute_fitted_ddl;
 
 impl TableMapper {
     /// Runs a DDL. `unsure`: an earlier run may have run it already.
@@ -99,7 +100,7 @@ impl TableMapper {
             Subject::Tables(_) | Subject::Other => statement.database.as_deref(),
         };
         let position = ddl.commit_ts.ts().prev().into();
-        match self.session.execute_ddl(database, text, unsure).await {
+        match Box::pin(execute_fitted_ddl(&mut self.session, database, text, unsure)).await {
             Ok(StatementOutcome::NoPartition(why)) if self.can_skip(statement) => {
                 Ok(StatementOutcome::Unsupported(why))
             }
@@ -194,7 +195,18 @@ impl TableMapper {
             );
             return text;
         }
-        self.collations.add_to(statement)
+        let text = self.collations.add_to(statement);
+        match &statement.database {
+            // This removes the qualifiers of columns, which MySQL 8 refuses.
+            Some(database)
+                if DdlKind::of(&text) == Some(DdlKind::plain(Verb::Alter, Object::Table)) =>
+            {
+                rename_tables(&text, database, |database, table| {
+                    (database.to_owned(), table.to_owned())
+                })
+            }
+            _ => text,
+        }
     }
 
     /// Qualifies the source table of a RENAME TABLE that omits its database. Looks the table up in
