@@ -15,6 +15,7 @@ const NO_SUCH_COLUMN: u32 = 1091;
 const NEEDS_PRIVILEGE: u32 = 1227;
 /// MySQL has no partitions in the engine MEMORY. A partitioned table cannot have children there.
 const HAS_PARTITIONS: u32 = 1178;
+const ENGINE_LACKS_PARTITIONS: u32 = 1572;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ForeignKey {
@@ -194,15 +195,25 @@ pub(super) async fn may_be_parent(
         DbKind::TiDb => return Ok(!references_in_tidb(session, table).await?.is_empty()),
         DbKind::MySql | DbKind::MariaDb => {}
     }
+    let Some(engine) = other_engine(session).await? else { return Ok(true) };
     // This statement always fails, because no column's name can end with a blank. But before that,
     // the server refuses another engine for a table that takes part in a foreign key.
-    match session.run(&format!("ALTER TABLE {table} ENGINE = MEMORY, DROP COLUMN `none `")).await {
+    match session.run(&format!("ALTER TABLE {table} ENGINE = {engine}, DROP COLUMN `none `")).await
+    {
         Err(error) if error.is_retryable() => Err(error),
         result => {
             let code = result.err().and_then(|error| error.code());
-            Ok(!matches!(code, Some(NO_SUCH_COLUMN | HAS_PARTITIONS)))
+            Ok(!matches!(code, Some(NO_SUCH_COLUMN | HAS_PARTITIONS | ENGINE_LACKS_PARTITIONS)))
         }
     }
+}
+
+/// An engine without foreign keys that the server allows. It refuses or replaces a disabled engine
+/// before it looks at the keys.
+async fn other_engine(session: &mut SwapSession) -> Result<Option<&'static str>, SwapError> {
+    let setting = session.rows("SHOW VARIABLES LIKE 'disabled_storage_engines'").await?;
+    let disabled = setting.concat().concat().to_ascii_uppercase();
+    Ok(["MEMORY", "CSV", "MRG_MYISAM"].into_iter().find(|engine| !disabled.contains(engine)))
 }
 
 /// Whether a foreign key over `columns` of the table `old` also fits the table `new`.
