@@ -5,6 +5,8 @@
 //! codes are in <https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html>,
 //! TiDB's `errno/errcode.go`, and <https://www.sqlite.org/rescode.html>.
 
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Ddl, SchemaChange};
 use binlog_database::error_class::server_code;
 use sqlx::mysql::MySqlDatabaseError;
 
@@ -19,6 +21,21 @@ pub(crate) fn is_refusal(error: &sqlx::Error) -> bool {
         Some(answer) => is_server_refusal(code, answer.code().unwrap_or(""), answer.message()),
         None => matches!(code & 0xff, SQLITE_ERROR | SQLITE_CONSTRAINT | SQLITE_MISMATCH),
     }
+}
+
+/// Whether a TiDB cannot do this FLASHBACK, or wants SUPER for it. A copy needs no such privilege.
+pub(crate) fn refuses_recovery(ddl: &Ddl, error: &sqlx::Error) -> bool {
+    let recovers = ddl.changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
+    recovers && (is_refusal(error) || matches!(server_code(error), Some(1227 | 8121)))
+}
+
+/// Whether the destination cannot convert the values of a column, although the source could.
+pub(crate) fn refuses_conversion(ddl: &Ddl, error: &sqlx::Error) -> bool {
+    matches!(ddl.job_type, job_type::MODIFY_COLUMN | job_type::MULTI_SCHEMA_CHANGE)
+        && matches!(
+            server_code(error),
+            Some(1264 | 1265 | 1292 | 1366 | 1406 | 1690 | 3140 | 3144 | 3156)
+        )
 }
 
 /// Whether the error says that the destination lacks the table.

@@ -56,7 +56,16 @@ fn plan_one(
         && !(dialect.expects_repairs && creates_without_text(ddl))
     {
         planner.plan_original_text();
-        return Ok(planner.statements);
+        let mut statements = std::mem::take(&mut planner.statements);
+        if dialect.expects_repairs
+            && recovers(&ddl.changes)
+            && let Some(flashback) = statements.last_mut()
+        {
+            // If the destination cannot recover the tables, they begin empty and in doubt.
+            planner.plan_empty_tables()?;
+            flashback.fallback = planner.statements;
+        }
+        return Ok(statements);
     }
     let mut renames: Vec<(&TableRef, &TableRef)> = Vec::new();
     for change in &ddl.changes {
@@ -74,8 +83,12 @@ fn plan_one(
 /// Whether TiDB must get the original text, because the definitions do not capture everything that
 /// the DDL changes.
 fn needs_original_text(changes: &[SchemaChange]) -> bool {
-    let recovers = changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
-    recovers || !changes.is_empty() && changes.iter().all(may_lack_details)
+    recovers(changes) || !changes.is_empty() && changes.iter().all(may_lack_details)
+}
+
+/// Whether these are the changes of a RECOVER or FLASHBACK.
+fn recovers(changes: &[SchemaChange]) -> bool {
+    changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)))
 }
 
 /// Whether the DDL creates a table, but has no CREATE statement. The table filter produces such a
@@ -179,6 +192,18 @@ impl Planner<'_> {
 
     fn is_sqlite(&self) -> bool {
         self.dialect.kind == DbKind::Sqlite
+    }
+
+    /// Plans a FLASHBACK without its rows. Views and sequences have no text in it, and are left out.
+    fn plan_empty_tables(&mut self) -> Result<(), Error> {
+        for change in &self.ddl.changes {
+            match change {
+                SchemaChange::RecoverTable(table) if table.table.kind != TableKind::Table => {}
+                SchemaChange::RecoverTable(table) => self.create_table(table),
+                change => self.plan_change(change)?,
+            }
+        }
+        Ok(())
     }
 
     fn plan_change(&mut self, change: &SchemaChange) -> Result<(), Error> {

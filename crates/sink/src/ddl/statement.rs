@@ -17,7 +17,8 @@ pub(crate) struct DdlStatement {
     pub(crate) skip_if_refused: bool,
     /// If the server refuses the statement, the view at `location` is in doubt.
     pub(crate) creates_view: bool,
-    /// Run these instead if the server lacks a table that the statement names.
+    /// Run these instead if the server lacks a table that the statement names, or cannot
+    /// recover it.
     pub(crate) fallback: Vec<DdlStatement>,
     /// If this table does not exist, skip the statement. The name has the format of
     /// `sqlite_table_name`.

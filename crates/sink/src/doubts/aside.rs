@@ -10,7 +10,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::{Doubts, lock, names};
 use crate::Error;
-use crate::refusal::is_missing_table;
+use crate::refusal::{is_missing_table, refuses_conversion, refuses_recovery};
 
 impl Doubts {
     /// Whether the rows of this table are left out.
@@ -86,13 +86,17 @@ impl Doubts {
     /// Whether a refusal of `ddl` sets its tables aside. A table that is set aside already must not
     /// stop the others, whatever the options say.
     pub(crate) fn may_pass(&self, ddl: &Ddl) -> bool {
+        self.may_pass_if(self.0.policy.is_on, ddl)
+    }
+
+    fn may_pass_if(&self, is_wanted: bool, ddl: &Ddl) -> bool {
         let policy = &self.0.policy;
         let drops_database = |change: &_| matches!(change, SchemaChange::DropDatabase { .. });
         let mut tables: Vec<&TableRef> =
             ddl.changes.iter().flat_map(SchemaChange::tables).collect();
         tables.retain(|table| table.table.kind == TableKind::Table);
         let list = lock(&self.0.list);
-        tables.iter().any(|table| policy.is_on || list.has_refusal_of(table))
+        tables.iter().any(|table| is_wanted || list.has_refusal_of(table))
             && tables.iter().all(|table| policy.can_copy(&table.schema, &table.table.name))
             && !ddl.changes.iter().any(drops_database)
             && list.has_room_for_refusals()
@@ -101,8 +105,13 @@ impl Doubts {
     /// Sets all tables of a DDL aside, which may be half done. Returns the error if that is not
     /// allowed. No transaction may be open.
     pub(crate) async fn set_aside_for_ddl(&self, ddl: &Ddl, error: Error) -> Result<(), Error> {
-        let is_refusal = error.refused_at().is_some() || is_forbidden_recovery(ddl, &error);
-        if !is_refusal || !self.may_pass(ddl) || self.0.policy.is_about_own_table(&error) {
+        let is_refusal = error.refused_at().is_some()
+            || error.statement_error().is_some_and(|cause| refuses_recovery(ddl, cause));
+        // Nothing but a copy helps then, so `-source` is enough.
+        let needs_copy = self.expects_repairs()
+            && error.statement_error().is_some_and(|cause| refuses_conversion(ddl, cause));
+        let may_pass = self.may_pass_if(self.0.policy.is_on || needs_copy, ddl);
+        if !is_refusal || !may_pass || self.0.policy.is_about_own_table(&error) {
             return Err(error);
         }
         tracing::warn!(%error, "the destination refuses a change; the other tables go on");
@@ -123,12 +132,6 @@ impl Doubts {
     fn add_refusal(&self, doubt: Doubt, followed_through: CommitTs) {
         lock(&self.0.list).add_refusal(doubt, followed_through);
     }
-}
-
-/// Whether a TiDB wants SUPER for a FLASHBACK. A copy needs no such privilege.
-fn is_forbidden_recovery(ddl: &Ddl, error: &Error) -> bool {
-    let recovers = ddl.changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
-    recovers && matches!(error.statement_error().and_then(server_code), Some(1227 | 8121))
 }
 
 fn doubts_after_refusal(ddl: &Ddl, error: &Error) -> Vec<Doubt> {

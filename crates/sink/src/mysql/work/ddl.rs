@@ -18,7 +18,7 @@ use crate::ddl::DdlStatement;
 use crate::ddl::doubts::UncheckedExchange;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
-use crate::refusal::is_refusal;
+use crate::refusal::{is_refusal, refuses_recovery};
 use crate::{Error, ErrorLocation};
 
 /// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped.
@@ -69,7 +69,11 @@ impl DdlRun {
                 continue;
             }
             let unsure = self.unsure || (self.earlier_intent.is_some() && number == finished);
+            connection.take_stray_session();
             let result = self.run_statement(connection, statement, unsure).await;
+            if connection.take_stray_session() {
+                self.doubt_late_repetition(connection);
+            }
             if statement.time_zone.is_some() || !statement.sql_modes.is_empty() {
                 connection.close_session().await;
             }
@@ -147,6 +151,19 @@ impl DdlRun {
             // Just before the DDL, so that the doubt follows the table through it.
             let since = self.record.commit_ts.ts().prev().into();
             connection.doubts.add(doubt_about(table, since, DoubtCause::Definition, reason));
+        }
+    }
+
+    /// Unlike rows, a DDL commits by itself, so nothing keeps a late one from taking effect.
+    fn doubt_late_repetition(&self, connection: &Connection) {
+        let reason = "a DDL may run a second time, because its lost session cannot be ended";
+        for table in self.ddl.changes.iter().filter_map(|change| change.tables().pop()) {
+            connection.doubts.add(doubt_about(
+                table,
+                self.record.commit_ts,
+                DoubtCause::Definition,
+                reason,
+            ));
         }
     }
 
@@ -253,7 +270,12 @@ impl DdlRun {
                 connection.doubts.add_at(&statement.location, DoubtCause::View, reason);
                 return Ok(false);
             }
-            if code_in(&MISSING_OBJECT) && !statement.fallback.is_empty() {
+            // With `-repair`, the caller sets the table aside instead.
+            let awaits_copy =
+                connection.doubts.expects_repairs() && !connection.doubts.may_pass(&self.ddl);
+            let cannot_recover =
+                awaits_copy && !code_in(&ALREADY_DONE) && refuses_recovery(&self.ddl, &error);
+            if (code_in(&MISSING_OBJECT) || cannot_recover) && !statement.fallback.is_empty() {
                 tracing::warn!(
                     location = %statement.location, statement = statement.sql, %error,
                     "creating a table from its definition, without constraints, expression indexes \
