@@ -48,7 +48,7 @@ impl<'a> TextRows<'a> {
     pub(crate) async fn collect(mut self) -> Result<Vec<MySqlRow>, Error> {
         self.max_silence = Duration::MAX;
         let mut rows = Vec::new();
-        while let Some(row) = self.next().await? {
+        while let Some(row) = self.next_checked().await.map_err(|source| self.error(source))? {
             rows.push(row);
         }
         Ok(rows)
@@ -57,7 +57,12 @@ impl<'a> TextRows<'a> {
     /// Returns the next row, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
         let row = self.next_checked().await;
-        row.map_err(binlog_database::Error::in_statement(&self.statement)).map_err(Error::live)
+        self.max_silence = MAX_PAUSE;
+        row.map_err(|source| self.error(source))
+    }
+
+    fn error(&self, source: sqlx::Error) -> Error {
+        Error::live(binlog_database::Error::in_statement(&self.statement)(source))
     }
 
     async fn next_checked(&mut self) -> sqlx::Result<Option<MySqlRow>> {
@@ -70,9 +75,7 @@ impl<'a> TextRows<'a> {
             }
             self.expected_id = None;
         }
-        let row = self.receive().await?;
-        self.max_silence = MAX_PAUSE;
-        Ok(row)
+        self.receive().await
     }
 
     async fn receive(&mut self) -> sqlx::Result<Option<MySqlRow>> {
@@ -115,8 +118,8 @@ pub(crate) fn read_expression(column: &Column, kind: DbKind) -> String {
 /// Like [`read_expression`], but gives the names of an ENUM or SET.
 pub(crate) fn print_expression(column: &Column) -> String {
     let name = backtick(&column.name);
-    // Widen FLOAT to DOUBLE, because servers round a FLOAT when they send it as text.
-    if column.ty.tp == tp::FLOAT { format!("({name} + 0E0)") } else { name }
+    // A server rounds a FLOAT and a DOUBLE(M, D) when it prints them, but not a plain DOUBLE.
+    if matches!(column.ty.tp, tp::FLOAT | tp::DOUBLE) { format!("({name} + 0E0)") } else { name }
 }
 
 /// Whether TiDB may round the number of this SET, which it computes as a double: see `ToNumber` in

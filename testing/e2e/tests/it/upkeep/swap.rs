@@ -106,6 +106,27 @@ fn a_swap_keeps_all_or_refuses_in_mariadb() -> Result<()> {
 }
 
 #[test]
+fn a_mysql_without_the_engine_memory_gets_a_copy_and_an_exact_comparison() -> Result<()> {
+    let server = Mysql::start_with(&["--disabled-storage-engines=MyISAM,MEMORY"])?;
+    let source = StandIn::start()?;
+    source.sql("CREATE DATABASE shop")?;
+    source.sql("CREATE TABLE shop.trip (id INT PRIMARY KEY, km DOUBLE(6,1))")?;
+    source.sql("INSERT INTO shop.trip VALUES (1, 1.3)")?;
+    let mut replica = source.replica(Some(*server))?;
+    replica.start(&["-copy"])?;
+    replica.wait_for_repairs(source.last_commit())?;
+    // MySQL keeps the second digit, and no longer prints it.
+    server.sql(
+        "USE shop; ALTER TABLE trip MODIFY km DOUBLE(6,2); UPDATE trip SET km = 1.26;
+         ALTER TABLE trip MODIFY km DOUBLE(6,1)",
+    )?;
+    replica.ctl("compare", 3)?;
+    server.sql("ALTER TABLE shop.trip MODIFY id BIGINT")?;
+    replica.ctl("copy-table -table shop.trip", 0)?;
+    replica.ctl("compare", 0).map(drop)
+}
+
+#[test]
 fn a_swap_keeps_all_or_refuses_in_mysql() -> Result<()> {
     let server = Mysql::start()?;
     with_copies(Some(*server), |copies, source| {
