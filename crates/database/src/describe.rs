@@ -184,6 +184,7 @@ pub fn type_code(name: &str) -> u8 {
         ("year", tp::YEAR),
         ("bit", tp::BIT),
         ("json", tp::JSON),
+        ("vector", tp::VECTOR_FLOAT32),
         ("enum", tp::ENUM),
         ("set", tp::SET),
         ("char", tp::STRING),
@@ -219,5 +220,13 @@ mod tests {
         ] {
             assert_eq!(type_arguments(column_type), arguments, "{column_type}");
         }
+    }
+
+    #[test]
+    fn a_vector_is_no_binary_string() {
+        let column = parse_column(0, ["v", "vector", "vector(2)"].map(str::to_owned).into());
+        assert!(!column.ty.is_bytes());
+        let value = binlog_catalog::Value::from_text(b"[1,2]", &column).unwrap();
+        assert_eq!(value, binlog_catalog::Value::Text("[1,2]".into()));
     }
 }

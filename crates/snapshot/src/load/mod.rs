@@ -11,6 +11,7 @@ mod schema;
 mod selection;
 mod sequence_defaults;
 mod table;
+mod vectors;
 mod writer;
 
 use std::collections::BTreeMap;

@@ -9,6 +9,7 @@ use tokio::sync::mpsc::Sender;
 
 use super::selection::SelectedBackup;
 use super::table::LoadedParts;
+use super::vectors::VectorColumns;
 use crate::error::Error;
 
 /// What a reader sends to the writers.
@@ -94,7 +95,11 @@ impl FilesToRead {
         let loaded = self.loaded.batches.get(&file).unwrap_or(&no_batches);
         let mut number = 0;
         let mut rows = 0;
-        while let Some(batch) = reader.next_batch()? {
+        let vectors = VectorColumns::of(&definition.statement);
+        while let Some(mut batch) = reader.next_batch()? {
+            if let Some(vectors) = &vectors {
+                vectors.convert(&mut batch);
+            }
             rows += batch.rows;
             if !loaded.contains_key(&number) {
                 send(Part::Rows { file, number, table, batch })?;
