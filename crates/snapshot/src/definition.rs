@@ -53,6 +53,36 @@ pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
     format!("{kept}_{:08x}", hasher.finish() as u32)
 }
 
+/// Removes the foreign keys that TiDB does not enforce from the output of SHOW CREATE TABLE, and
+/// returns their names. Only a comment marks them, so the statement would turn them on:
+/// <https://docs.pingcap.com/tidb/stable/foreign-key>.
+pub fn remove_dead_foreign_keys(create_table: &mut String) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut kept: Vec<&str> = Vec::new();
+    for line in create_table.split('\n') {
+        let part = line.trim_end();
+        if !is_foreign_key(part)
+            || !part.trim_end_matches(',').ends_with("/* FOREIGN KEY INVALID */")
+        {
+            kept.push(line);
+            continue;
+        }
+        names.extend(tokens(part).nth(1).and_then(|word| word.name()));
+        if !part.ends_with(',')
+            && let Some(previous) = kept.last_mut()
+        {
+            *previous = previous.trim_end().trim_end_matches(',');
+        }
+    }
+    *create_table = kept.join("\n");
+    names
+}
+
+/// Tells the user of a key that [`remove_dead_foreign_keys`] has removed.
+pub fn dead_foreign_key_note(table: &str, key: &str) -> String {
+    format!("{table}: the foreign key {key} is left out, because the source did not enforce it")
+}
+
 /// Whether a line of SHOW CREATE TABLE defines a foreign key.
 fn is_foreign_key(line: &str) -> bool {
     line.starts_with("  CONSTRAINT ") && line.contains(" FOREIGN KEY (")
@@ -122,5 +152,17 @@ mod tests {
         assert_eq!(name("`other`.`t`"), "positive");
         assert!(name("`d`.`t_copy`").starts_with("positive_"));
         assert_ne!(name("`d`.`t_copy`"), name("`d`.`t_second`"));
+    }
+
+    #[test]
+    fn only_dead_foreign_keys_are_removed() {
+        let key =
+            |name: &str| format!("  CONSTRAINT `{name}` FOREIGN KEY (`p`) REFERENCES `o` (`id`)");
+        let dead = |name: &str| key(name) + " /* FOREIGN KEY INVALID */";
+        let table =
+            |keys: &[String]| format!("CREATE TABLE `t` (\n  `p` int,\n{}\n)", keys.join(",\n"));
+        let mut text = table(&[dead("a"), key("b"), dead("c"), dead("d")]);
+        assert_eq!(remove_dead_foreign_keys(&mut text), ["a", "c", "d"]);
+        assert_eq!(text, table(&[key("b")]));
     }
 }

@@ -38,7 +38,10 @@ pub use compare::{
     SumComparison,
 };
 pub use copy::{CopyTarget, CopyWriter, copy_names};
-pub use definition::{copy_statement, ddl_of, next_auto_increment, with_own_check_names};
+pub use definition::{
+    copy_statement, ddl_of, dead_foreign_key_note, next_auto_increment, remove_dead_foreign_keys,
+    with_own_check_names,
+};
 pub use dump::{BackedUpTable, BackupDirectory, Dump, FileChecksum};
 pub use error::Error;
 pub use fill::{Fill, FilledTable};

@@ -7,7 +7,8 @@ use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
 use binlog_sink::Sink;
 use binlog_snapshot::{
-    SnapshotReader, copy_statement, ddl_of, next_auto_increment, with_own_check_names,
+    SnapshotReader, copy_statement, ddl_of, dead_foreign_key_note, next_auto_increment,
+    remove_dead_foreign_keys, with_own_check_names,
 };
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
@@ -140,8 +141,11 @@ impl Creator {
         reader: &mut SnapshotReader,
         routes: &Routes,
         object: &TableRef,
-        text: String,
+        mut text: String,
     ) -> Result<(), Failure> {
+        for key in remove_dead_foreign_keys(&mut text) {
+            tracing::warn!("{}", dead_foreign_key_note(&Name::of(object).to_string(), &key));
+        }
         let ddl = ddl_of(self.at, vec![SchemaChange::CreateTable(object.clone())]);
         self.apply(routes, Ddl { schema: object.schema.to_string(), query: text.clone(), ..ddl })
             .await?;

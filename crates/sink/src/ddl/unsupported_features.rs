@@ -29,7 +29,7 @@ pub(super) fn report(
         added_names(before.map_or(no_names, |b| &b.foreign_keys), &table.foreign_keys);
     if !foreign_keys.is_empty() {
         warnings.report(format!(
-            "{label}: foreign keys are not created: {foreign_keys}. TiDB has checked them, and its \
+            "{label}: foreign keys are not created: {foreign_keys}. If TiDB enforces them, its \
              binlogs include cascaded changes"
         ));
     }

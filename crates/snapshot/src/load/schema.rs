@@ -13,6 +13,7 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 use super::selection::SelectedBackup;
 use super::sequence_defaults::without_missing_sequences;
+use crate::definition::{dead_foreign_key_note, remove_dead_foreign_keys};
 use crate::error::Error;
 use crate::new_name::{NewName, renamed};
 
@@ -59,9 +60,12 @@ impl<'a> SchemaWriter<'a> {
                 continue;
             }
             let name = format!("{}.{}", table.database, table.name);
-            let (statement, missing) = without_missing_sequences(&table.statement, |name| {
+            let (mut statement, missing) = without_missing_sequences(&table.statement, |name| {
                 sequences.contains(&name.folded())
             });
+            for key in remove_dead_foreign_keys(&mut statement) {
+                self.omit(dead_foreign_key_note(&name, &key));
+            }
             for sequence in missing {
                 self.omit(format!(
                     "{name} has no default from the sequence {sequence}, which the backup or the \

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Database, SchemaChange, TableKind};
+use binlog_snapshot::{dead_foreign_key_note, remove_dead_foreign_keys};
 
 use super::counters;
 use crate::commands::undo::marker;
@@ -79,6 +80,9 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     if statement.is_empty() {
         table.block("the backup lacks its definition".to_owned());
         return table.entry.set_stage(&mut run.server, Stage::Copying).await;
+    }
+    for key in remove_dead_foreign_keys(&mut statement) {
+        run.report.say(dead_foreign_key_note(&table.name(), &key));
     }
     if let Some(counter) = counters::above_old_rows(run, table).await? {
         statement = Definition::parse(&statement)?.with_option(&counter.to_string());
