@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
+use binlog_catalog::{Ddl, Event, Remarks, SequenceValue, TableRef};
 use binlog_database::writer::Writer;
 use binlog_database::{DbKind, Destination};
 use binlog_types::{CommitTs, Doubt, DoubtCause, RecordId, TableId};
@@ -109,6 +109,15 @@ impl Sink {
                 self.undecodable.push(doubt.clone());
             }
             self.doubts.add(doubt);
+        }
+        for TableRef { schema, table } in remarks.tables_with_ttl {
+            let text = format!(
+                "{schema}.{} has a TTL, and binlogs lack its deletes, so the destination keeps \
+                 expired rows. Pumps with -capture record them",
+                table.name
+            );
+            tracing::warn!("{text}");
+            self.doubts.add_omission(text);
         }
         for new in remarks.sequences {
             self.sequences.retain(|old| old.sequence.table.id != new.sequence.table.id);

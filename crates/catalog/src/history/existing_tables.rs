@@ -1,16 +1,36 @@
 //! Lists the tables of the newest schema.
 
 use super::SchemaHistory;
+use super::ttl::has_ttl;
 use crate::TableKind;
+use crate::packed::PackedTable;
 
 impl SchemaHistory {
     /// The tables that are not dropped, as (database, table) and sorted. Leaves out views and
     /// sequences.
     #[doc(hidden)]
     pub fn existing_tables(&self) -> Vec<(String, String)> {
+        self.existing_tables_with(|_| true)
+    }
+
+    /// Those of [`SchemaHistory::existing_tables`] whose TTL is on.
+    #[doc(hidden)]
+    pub fn tables_with_ttl(&self) -> Vec<(String, String)> {
+        self.existing_tables_with(|table| {
+            self.once_had_ttl.contains(&table.id) && has_ttl(&table.unpack().json)
+        })
+    }
+
+    fn existing_tables_with(
+        &self,
+        is_wanted: impl Fn(&PackedTable) -> bool,
+    ) -> Vec<(String, String)> {
         let names = self.tables.values().filter_map(|versions| {
             let newest = versions.values().next_back()?;
-            let table = newest.value.as_ref().filter(|table| table.kind == TableKind::Table)?;
+            let table = newest
+                .value
+                .as_ref()
+                .filter(|table| table.kind == TableKind::Table && is_wanted(table))?;
             let parent = versions.values().map(|version| version.parent_id).rfind(|id| *id != 0)?;
             let database = self.databases.get(&parent)?.values().next_back()?.value.as_ref()?;
             Some((database.name.clone(), table.name.to_string()))

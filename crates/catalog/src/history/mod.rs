@@ -9,6 +9,7 @@ mod derive;
 mod early_jobs;
 mod enforced_indexes;
 mod existing_tables;
+pub(crate) mod ttl;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -59,6 +60,7 @@ pub struct SchemaHistory {
     enforced: EnforcedHistory,
     /// The jobs that have taken effect before their end, by table.
     early_jobs: HashMap<TableId, Vec<EarlyJob>>,
+    once_had_ttl: BTreeSet<TableId>,
     complete: SchemaVersion,
 }
 
@@ -93,6 +95,7 @@ impl SchemaHistory {
                 {
                     self.views.entry(view.name.folded()).or_default().insert(TableId(object.id));
                 }
+                self.note_ttl(TableId(object.id), &object.json);
                 let mut new = new_version(value, &object);
                 let versions = self.tables.entry(TableId(object.id)).or_default();
                 if let Some(known) = versions.get(&version).filter(|known| known.parent_id != 0)
@@ -269,6 +272,7 @@ impl SchemaHistory {
         }
         let tables = &self.tables;
         self.enforced.forget(below, |id| tables.contains_key(&id));
+        self.once_had_ttl.retain(|id| tables.contains_key(id));
         let is_old = |job: &Job| job.version <= below;
         self.recoveries.retain(|job| !is_old(job));
         self.views.retain(|_, ids| {

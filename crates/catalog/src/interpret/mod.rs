@@ -152,6 +152,9 @@ pub struct Interpreter {
     remarks: Remarks,
     /// How many entries of `remarks.doubts` were added before the last DDL.
     doubts_before_ddl: usize,
+    /// The schema version at which the tables were last searched for TTLs.
+    ttls_checked_at: Option<SchemaVersion>,
+    remarked_ttls: HashSet<TableId>,
     omitted: Omitted,
     passes_undecodable_rows: bool,
     /// The tables whose definitions the caller no longer waits for.
@@ -180,6 +183,8 @@ impl Interpreter {
             partition_writes: PartitionWrites::default(),
             remarks: Remarks::default(),
             doubts_before_ddl: 0,
+            ttls_checked_at: None,
+            remarked_ttls: HashSet::new(),
             omitted: Omitted::default(),
             passes_undecodable_rows: false,
             given_up_tables: BTreeSet::new(),

@@ -2,6 +2,7 @@
 
 use binlog_types::{CommitTs, Doubt, DoubtCause, TableId};
 
+use crate::history::ttl::has_ttl;
 use crate::interpret::Interpreter;
 use crate::interpret::remarks::{Remarks, SequenceValue, doubt_about};
 use crate::meta::{Job, Notice, is_being_imported, job_type};
@@ -15,6 +16,25 @@ impl Interpreter {
     pub fn take_remarks(&mut self) -> Remarks {
         self.doubts_before_ddl = 0;
         std::mem::take(&mut self.remarks)
+    }
+
+    /// Adds the selected tables that have got a TTL to the remarks. A capture needs no such remark.
+    #[doc(hidden)]
+    pub fn remark_on_ttls(&mut self) {
+        let version = self.state.as_ref().map(|state| state.version);
+        if std::mem::replace(&mut self.ttls_checked_at, version) == version {
+            return;
+        }
+        let new: Vec<TableId> =
+            self.history.once_had_ttl().filter(|id| !self.remarked_ttls.contains(id)).collect();
+        for id in new {
+            if let Some(table) = self.selected_table(id.0)
+                && has_ttl(&table.table.json)
+            {
+                self.remarked_ttls.insert(id);
+                self.remarks.tables_with_ttl.push(table);
+            }
+        }
     }
 
     /// Whether the table filter selects a table.

@@ -12,6 +12,8 @@ pub struct Remarks {
     pub doubts: Vec<Doubt>,
     /// The values that sequences have reached, in the order of the stream.
     pub sequences: Vec<SequenceValue>,
+    /// The tables whose TTL deletes rows without a binlog. A stream names each one once.
+    pub tables_with_ttl: Vec<TableRef>,
 }
 
 /// The last value of a sequence that TiDB may have handed out.
@@ -31,6 +33,7 @@ impl Remarks {
     pub fn append(&mut self, mut later: Remarks) {
         self.doubts.append(&mut later.doubts);
         self.sequences.append(&mut later.sequences);
+        self.tables_with_ttl.append(&mut later.tables_with_ttl);
     }
 
     /// Removes the remarks of the records above `position`.

@@ -40,7 +40,7 @@ fn remarks(
     body: &PrewriteBody,
 ) -> (Vec<String>, Vec<(String, i64)>) {
     interpret(interpreter, 40, body).unwrap();
-    let Remarks { doubts, sequences } = interpreter.take_remarks();
+    let Remarks { doubts, sequences, .. } = interpreter.take_remarks();
     let sequences = sequences.into_iter().map(|s| (s.sequence.table.name.clone(), s.value));
     (doubts.iter().map(Doubt::name).collect(), sequences.collect())
 }
@@ -132,5 +132,25 @@ fn jobs_of_later_versions_that_change_no_row_leave_no_doubt() {
         [ADD_COLUMNAR_INDEX, MODIFY_ENGINE_ATTRIBUTE, MODIFY_SCHEMA_READ_ONLY, ALTER_TABLE_AFFINITY]
     {
         assert_eq!(doubts_of_job(kind, "ALTER …", &table(10, "t", 4)), [""; 0], "job type {kind}");
+    }
+}
+
+#[test]
+fn a_ttl_is_named_once_when_it_is_turned_on() {
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
+    interpreter.add_schema_objects(vec![database()], SchemaVersion(1)).unwrap();
+    for (version, is_on, remarks) in [(2, false, 0), (3, true, 1), (4, true, 0)] {
+        let mut visits = table(10, "visits", version);
+        let mut json: serde_json::Value =
+            serde_json::from_slice(&crate::meta::table_json(&visits)).unwrap();
+        json["ttl_info"] = serde_json::json!({ "enable": is_on });
+        visits.json = json.to_string().into();
+        let kind = if version == 2 { job_type::CREATE_TABLE } else { job_type::ALTER_TTL_INFO };
+        let objects = job_with_json(&spec(version, kind, 10, version, Some(&visits)));
+        interpreter.add_schema_objects(objects, SchemaVersion(version)).unwrap();
+        interpret(&mut interpreter, 10 * version as u64, &ddl(version)).unwrap();
+        interpreter.remark_on_ttls();
+        assert_eq!(interpreter.take_remarks().tables_with_ttl.len(), remarks);
+        assert_eq!(interpreter.history().tables_with_ttl().len(), usize::from(is_on));
     }
 }

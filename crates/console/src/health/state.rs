@@ -95,6 +95,8 @@ impl State {
 pub struct ExistingTables {
     /// As (database, table), sorted. `NotAsked` if no pump has a selection, or none answers.
     pub names: Answer<Arc<[(String, String)]>>,
+    /// Those with a TTL. `NotAsked` if the pumps capture, and so record its deletes.
+    pub with_ttl: Answer<Arc<[(String, String)]>>,
     /// When a pump was asked for them.
     pub asked_at: Ts,
 }

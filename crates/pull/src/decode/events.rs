@@ -204,6 +204,9 @@ impl EventStream {
     fn finish_batch(&mut self) -> Option<EventBatch> {
         let decoding = self.decoding.take()?;
         self.status.other_wait.lock().clear();
+        if !decoding.batch.is_captured {
+            self.interpreter.remark_on_ttls();
+        }
         let mut batch = decoding.decoded;
         batch.complete_through = decoding.batch.complete_through;
         batch.is_last = decoding.batch.is_last;

@@ -1,4 +1,4 @@
-//! Asks a pump which tables exist. Each capturing pump has the whole schema.
+//! Asks a pump which tables exist. Each of our pumps has the whole schema.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,25 +14,46 @@ use crate::health::state::{Answer, ExistingTables, State};
 /// How long an answer is used again. A schema can be large, and the console asks every few seconds.
 const MAX_AGE: Duration = Duration::from_secs(60);
 
-/// Asks only if some pump has a selection, and `earlier` is too old.
+/// Asks only if the pumps get binlogs or have selections, and `earlier` is too old.
 pub(super) async fn ask(asker: &Asker, state: &State, earlier: ExistingTables) -> ExistingTables {
     let has_selections = state.pumps.iter().any(|pump| pump.entry.captured_tables().is_some());
-    let furthest = state.answering_pumps().max_by_key(|(_, pump)| pump.watermark);
-    let Some((entry, pump)) = furthest.filter(|_| has_selections) else {
+    let furthest = state
+        .answering_pumps()
+        .filter(|(entry, _)| entry.owner().is_some())
+        .max_by_key(|(_, pump)| pump.watermark);
+    let Some((entry, pump)) = furthest.filter(|_| has_selections || !state.captures()) else {
         return ExistingTables::default();
     };
     if state.age(earlier.asked_at) < MAX_AGE {
         return earlier;
     }
-    let member = Member { id: entry.node_id.clone(), host: entry.host.clone(), is_replica: true };
+    let member = Member {
+        id: entry.node_id.clone(),
+        host: entry.host.clone(),
+        is_replica: state.captures(),
+    };
     let options = ConnectOptions { tls: asker.http.tls.clone(), ..ConnectOptions::default() };
     let start = SchemaStart { ts: pump.watermark, ..SchemaStart::default() };
     let fetcher = SchemaFetcher::new(pump.cluster.unwrap_or(ClusterId(0)), vec![member]);
-    let names = user_tables(fetcher.with_options(options, start, None));
-    ExistingTables { names: Answer::from(asker.deadline.limit(names).await), asked_at: state.now }
+    let list = if has_selections {
+        SchemaHistory::existing_tables
+    } else {
+        SchemaHistory::tables_with_ttl
+    };
+    let names = user_tables(fetcher.with_options(options, start, None), list);
+    let names = Answer::from(asker.deadline.limit(names).await);
+    let none = ExistingTables { asked_at: state.now, ..ExistingTables::default() };
+    if has_selections {
+        ExistingTables { names, ..none }
+    } else {
+        ExistingTables { with_ttl: names, ..none }
+    }
 }
 
-async fn user_tables(mut fetcher: SchemaFetcher) -> Result<Arc<[(String, String)]>, Failure> {
+async fn user_tables(
+    mut fetcher: SchemaFetcher,
+    list: fn(&SchemaHistory) -> Vec<(String, String)>,
+) -> Result<Arc<[(String, String)]>, Failure> {
     // The caller's deadline ends the wait.
     let schema = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), MAX_AGE).await;
     let (objects, version) = schema.map_err(Failure::other)?;
@@ -42,7 +63,7 @@ async fn user_tables(mut fetcher: SchemaFetcher) -> Result<Arc<[(String, String)
             history.insert(object).map_err(Failure::other)?;
         }
         history.complete_to(version);
-        let mut names = history.existing_tables();
+        let mut names = list(&history);
         names.retain(|(database, _)| !SYSTEM_SCHEMAS.contains(&database.to_lowercase().as_str()));
         Ok(names.into())
     };

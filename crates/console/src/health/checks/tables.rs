@@ -1,11 +1,12 @@
-//! Names the existing tables that no pump captures, or only one.
+//! Names the existing tables that no pump captures, or only one, and those whose deletes no
+//! binlog has.
 
 use std::collections::BTreeMap;
 
 use binlog_cluster::NodeState;
 
 use crate::health::finding::Findings;
-use crate::health::finding::Severity::{Note, Problem};
+use crate::health::finding::Severity::{Note, Problem, Warning};
 use crate::health::selections::selection;
 use crate::health::state::{Node, Pump, State};
 use crate::health::words::{counted, first_few};
@@ -23,6 +24,7 @@ enum Risk<'a> {
 }
 
 pub(super) fn check(state: &State, findings: &mut Findings<'_>) {
+    check_ttls(state, findings);
     if let Some(failure) = state.tables.names.failure() {
         let text = format!("It is not known which tables the pumps leave out: {failure}.");
         findings.add(Note, "not-checked", text, "A large schema needs a longer -timeout.");
@@ -74,6 +76,22 @@ pub(super) fn check(state: &State, findings: &mut Findings<'_>) {
             ),
         }
     }
+}
+
+fn check_ttls(state: &State, findings: &mut Findings<'_>) {
+    if let Some(failure) = state.tables.with_ttl.failure() {
+        let text = format!("It is not known which tables have a TTL: {failure}.");
+        findings.add(Note, "not-checked", text, "A large schema needs a longer -timeout.");
+    }
+    let Some(tables) = state.tables.with_ttl.given().filter(|tables| !tables.is_empty()) else {
+        return;
+    };
+    let names: Vec<String> =
+        tables.iter().map(|(database, table)| format!("{database}.{table}")).collect();
+    let text = format!("Binlogs lack the rows that a TTL deletes in {}.", first_few(&names));
+    let advice = "Replicas and restores keep these rows, and no undo brings them back. Start the \
+                  pumps with -capture to record the deletes.";
+    findings.add(Warning, "tables-ttl", text, advice);
 }
 
 fn risk<'a>(selecting: impl Iterator<Item = &'a Node<Pump>>) -> Option<Risk<'a>> {

@@ -404,3 +404,16 @@ fn a_gap_counts_unless_a_pump_with_the_same_tables_fills_it() {
     let text = expect(&state, Verdict::Partly, &[(Problem, "gap"), (Problem, "gap")]);
     assert!(!text.contains("pump p1"), "{text}");
 }
+
+#[test]
+fn a_ttl_with_binlogs_and_undecodable_rows_are_named() {
+    let mut state = healthy();
+    state.tables.with_ttl = Answer::Given([("shop".to_owned(), "visits".to_owned())].into());
+    let text = expect(&state, Verdict::Yes, &[(Warning, "tables-ttl")]);
+    assert!(text.contains("shop.visits") && text.contains("-capture"), "{text}");
+
+    let mut state = healthy();
+    let Answer::Given(pump) = &mut state.pumps[0].server.answer else { panic!() };
+    pump.last_undecodable = Some(ago(5));
+    assert!(expect(&state, Verdict::Partly, &[]).contains("cannot be decoded"));
+}
