@@ -85,6 +85,25 @@ impl Coverage {
         Coverage { spans, pump_count: pumps.len(), is_exact }
     }
 
+    /// The times in which no pump selects tables that one has selected before, as after a move in
+    /// the wrong order. Pass the periods through [`CapturedTables::beginning_after`].
+    pub fn interruptions(pumps: &[&CapturedTables]) -> Vec<Hole> {
+        let timeline = Timeline::new(pumps);
+        let everything = FilterLists::default();
+        let groups = Patterns::new(&everything, &timeline.lists).groups();
+        let mut holes: Vec<Hole> = Vec::new();
+        for group in groups.unwrap_or_default() {
+            let lacks_group = |piece: &&Piece| piece.pumps_with(&group).is_empty();
+            let lacking = timeline.pieces.iter().skip_while(lacks_group).filter(lacks_group);
+            let mut ranges: Vec<Range> = lacking.map(|piece| piece.range).collect();
+            Range::join(&mut ranges);
+            for range in ranges {
+                holes.push(Hole { range, tables: group.tables.clone(), pumps: Vec::new() });
+            }
+        }
+        holes
+    }
+
     /// How far `held` has all wanted tables, from `after` on and without a hole.
     pub fn reach(&self, after: CommitTs, held: &[Held]) -> CommitTs {
         let first_hole = self.spans_in(Range { after, ..ALL_TIME }).find_map(|(range, needs)| {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::{Coverage, Hole};
 use binlog_cluster::BinlogStatus;
 use binlog_types::{CommitTs, Range};
 use serde::Serialize;
@@ -127,6 +128,7 @@ impl Restore {
             ));
         }
         if state.captures() {
+            restore.note_interruptions(state, range);
             // The changes come from TiKV, so TiDB's binlog settings do not matter.
             return restore;
         }
@@ -143,6 +145,21 @@ impl Restore {
             }
         }
         restore
+    }
+
+    /// `range` is complete only for the tables that a pump has selected at each time.
+    fn note_interruptions(&mut self, state: &State, range: Range) {
+        let captured: Vec<_> = state.answering_pumps().map(|(_, pump)| &pump.captured).collect();
+        for Hole { range: hole, tables, .. } in Coverage::interruptions(&captured) {
+            let since = time_text(hole.after.ts());
+            if hole.through != CommitTs::MAX && hole.overlaps(range) {
+                let until = time_text(hole.through.ts());
+                self.mark_partial(&format!("But no pump has {tables} from {since} to {until}."));
+            } else if hole.overlaps(range) && hole.after >= range.after {
+                // The operator may have given these tables up.
+                self.text += &format!(" But no pump has {tables} since {since}.");
+            }
+        }
     }
 
     fn without_range(verdict: Verdict, text: String) -> Self {

@@ -417,3 +417,17 @@ fn a_ttl_with_binlogs_and_undecodable_rows_are_named() {
     pump.last_undecodable = Some(ago(5));
     assert!(expect(&state, Verdict::Partly, &[]).contains("cannot be decoded"));
 }
+
+#[test]
+fn a_move_in_the_wrong_order_leaves_the_binlogs_incomplete() {
+    for (taken_over, verdict) in [(30, Verdict::Yes), (10, Verdict::Partly)] {
+        let mut state = sharing(&["shop.*", "crm.*"]);
+        let switches = [("shop.orders", 20), ("all tables, except shop.orders", taken_over)];
+        for (node, (label, seconds)) in state.pumps.iter_mut().zip(switches) {
+            let Answer::Given(pump) = &mut node.server.answer else { panic!() };
+            pump.captured.switch_at(&TableList::from_label(Some(label)).unwrap(), ago(seconds));
+        }
+        let text = expect(&state, verdict, &[(Note, "tables-one-pump"); 2]);
+        assert_eq!(text.contains("But no pump has"), verdict == Verdict::Partly, "{text}");
+    }
+}
