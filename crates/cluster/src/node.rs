@@ -160,6 +160,18 @@ impl NodeStatus {
         NodeStatus { max_commit_ts: 0, update_ts: 0, ..self.clone() }
     }
 
+    /// Adds a label. Set the owner first, because that replaces all labels.
+    #[must_use]
+    pub fn with_label(mut self, name: &str, value: &str) -> Self {
+        self.label.get_or_insert_default()["labels"][name] = value.into();
+        self
+    }
+
+    /// The value of a label.
+    pub fn label(&self, name: &str) -> Option<&str> {
+        self.label.as_ref()?.get("labels")?.get(name)?.as_str()
+    }
+
     /// Stores the owner id (the `owner` of [`LeaseHolder`](crate::LeaseHolder)) in `label`.
     #[must_use]
     pub fn owned_by(self, owner: &str) -> Self {

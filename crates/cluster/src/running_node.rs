@@ -26,6 +26,7 @@ pub struct RunningNode {
     captures: bool,
     captured_tables: Option<String>,
     is_sharing: AtomicBool,
+    labels: Vec<(&'static str, String)>,
 }
 
 impl RunningNode {
@@ -39,6 +40,7 @@ impl RunningNode {
             captures: false,
             captured_tables: None,
             is_sharing: AtomicBool::new(false),
+            labels: Vec::new(),
         }
     }
 
@@ -47,6 +49,13 @@ impl RunningNode {
     #[must_use]
     pub fn with_capture(self, captures: bool, captured_tables: Option<String>) -> Self {
         RunningNode { captures, captured_tables, ..self }
+    }
+
+    /// Adds a label to the node's entry.
+    #[must_use]
+    pub fn with_label(mut self, name: &'static str, value: String) -> Self {
+        self.labels.push((name, value));
+        self
     }
 
     /// Adds the mark of [`NodeStatus::sharing`] to the entries that the node writes from now on.
@@ -111,6 +120,8 @@ impl RunningNode {
         };
         let status =
             if self.is_sharing.load(Ordering::Relaxed) { status.sharing() } else { status };
+        let status =
+            self.labels.iter().fold(status, |status, (name, value)| status.with_label(name, value));
         let replaced = self.registry.put(self.kind, &status).await?;
         Ok(replaced.filter(|entry| entry.owner() != Some(owner)))
     }

@@ -12,8 +12,13 @@ use crate::Error;
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::settings::checked::Settings;
+use crate::settings::destination::Output;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// The label that says where the drainer keeps its checkpoint.
+const CHECKPOINT_LABEL: &str = "checkpoint";
+/// A drainer has this label if it runs with `-initial-commit-ts=-1`.
+const FROM_NOW_LABEL: &str = "initial-commit-ts";
 
 /// Creates this drainer's node, but does not register it.
 pub(crate) fn node(
@@ -32,7 +37,24 @@ pub(crate) fn node(
         owner: format!("{}:{}", hostname().unwrap_or_default(), data_dir.display()),
         incarnation: clock.unix_millis(),
     };
-    RunningNode::new(cluster.registry.clone(), NodeKind::Drainer, holder, NodeState::Online)
+    let node =
+        RunningNode::new(cluster.registry.clone(), NodeKind::Drainer, holder, NodeState::Online)
+            .with_label(CHECKPOINT_LABEL, checkpoint_place(settings));
+    if starts_from_now(settings) { node.with_label(FROM_NOW_LABEL, "-1".to_owned()) } else { node }
+}
+
+/// Leaves the server out: after a failover, another address should have the same checkpoint.
+fn checkpoint_place(settings: &Settings) -> String {
+    match settings.destination {
+        Output::Database(_) => {
+            format!("{}.{}", settings.checkpoint_schema, settings.checkpoint_table)
+        }
+        Output::Files(_) | Output::Topic(_) => "savepoint".to_owned(),
+    }
+}
+
+fn starts_from_now(settings: &Settings) -> bool {
+    settings.initial_commit_ts.is_none() && !settings.follows_restore
 }
 
 /// Takes this drainer's name. Two drainers with one name would both write to the destination.
@@ -43,18 +65,34 @@ pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cl
     context.node.claim_name(HEARTBEAT_INTERVAL, context.cluster_now().await?).await
 }
 
-/// Checks that this drainer has not replicated before. Otherwise its checkpoint is lost, and a
-/// start at the present would skip binlogs.
+/// Checks that this drainer has not replicated before, or that the operator asks for a new start.
+/// Otherwise its checkpoint is lost, and a start at the present would skip binlogs.
 pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
-    match entry.map_err(Error::cluster("read this drainer's entry in the registry"))? {
-        Some(entry) if entry.state != NodeState::Offline && entry.max_commit_ts > 0 => {
-            Err(Error::CheckpointLost {
-                position: CommitTs::new(entry.max_commit_ts.unsigned_abs()),
-            })
-        }
-        _ => Ok(()),
+    let entry = entry.map_err(Error::cluster("read this drainer's entry in the registry"))?;
+    let Some(entry) =
+        entry.filter(|entry| entry.state != NodeState::Offline && entry.max_commit_ts > 0)
+    else {
+        return Ok(());
+    };
+    let position = CommitTs::new(entry.max_commit_ts.unsigned_abs());
+    let place = checkpoint_place(&context.settings);
+    let has_new_place = entry.label(CHECKPOINT_LABEL).is_some_and(|earlier| earlier != place);
+    // The original's sample file has -1. If the last run had it too, nobody has asked for anything.
+    // The entry of an earlier release has no labels, and so does not tell.
+    let asks_for_now = starts_from_now(&context.settings)
+        && entry.label(CHECKPOINT_LABEL).is_some()
+        && entry.label(FROM_NOW_LABEL).is_none();
+    if !has_new_place && !asks_for_now {
+        return Err(Error::CheckpointLost { position });
     }
+    tracing::warn!(
+        %position,
+        checkpoint = place,
+        "starting anew, as the settings ask. This node id has replicated up to this position, and \
+         the changes from there to the new start are skipped"
+    );
+    Ok(())
 }
 
 /// Holds the name until `release` is cancelled. The drainer must not write to the destination after

@@ -96,6 +96,27 @@ async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
+    let mut setup = Setup::start().await;
+    let server = start_server();
+    let mut drainer = setup.start_drainer(&server, "", &["-initial-commit-ts=0"]);
+    setup.create("first").await;
+    wait_for_checkpoint(&mut drainer, setup.source.last_commit(), || checkpoint(&server));
+    drainer.stop(LIMIT).unwrap();
+    server.sql("DROP DATABASE tidb_binlog").unwrap();
+
+    let from_now = ["-initial-commit-ts=-1"];
+    drainer = setup.start_drainer(&server, "", &from_now);
+    drainer.wait_for_output("starting anew", LIMIT).unwrap();
+    wait_for_checkpoint(&mut drainer, setup.source.last_commit(), || checkpoint(&server));
+    drainer.stop(LIMIT).unwrap();
+
+    drainer = setup.start_drainer(&server, "[syncer.to.checkpoint]\nschema = 'second'", &from_now);
+    drainer.wait_for_output("starting anew", LIMIT).unwrap();
+    drainer.wait_for_output("replicating", LIMIT).unwrap();
+}
+
 /// Without `-initial-commit-ts`, a drainer that has no checkpoint starts at the present.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
