@@ -5,6 +5,7 @@ mod client;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,12 @@ use self::client::ReplicaId;
 pub(crate) use self::client::{Activity, Client, Registration};
 use self::tally::Tally;
 use crate::open_text::without_values;
+
+/// Ends the error of a client that has failed at the TLS which the drainer offers by itself.
+pub(crate) const OLD_CLIENT_ADVICE: &str =
+    ". For a client without TLS 1.2, start the drainer with -mysql-own-certificate=false";
+/// How long `/status` names such a client.
+const FAILED_HANDSHAKE_MEMORY: Duration = Duration::from_secs(3600);
 
 const MAX_CONNECTED: usize = 100;
 const MAX_DEPARTED: usize = 20;
@@ -40,6 +47,8 @@ struct List {
     /// Clients that have left after a refusal or a dump. The latest is first.
     departed: VecDeque<Arc<Client>>,
     failed_logins: Tally,
+    /// The last client that has got [`OLD_CLIENT_ADVICE`], and when.
+    failed_handshake: Option<(IpAddr, Duration)>,
     refusals: Tally,
     statements: u64,
 }
@@ -150,6 +159,9 @@ impl Clients {
     pub(crate) fn note_failed_login(&self, client: &Arc<Client>, error: &SqlError) {
         let why = self.keep_refusal(client, error);
         let mut list = self.list.lock();
+        if error.message.ends_with(OLD_CLIENT_ADVICE) {
+            list.failed_handshake = Some((client.address.ip(), self.clock.monotonic()));
+        }
         list.remember(client);
         let line =
             list.failed_logins.count(client.address.ip(), error.code, self.clock.monotonic());
@@ -158,6 +170,12 @@ impl Clients {
             let client = client.address;
             tracing::warn!(%client, code = error.code, why, not_logged, "a login has failed");
         }
+    }
+
+    /// The host of a client that has lately failed at the drainer's own certificate.
+    pub(crate) fn failed_handshake(&self) -> Option<IpAddr> {
+        let (host, at) = self.list.lock().failed_handshake?;
+        (self.clock.monotonic() < at + FAILED_HANDSHAKE_MEMORY).then_some(host)
     }
 
     /// Counts, lists and logs the error of a client's current command.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use binlog_cli::tls::Handshake;
+use binlog_sink::mysql_binlog::{Numbering, saved_numbering};
 use binlog_types::TlsConfig;
 use rcgen::{CertificateParams, DnType, KeyPair};
 
@@ -10,6 +11,13 @@ use crate::error::Error;
 
 const CERTIFICATE_FILE: &str = "mysql-cert.pem";
 const KEY_FILE: &str = "mysql-key.pem";
+
+/// False for a drainer that upgrades from 0.1.0, which offered no TLS. Its clients may lack TLS 1.2,
+/// and do not fall back to a plain connection.
+pub(super) fn is_offered_by_default(data_dir: &Path, binlog_dir: &Path) -> bool {
+    data_dir.join(CERTIFICATE_FILE).exists()
+        || saved_numbering(binlog_dir) != Some(Numbering::FIRST)
+}
 
 /// Uses the certificate in `dir`, and makes one if there is none.
 pub(super) fn open(dir: &Path) -> Result<Handshake, Error> {

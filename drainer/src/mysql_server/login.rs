@@ -17,6 +17,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::time::timeout;
 
 use super::wire::{CommandError, Fields, Wire, malformed, status};
+use crate::mysql_clients::OLD_CLIENT_ADVICE;
 use crate::settings::mysql_binlog::BinlogSettings;
 
 const SHA2: &str = "caching_sha2_password";
@@ -129,7 +130,9 @@ pub(super) async fn greet(mut wire: Wire, id: u32, tls: &Tls) -> Result<Greeted,
     {
         wire.take_peeked();
         if let Connection::Plain(stream) = wire.stream {
-            let failed = |why| SqlError::new(1043, format!("Bad handshake: TLS has failed: {why}"));
+            let advice = if matches!(tls, Tls::Offered(_)) { OLD_CLIENT_ADVICE } else { "" };
+            let failed =
+                |why| SqlError::new(1043, format!("Bad handshake: TLS has failed: {why}{advice}"));
             wire.stream = handshake.accept(stream).await.map_err(failed)?;
         }
     }

@@ -81,7 +81,9 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Port>, Error> {
     let configured = Handshake::new(&settings.tls)?;
     let tls = if settings.tls.is_on() {
         Tls::Required(configured)
-    } else if settings.offers_own_certificate {
+    } else if settings.offers_own_certificate.unwrap_or_else(|| {
+        certificate::is_offered_by_default(&context.settings.data_dir, &files.dir)
+    }) {
         Tls::Offered(certificate::open(&context.settings.data_dir)?)
     } else {
         Tls::Off

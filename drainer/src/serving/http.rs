@@ -101,6 +101,8 @@ struct Status {
     tables: Vec<binlog_monitor::TableReport>,
     /// Whether the destination is MySQL's binlog.
     writes_mysql_binlog: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_handshake: Option<std::net::IpAddr>,
     /// Why that binlog has halted. Null unless it has.
     halt: Option<String>,
     /// Null unless the first copy is running.
@@ -147,6 +149,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
         skips: context.reader_state.skips(),
         tables: context.tables.reports(Detail::Summary),
         writes_mysql_binlog: context.settings.binlog.is_some(),
+        failed_handshake: context.mysql_clients.failed_handshake(),
         halt: context.halt().as_deref().map(without_values),
         first_copy: context.running_first_copy(),
         mysql_port: report::mysql_port(&context),

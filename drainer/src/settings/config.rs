@@ -89,7 +89,7 @@ binlog_cli::settings! {
             mysql_full_images: bool = switch(),
             /// Without `[syncer.to.security]`, offer TLS with a self-signed certificate. Turn it
             /// off for clients that fail at TLS 1.2.
-            mysql_own_certificate: bool = switch().default("true"),
+            mysql_own_certificate: Option<bool> = switch().absent_means("true"),
             /// End a client's snapshot, lock or query at this age, so that it holds back neither
             /// TiKV's GC nor other clients any longer.
             mysql_max_snapshot_age: String = text("DURATION").default("12h"),

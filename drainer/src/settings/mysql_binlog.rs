@@ -25,7 +25,8 @@ pub(crate) struct BinlogSettings {
     pub(crate) user: String,
     pub(crate) password: String,
     pub(crate) tls: TlsConfig,
-    pub(crate) offers_own_certificate: bool,
+    /// `None`: the operator has not said it.
+    pub(crate) offers_own_certificate: Option<bool>,
     pub(crate) max_snapshot_age: Duration,
     pub(crate) allows_stale_positions: bool,
     pub(crate) virtual_columns: VirtualColumns,

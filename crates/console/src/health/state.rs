@@ -276,6 +276,8 @@ pub struct DrainerStatus {
     pub waits_for: String,
     /// Whether it writes MySQL's binlog.
     pub writes_mysql_binlog: bool,
+    /// The host of a client that has lately failed at the MySQL port's own certificate.
+    pub failed_handshake: Option<String>,
     /// Why that binlog has halted, and how it can go on.
     pub halt: Option<String>,
     /// The pumps that it cannot reach, and for how many seconds.

@@ -56,6 +56,12 @@ pub(super) struct State {
     pub(super) ddl: DdlState,
 }
 
+/// The numbering of a directory. `None`: it has no state, or one that its sink will refuse.
+pub fn saved_numbering(dir: &Path) -> Option<Numbering> {
+    let bytes = std::fs::read(dir.join(FILE_NAME)).ok()?;
+    Some(State::parse(&bytes).ok()?.numbering())
+}
+
 impl State {
     /// Loads the state of a directory, or creates it. An existing state keeps its own `start` and
     /// `captures`, but must match `identity.settings` and the requested `numbering`.

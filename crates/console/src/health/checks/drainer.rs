@@ -29,6 +29,14 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
     );
     check_node(state, node, Problem, &if_gone, findings);
     let drainer = node.server.answer.given();
+    if let Some(host) =
+        drainer.and_then(|drainer| drainer.status.as_ref()?.failed_handshake.as_ref())
+    {
+        let text = format!("A client on {host} has failed at the TLS of its MySQL port.");
+        let advice =
+            "If that client lacks TLS 1.2, start the drainer with -mysql-own-certificate=false.";
+        findings.add(Warning, "mysql-tls", text, advice);
+    }
     let reported =
         drainer.and_then(|drainer| Some(drainer.status.as_ref()?.checkpoint)).unwrap_or_default();
     let lag = node.position().map(|position| state.age(position.max(reported).ts()));

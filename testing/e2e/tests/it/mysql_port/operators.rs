@@ -129,3 +129,22 @@ fn the_drainer_offers_and_keeps_a_certificate_of_its_own() -> Result<()> {
     assert_eq!(server.sql("SELECT 1")?, "1");
     Ok(())
 }
+
+#[test]
+fn a_drainer_from_before_tls_offers_it_only_when_told() -> Result<()> {
+    let Port { server, .. } =
+        &mut Port::start(TABLE, &["-mysql-numbering=1", "-mysql-own-certificate=false"])?;
+    let with_tls = ["--ssl-mode=REQUIRED", "-eSELECT 1"];
+    server.start(&[])?;
+    assert!(server.run("mysql", &with_tls).is_err());
+    server.start(&["-mysql-own-certificate=true"])?;
+    server.run("mysql", &with_tls)?;
+
+    // This client knows no cipher for the certificate's key.
+    let old_client =
+        ["--tls-version=TLSv1.2", "--ssl-cipher=ECDHE-RSA-AES128-GCM-SHA256", "-eSELECT 1"];
+    assert!(server.run("mysql", &old_client).is_err());
+    server.drainer.wait_for("start the drainer with -mysql-own-certificate=false")?;
+    assert!(server.drainer.http("GET", "/status")?.contains("FailedHandshake"));
+    Ok(())
+}
