@@ -168,6 +168,8 @@ binlog_cli::settings! {
             txn_batch: i64 = integer("ROWS").default("20"),
             /// The `[dest-db]` section.
             dest_db: Option<DestDb> = section::<DestDb>(),
+            /// The `[live-db]` section.
+            live_db: Option<LiveDb> = section::<LiveDb>(),
         }
         RESTORE => {
             /// Restore even if somebody changed rows in the destination. Those changes are lost.
@@ -246,6 +248,16 @@ binlog_cli::settings! {
             dest_type: String = text("TYPE"),
             /// The SQLite file, or a new file for text. Default for text: standard output.
             dest_path: PathBuf = text("FILE"),
+        }
+    }
+
+    /// `[live-db]`.
+    #[derive(Clone, Debug)]
+    #[serde(deny_unknown_fields)]
+    pub struct LiveDb {
+        DESTINATION => {
+            /// The files for TLS to the database of `-live`.
+            security: TlsConfig = listed(),
         }
     }
 

@@ -76,6 +76,14 @@ pub(crate) const DESTINATION: Group = Group::new(
         Flag::in_file("dest-db.security.ssl-cert", "FILE", "The client certificate (PEM)."),
         Flag::in_file("dest-db.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
         Flag::in_file("dest-db.security.cert-allowed-cn", "NAMES", "Ignored."),
+        Flag::in_file(
+            "live-db.security.ssl-ca",
+            "FILE",
+            "The CA certificate for -live; empty: none. Without this section: as in dest-db.",
+        ),
+        Flag::in_file("live-db.security.ssl-cert", "FILE", "The client certificate (PEM)."),
+        Flag::in_file("live-db.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
+        Flag::in_file("live-db.security.cert-allowed-cn", "NAMES", "Ignored."),
     ],
 );
 

@@ -122,7 +122,8 @@ impl Running<'_> {
         if can_use_file {
             return Some(absolute_text(path));
         }
-        let needs_file = self.has_any(&["dest-db"]) || (self.uses_filters && self.has_filters());
+        let needs_file =
+            self.has_any(&["dest-db", "live-db"]) || (self.uses_filters && self.has_filters());
         needs_file.then(|| UNKNOWN_FILE.to_owned())
     }
 

@@ -8,7 +8,7 @@ use binlog_database::{Destination, MySqlDestination};
 use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format, UNKNOWN_SERVER};
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
-use crate::flags::{DestDb, Flags};
+use crate::flags::{DestDb, Flags, LiveDb};
 
 /// Returns the value of an environment variable.
 pub(super) type Env<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -48,6 +48,7 @@ pub(super) struct Output {
     pub(super) path: PathBuf,
     sql_dialect: String,
     dest_db: DestDb,
+    live_db: Option<LiveDb>,
 }
 
 impl Output {
@@ -90,6 +91,7 @@ impl Output {
             path: if has_path(&flags.out) { &flags.out } else { &flags.dest_path }.clone(),
             sql_dialect: flags.sql_dialect.clone(),
             dest_db: flags.dest_db.clone().unwrap_or_default(),
+            live_db: flags.live_db.clone(),
         };
         if has_text(&flags.into) { output.with_database(flags.into.trim()) } else { Ok(output) }
     }
@@ -181,7 +183,7 @@ impl Output {
     /// Returns the running database of `-live`. Settings that `url` lacks, such as the user or TLS,
     /// come from the destination.
     pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
-        self.dest_db.live_server(url, env)
+        self.dest_db.live_server(url, self.live_db.as_ref(), env)
     }
 }
 
@@ -189,19 +191,29 @@ impl Flags {
     /// Returns the database of `-live`, for a command that has no destination.
     pub fn live_server(&self, env: Env) -> Result<Option<MySqlDestination>, Error> {
         let dest_db = self.dest_db.clone().unwrap_or_default();
-        has_text(&self.live).then(|| dest_db.live_server(&self.live, env)).transpose()
+        has_text(&self.live)
+            .then(|| dest_db.live_server(&self.live, self.live_db.as_ref(), env))
+            .transpose()
     }
 }
 
 impl DestDb {
-    fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
-        let Some(live) = self.with_url("live", url.trim())? else {
+    fn live_server(
+        &self,
+        url: &str,
+        own: Option<&LiveDb>,
+        env: Env,
+    ) -> Result<MySqlDestination, Error> {
+        let Some(mut live) = self.with_url("live", url.trim())? else {
             return invalid("name the database to read: -live mysql://USER@HOST:PORT");
         };
         let password = match password_from_env(LIVE_PASSWORD_VARIABLE, env) {
             Some(password) => password,
             None => live.password(env)?,
         };
+        if let Some(own) = own {
+            live.security = own.security.clone();
+        }
         Ok(live.server(password))
     }
 
@@ -305,5 +317,17 @@ mod tests {
         );
         assert!(output("into = 'mysql://db/shop'").unwrap_err().contains("-rename"));
         assert!(output("into = 'shop'").unwrap_err().contains("sqlite:FILE"));
+    }
+
+    #[test]
+    fn live_has_the_tls_of_the_destination_unless_it_has_its_own() {
+        let authority = |section: &str| {
+            let text =
+                format!("into = 'mysql://db'\ndest-db.security.ssl-ca = 'dest.pem'\n{section}");
+            output(&text).unwrap().live_server("mysql://tidb", &|_| None).unwrap().tls.ssl_ca
+        };
+        assert_eq!(authority(""), "dest.pem");
+        assert_eq!(authority("[live-db.security]\nssl-ca = ''"), "");
+        assert_eq!(authority("[live-db.security]\nssl-ca = 'live.pem'"), "live.pem");
     }
 }
