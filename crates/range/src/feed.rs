@@ -141,6 +141,12 @@ impl RangeFeed {
         }
     }
 
+    /// Whether the source is the original's binlog files, which have no definitions of tables.
+    #[doc(hidden)]
+    pub fn is_original_files(&self) -> bool {
+        matches!(self, RangeFeed::Files(files) if files.are_of_the_original())
+    }
+
     /// Whether the source is a relay log. It has only what its drainer has applied, under the names
     /// of the destination.
     pub fn is_relay_log(&self) -> bool {

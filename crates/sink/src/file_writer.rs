@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::Event;
 use binlog_formats::files::{BucketWriter, UploadOptions, Writer, WriterOptions};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, Doubt};
 
 use crate::mysql_binlog::BinlogWriter;
 use crate::{Checkpoint, Error};
@@ -57,6 +57,15 @@ impl FileWriter {
             FileWriter::MySql(writer) => writer.append(event),
             FileWriter::Directory(writer) => Ok(writer.append(event)?),
             FileWriter::Bucket { writer, .. } => Ok(writer.append(event)?),
+        }
+    }
+
+    pub(crate) fn append_doubt(&mut self, commit_ts: CommitTs, doubt: &Doubt) -> Result<(), Error> {
+        match self {
+            // It has no way to tell of a doubt, and halts instead.
+            FileWriter::MySql(_) => Ok(()),
+            FileWriter::Directory(writer) => Ok(writer.append_doubt(commit_ts, doubt)?),
+            FileWriter::Bucket { writer, .. } => Ok(writer.append_doubt(commit_ts, doubt)?),
         }
     }
 

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::checkpoint::FileCheckpoint;
 use crate::file_ages::{self, FileAges};
+use crate::file_doubts::FileDoubts;
 use crate::file_writer::FileWriter;
 use crate::mysql_binlog::{self, BinlogWriter};
 use crate::{Checkpoint, Error};
@@ -48,6 +49,9 @@ pub(crate) struct FileSink {
     check_retention_at: Instant,
     /// None without a retention.
     ages: Option<FileAges>,
+    pub(crate) doubts: FileDoubts,
+    /// The commit_ts of the last submitted event.
+    last_written: CommitTs,
 }
 
 impl FileSink {
@@ -99,6 +103,8 @@ impl FileSink {
                 last_ticket: 0,
                 check_retention_at,
                 ages,
+                doubts: FileDoubts::after(checkpoint.unwrap_or(NO_CHECKPOINT).commit_ts),
+                last_written: CommitTs::ZERO,
             })
         };
         spawn_blocking(open).await.unwrap_or(Err(Error::FileWriterFailed))
@@ -127,14 +133,23 @@ impl FileSink {
         events: Vec<Event>,
         complete_through: CommitTs,
     ) -> Result<u64, Error> {
+        let mut doubts =
+            self.doubts.take_due(self.last_written, complete_through).into_iter().peekable();
+        self.last_written = events.last().map_or(self.last_written, Event::commit_ts);
         let write = move |writer: &mut FileWriter| {
             for event in events {
+                while let Some(due) = doubts.next_if(|due| due.commit_ts < event.commit_ts()) {
+                    writer.append_doubt(due.commit_ts, &due.doubt)?;
+                }
                 let appended = writer.append(&event);
                 if appended.as_ref().is_err_and(Error::is_refused_by_binlog) {
                     // The clients still get all that came before.
                     writer.publish(complete_through.min(event.commit_ts().ts().prev().into()))?;
                 }
                 appended?;
+            }
+            for due in doubts {
+                writer.append_doubt(due.commit_ts, &due.doubt)?;
             }
             writer.publish(complete_through)
         };

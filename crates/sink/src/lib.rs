@@ -35,6 +35,7 @@ mod dml;
 mod doubts;
 mod error;
 mod file_ages;
+mod file_doubts;
 mod file_writer;
 mod files;
 mod mysql;

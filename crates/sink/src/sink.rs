@@ -105,6 +105,9 @@ impl Sink {
     /// before a checkpoint passes these records.
     pub fn add_remarks(&mut self, remarks: Remarks) {
         for doubt in remarks.doubts {
+            if let Backend::Files(sink) = &mut self.backend {
+                sink.doubts.add(doubt.clone());
+            }
             if doubt.cause == DoubtCause::MissingRows {
                 self.undecodable.push(doubt.clone());
             }
@@ -145,7 +148,12 @@ impl Sink {
     ) -> Result<Self, Error> {
         let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
         let sink = FileSink::open(destination, mysql).await?;
-        Sink::new(Backend::Files(Box::new(sink)), Doubts::default(), Some(place)).await
+        let mut opened =
+            Sink::new(Backend::Files(Box::new(sink)), Doubts::default(), Some(place)).await?;
+        if let Backend::Files(sink) = &mut opened.backend {
+            sink.doubts.skip_saved(&opened.doubts.list());
+        }
+        Ok(opened)
     }
 
     /// Opens a sink that writes to Kafka. Of the options, it uses only those for the checkpoint.
@@ -291,7 +299,10 @@ impl Sink {
         let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
-            Backend::Files(sink) => sink.submit(events, complete_through).await,
+            Backend::Files(sink) => {
+                sink.doubts.add_listed(self.doubts.list());
+                sink.submit(events, complete_through).await
+            }
             Backend::Topic(sink) => sink.submit(events, complete_through).await,
         }
         .map(Ticket)?;

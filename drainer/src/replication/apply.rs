@@ -220,6 +220,10 @@ impl Applier {
             }
         }
         self.context.settings.routes.apply(&mut events)?;
+        if matches!(self.context.settings.destination, Output::Files(_)) {
+            // The files must get the doubt of a gap before the events after it.
+            self.doubt_missing_binlogs(self.saved.commit_ts);
+        }
         let Some(last_batch) = batches.last() else { return Ok(()) };
         let complete_through = last_batch.complete_through;
         let schema_version = last_batch.schema_version;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use binlog_bucket::{Bucket, BucketUrl};
 use binlog_catalog::Event;
-use binlog_types::{ClockHandle, CommitTs};
+use binlog_types::{ClockHandle, CommitTs, Doubt};
 
 use crate::files::uploader::{OldObjects, Uploader};
 use crate::files::{Error, Writer, WriterOptions, upload_dir};
@@ -115,12 +115,28 @@ impl BucketWriter {
     /// # Errors
     /// When the local file cannot be written.
     pub fn append(&mut self, event: &Event) -> Result<(), Error> {
-        let commit_ts = event.commit_ts();
+        self.append_with(event.commit_ts(), |writer| writer.append(event))
+    }
+
+    /// Appends a record without rows that tells readers of a doubt. No later event may have this
+    /// commit_ts.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub fn append_doubt(&mut self, commit_ts: CommitTs, doubt: &Doubt) -> Result<(), Error> {
+        self.append_with(commit_ts, |writer| writer.append_doubt(commit_ts, doubt))
+    }
+
+    fn append_with(
+        &mut self,
+        commit_ts: CommitTs,
+        write: impl FnOnce(&mut Writer) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         if commit_ts > self.last_commit_ts && self.is_due() {
             self.close_file()?;
         }
         self.last_commit_ts = commit_ts;
-        self.writer.append(event)?;
+        write(&mut self.writer)?;
         if self.first_record.is_none() && self.writer.file_bytes() > 0 {
             self.first_record = Some(FirstRecord { commit_ts, written_at: self.clock.monotonic() });
         }

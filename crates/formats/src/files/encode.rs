@@ -11,7 +11,7 @@ use std::sync::Arc;
 use binlog_catalog::codec::{Datum, PackedTime};
 use binlog_catalog::{ChangeKind, Column, Ddl, RowChange, TableRef, TimeKind, Transaction, Value};
 use binlog_proto::pb_binlog::{self, BinlogType, ColumnFlag, EventType};
-use binlog_types::{CommitTs, TableId};
+use binlog_types::{CommitTs, Doubt, TableId};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use prost::Message as _;
@@ -110,6 +110,18 @@ impl Encoder {
             ..RecordDetails::default()
         };
         out.extend(head(BinlogType::Dml, transaction.commit_ts).encode_to_vec());
+        out.extend(details.encode_to_vec());
+    }
+
+    /// Writes the payload of a transaction that has a doubt instead of rows.
+    pub(crate) fn put_doubt(commit_ts: CommitTs, doubt: &Doubt, out: &mut Vec<u8>) {
+        let details = RecordDetails {
+            dml_data: Some(Default::default()),
+            start_ts: commit_ts.raw(),
+            doubt: Some(serde_json::json!(doubt).to_string()),
+            ..RecordDetails::default()
+        };
+        out.extend(head(BinlogType::Dml, commit_ts).encode_to_vec());
         out.extend(details.encode_to_vec());
     }
 

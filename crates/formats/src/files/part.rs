@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use binlog_catalog::{Chunk, Ddl, TableRef};
 use binlog_proto::pb_binlog;
-use binlog_types::{CommitTs, SchemaVersion, StartTs};
+use binlog_types::{CommitTs, Doubt, SchemaVersion, StartTs};
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -33,6 +33,8 @@ pub struct Part {
     /// The early index drops before the record, and then its own DDL. Empty in records of the Go
     /// version.
     pub ddls: Vec<Ddl>,
+    /// A table that the drainer has had in doubt from here on.
+    pub doubt: Option<Doubt>,
     pub(crate) schema_version: SchemaVersion,
     pub(crate) chunk: Chunk,
     /// Whether the next record has the same commit_ts.
@@ -96,6 +98,8 @@ impl Part {
         let start_ts = StartTs::new(details.start_ts);
         let schema_version = SchemaVersion(details.schema_version);
         let shares_commit_ts = details.shares_commit_ts;
+        let doubt = details.doubt.map(|json| serde_json::from_str(&json)).transpose();
+        let doubt = doubt.map_err(|error| error.to_string())?;
         Ok(Part {
             path,
             offset,
@@ -103,6 +107,7 @@ impl Part {
             binlog,
             start_ts,
             ddls,
+            doubt,
             schema_version,
             chunk,
             shares_commit_ts,

@@ -31,6 +31,9 @@ pub(crate) struct RecordDetails {
     /// The next record has the same commit_ts.
     #[prost(bool, tag = "106")]
     pub(crate) shares_commit_ts: bool,
+    /// A doubt as JSON, in a record without rows. This is version 1; another one needs a new tag.
+    #[prost(string, optional, tag = "107")]
+    pub(crate) doubt: Option<String>,
 }
 
 /// Our fields of a `pb_binlog.DMLData`.

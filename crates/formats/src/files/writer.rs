@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{io, mem};
 
 use binlog_catalog::Event;
-use binlog_types::{ClockHandle, CommitTs, StartTs};
+use binlog_types::{ClockHandle, CommitTs, Doubt, StartTs};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -163,6 +163,17 @@ impl Writer {
                 Ok(())
             }
         }
+    }
+
+    /// Appends a record without rows that tells readers of a doubt. No later event may have this
+    /// commit_ts.
+    ///
+    /// # Errors
+    /// When a file cannot be written.
+    pub fn append_doubt(&mut self, commit_ts: CommitTs, doubt: &Doubt) -> Result<(), Error> {
+        self.finish_record_before(commit_ts, NextRecord::OtherEvent)?;
+        Encoder::put_doubt(commit_ts, doubt, &mut self.payload);
+        self.add_payload(commit_ts, StartTs::new(commit_ts.raw())).map(drop)
     }
 
     /// Makes the events up to `complete_through` durable. No further event may have a commit_ts at

@@ -24,7 +24,7 @@ pub(super) struct BinlogFiles {
     /// The commit_ts of the last record.
     last_commit_ts: CommitTs,
     /// Whether the last record has the details that our drainer writes, and the original does not.
-    has_details: bool,
+    pub(super) has_details: bool,
 }
 
 impl BinlogFiles {

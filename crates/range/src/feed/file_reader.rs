@@ -6,7 +6,7 @@ use binlog_formats::files::{
     Archive, Decoder, Error as ArchiveError, Part, Records, complete_row, has_definition,
 };
 use binlog_pull::filter_event;
-use binlog_types::{CommitTs, Gap, Range, SourceGap};
+use binlog_types::{CommitTs, Doubt, DoubtCause, Gap, Range, SourceGap};
 
 use crate::error::Error;
 use crate::reader::ReaderMessage;
@@ -87,6 +87,16 @@ impl FileReader {
                 gaps.push(corrupt);
             }
             batch.complete_through = complete_through;
+            if let Some(mut doubt) = part.doubt {
+                // A restore takes a skip for its user's wish, but this one was the drainer's.
+                if doubt.cause == DoubtCause::Skip {
+                    doubt.cause = DoubtCause::Other;
+                }
+                if doubt.table == Doubt::ANY || self.filter.allows(&doubt.database, &doubt.table) {
+                    batch.remarks.doubts.push(doubt);
+                }
+                continue;
+            }
             for event in self.decoder.events(part)? {
                 match self.select(event)? {
                     Some(event) => batch.events.push(event),

@@ -59,6 +59,10 @@ impl Files {
         matches!(self.0, Kind::Relay(_))
     }
 
+    pub(super) fn are_of_the_original(&self) -> bool {
+        matches!(&self.0, Kind::Binlogs(files) if !files.has_details)
+    }
+
     /// Returns the id of the source cluster, or `None` if the files do not store it.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
         match &self.0 {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_e2e::{System, program};
+use binlog_e2e::{StandIn, System, program};
 use binlog_formats::files::{Archive, Part};
 use binlog_proto::pb_binlog::{Binlog, Column};
 use binlog_testkit::{Mariadb, Process, Replayer, assert_same, fixtures};
@@ -121,4 +121,44 @@ async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() 
     .unwrap();
     assert!(!second.wait(LIMIT).unwrap().success());
     assert!(second.output().contains("already locked"), "{}", second.output());
+}
+
+#[test]
+fn a_restore_from_our_files_has_their_doubts_and_protects_later_changes() -> anyhow::Result<()> {
+    let source = StandIn::start()?;
+    let start = format!("-initial-commit-ts={}", source.now());
+    source.sql("CREATE DATABASE shop")?;
+    source.sql("CREATE TABLE shop.t (id INT PRIMARY KEY, n INT)")?;
+    let created = format!("-after-tso={}", source.last_commit());
+    source.sql("INSERT INTO shop.t VALUES (1, 1)")?;
+    source.sql("INSERT INTO shop.t VALUES (2, 2)")?;
+    let skipped = source.last_commit();
+
+    let dir = tempfile::tempdir()?;
+    let mut drainer = source.replica(None)?;
+    drainer.source.clear();
+    drainer.syncer = format!(
+        "db-type = 'file'\nto.dir = '{}'\nignore-txn-commit-ts = [{skipped}]",
+        dir.path().display()
+    );
+    drainer.start(&[&start])?;
+    drainer.wait_for_status(|status| status["LastTS"].as_u64() > Some(skipped.raw()))?;
+
+    let server = Mariadb::start()?;
+    let restore = |flags: &[&str]| -> anyhow::Result<String> {
+        let from = format!("-from={}", dir.path().display());
+        let into = format!("-into={}", server.url());
+        let mut reparo =
+            Process::start(program("reparo"), [&["restore", &from, &into], flags].concat())?;
+        assert!(!reparo.wait(LIMIT)?.success(), "{}", reparo.output());
+        Ok(reparo.output())
+    };
+    let report = restore(&[])?;
+    assert!(report.contains("IN DOUBT: shop.t"), "{report}");
+
+    server.sql("UPDATE shop.t SET n = 99")?;
+    let refusal = restore(&[&created, "-restart"])?;
+    assert!(refusal.contains("-overwrite-live"), "{refusal}");
+    assert_eq!(server.sql("SELECT n FROM shop.t")?.trim(), "99");
+    Ok(())
 }

@@ -12,7 +12,7 @@ use binlog_formats::files::{Archive, Decoder, Error, Writer, has_definition};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
 use binlog_testkit::fixtures;
-use binlog_types::{CommitTs, Range, SchemaVersion, StartTs, Zone};
+use binlog_types::{CommitTs, Doubt, DoubtCause, Range, SchemaVersion, StartTs, Zone};
 use jiff::tz::TimeZone;
 use prost::Message as _;
 
@@ -196,4 +196,17 @@ fn flip_a_bit(dir: &Path, offset: usize) {
     let mut bytes = fs::read(path).unwrap();
     bytes[offset] ^= 1;
     fs::write(path, bytes).unwrap();
+}
+
+#[test]
+fn a_doubt_is_written_as_its_frozen_record_and_read_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let doubt = Doubt::new(("shop", "orders"), CommitTs::new(20), DoubtCause::Import, "imported");
+    let mut writer = Writer::open(options(dir.path(), u64::MAX), None).unwrap();
+    writer.append_doubt(doubt.since, &doubt).unwrap();
+    writer.sync(doubt.since).unwrap();
+    let frozen = fs::read(fixtures::testdata_dir().join("formats/file-doubt-1.bin")).unwrap();
+    assert_eq!(fs::read(&paths(dir.path())[0]).unwrap(), frozen);
+    let part = Archive::open(dir.path()).unwrap().records(all()).next().unwrap().unwrap();
+    assert_eq!(part.doubt, Some(doubt));
 }

@@ -106,7 +106,7 @@ impl SourceCluster {
     async fn find(settings: &RestoreSettings, range: &CheckedRange) -> Result<Option<Self>, Error> {
         let is_relay_log = range.feed.is_relay_log();
         let is_binlog_files = settings.range.source.is_files() && !is_relay_log;
-        // `LiveDataCheck` checks a restore with renames. One from binlog files is not checked.
+        // `LiveDataCheck` checks a restore with renames, and one from binlog files.
         if !settings.range.renames.is_empty() || is_binlog_files {
             return Ok(None);
         }

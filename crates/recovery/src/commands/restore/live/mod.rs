@@ -34,6 +34,7 @@ use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
 use binlog_database::{Destination, Session};
+use binlog_formats::files::has_definition;
 use binlog_range::{CheckedRange, Renames};
 use binlog_types::CommitTs;
 
@@ -70,12 +71,13 @@ pub(crate) struct LiveDataCheck {
     /// Compares the tables with a key, if a sample is not enough.
     all_rows: Option<AllRows>,
     until_next_ddl: bool,
+    reads_binlog_files: bool,
 }
 
 impl LiveDataCheck {
     /// Lists the destination's tables. Returns `None` if no check is needed: the restore cannot
-    /// overwrite anything, or the user allows overwriting. As in the original, restores from binlog
-    /// files are not checked.
+    /// overwrite anything, or the user allows overwriting. As in the original, restores from its
+    /// binlog files are not checked.
     ///
     /// # Errors
     /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and
@@ -88,7 +90,7 @@ impl LiveDataCheck {
         let Some(destination) = settings.database().cloned() else { return Ok(None) };
         let new_file = matches!(&destination, Destination::Sqlite(path) if !path.exists());
         let is_relay_log = range.feed.is_relay_log();
-        if new_file || settings.range.source.is_files() && !is_relay_log {
+        if new_file || range.feed.is_original_files() {
             return Ok(None);
         }
         let position = range.requested_range.after;
@@ -143,6 +145,7 @@ impl LiveDataCheck {
             unrenamed_databases: BTreeSet::new(),
             all_rows,
             until_next_ddl: settings.until_next_ddl,
+            reads_binlog_files: settings.range.source.is_files() && !is_relay_log,
         }))
     }
 
@@ -156,7 +159,10 @@ impl LiveDataCheck {
             Event::Transaction(txn) => {
                 for change in &txn.changes {
                     self.note_unrenamed(&change.table.schema);
-                    self.sample.add_change(txn.commit_ts, change);
+                    // The original may have written the earlier files of a directory.
+                    if !self.reads_binlog_files || has_definition(change) {
+                        self.sample.add_change(txn.commit_ts, change);
+                    }
                 }
             }
             Event::Ddl(ddl) => {
