@@ -84,6 +84,12 @@ struct FileContent {
     /// See [`ReaderStateFile::trims_after`]. Missing in files of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     trims_after: Option<u64>,
+    /// The filters of the last run. Missing in files of earlier versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    selection: Option<String>,
+    /// The commit_ts of a transaction that was partly applied when the filters changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reselected_in: Option<CommitTs>,
 }
 
 impl FileContent {
@@ -187,6 +193,24 @@ impl ReaderStateFile {
     /// The value of [`binlog_pull::StreamOptions::trims_after`].
     pub(crate) fn trims_after(&self) -> CommitTs {
         self.content.lock().trims_after.map_or(CommitTs::MAX, CommitTs::new)
+    }
+
+    /// Saves the filters of this run. Returns whether other filters have counted the rows of the
+    /// transaction that is `partly_applied`.
+    pub(crate) fn note_selection(
+        &self,
+        selection: &str,
+        partly_applied: Option<CommitTs>,
+    ) -> Result<bool, Error> {
+        let earlier = self.content.lock().selection.clone();
+        if earlier.as_deref() != Some(selection) {
+            let saved = self.change(|content| {
+                content.selection = Some(selection.to_owned());
+                content.reselected_in = earlier.and(partly_applied);
+            });
+            saved.map_err(|why| Error::file("update", &self.path)(std::io::Error::other(why)))?;
+        }
+        Ok(partly_applied.is_some() && self.content.lock().reselected_in == partly_applied)
     }
 
     /// Sets [`ReaderStateFile::trims_after`], once for the data directory. An earlier version may

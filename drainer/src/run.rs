@@ -159,7 +159,7 @@ impl Drainer {
             }
         };
         let handshake = Handshake::new(&settings.security)?;
-        let Some(cluster) = Cluster::connect(&settings).await? else {
+        let Some(cluster) = Box::pin(Cluster::connect(&settings)).await? else {
             return Err(Box::pin(recover(&settings)).await);
         };
         let reader_state =

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Event, Remarks, SequenceValue, TableRef};
+use binlog_catalog::{Ddl, Event, Remarks, SequenceValue, TableRef, doubt_about};
 use binlog_database::writer::Writer;
 use binlog_database::{DbKind, Destination};
 use binlog_types::{CommitTs, Doubt, DoubtCause, RecordId, TableId};
@@ -33,6 +33,8 @@ pub struct Sink {
     sequences: Vec<SequenceValue>,
     /// The doubts about rows that the next events lack, because they cannot be decoded.
     undecodable: Vec<Doubt>,
+    /// See [`Sink::distrust_row_progress`].
+    miscounted: Option<RecordId>,
 }
 
 #[derive(Debug)]
@@ -86,6 +88,7 @@ impl Sink {
             unfinished_ddls: VecDeque::new(),
             sequences: Vec::new(),
             undecodable: Vec::new(),
+            miscounted: None,
         })
     }
 
@@ -195,6 +198,37 @@ impl Sink {
         (progress.record, progress.applied_changes)
     }
 
+    /// The transaction of which an earlier run has applied only some rows.
+    pub fn partly_applied(&self) -> Option<RecordId> {
+        let (record, rows) = self.applied_keyless();
+        (1..position::RowProgress::ALL_CHANGES).contains(&rows).then_some(record)
+    }
+
+    /// Says that another filter has counted the rows of [`Sink::partly_applied`]. The tables that
+    /// resume by this count come into doubt.
+    pub fn distrust_row_progress(&mut self) {
+        self.miscounted = self.partly_applied();
+    }
+
+    async fn doubt_miscounted_tables(&self, events: &[Event]) -> Result<(), Error> {
+        const REASON: &str = "the filter was changed in the middle of a transaction";
+        // A server gets all rows of a table with a key again.
+        let counts_all_rows = matches!(self.backend, Backend::Sqlite(_));
+        for event in
+            events.iter().filter(|event| Some(position::record_of(event)) == self.miscounted)
+        {
+            let Event::Transaction(txn) = event else { continue };
+            for rows in txn.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id) {
+                let table = &rows[0].table;
+                if counts_all_rows || table.table.key_columns().is_none() {
+                    self.doubts.add(doubt_about(table, txn.commit_ts, DoubtCause::Other, REASON));
+                }
+            }
+            self.doubts.save().await?;
+        }
+        Ok(())
+    }
+
     /// Announces dropped tables that a later event will recover. With
     /// [`RecycleBin::Tables`](crate::RecycleBin::Tables), the sink keeps these tables in the
     /// recycle bin.
@@ -288,6 +322,9 @@ impl Sink {
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
         for ddl in &ddls {
             self.add_doubts_of(ddl);
+        }
+        if self.miscounted.is_some() {
+            Box::pin(self.doubt_miscounted_tables(&events)).await?;
         }
         let undecodable = std::mem::take(&mut self.undecodable);
         // Around a DDL, the name may belong to another table. The doubt alone then gets the repair.

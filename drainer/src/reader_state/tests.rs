@@ -159,3 +159,23 @@ fn malformed_settings_are_refused() {
     let error = AcceptSettings::parse(&[], &["p:77".to_owned()]).unwrap_err().to_string();
     assert!(error.contains("invalid accept-store"), "{error}");
 }
+
+#[test]
+fn a_new_filter_counts_until_its_transaction_is_applied() {
+    let dir = tempfile::tempdir().unwrap();
+    let starts = [
+        ("a", Some(5), false),
+        ("a", Some(5), false),
+        ("b", Some(5), true),
+        ("b", Some(5), true),
+        ("b", Some(9), false),
+        ("c", None, false),
+    ];
+    for (selection, partly_applied, is_miscounted) in starts {
+        let state = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
+        assert_eq!(
+            state.note_selection(selection, partly_applied.map(CommitTs::new)).unwrap(),
+            is_miscounted
+        );
+    }
+}

@@ -59,6 +59,10 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     }
     let mut upkeep = None;
     if let Output::Database(database) = &settings.destination {
+        let partly_applied = sink.partly_applied().map(|record| record.commit_ts);
+        if context.reader_state.note_selection(&settings.selection_text, partly_applied)? {
+            sink.distrust_row_progress();
+        }
         upkeep = Box::pin(Upkeep::open(context, database, checkpoint.map(|saved| saved.commit_ts)))
             .await?;
         if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first()

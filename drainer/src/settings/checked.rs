@@ -21,7 +21,7 @@ use crate::selection::event_rules::EventRules;
 use crate::selection::routes::Routes;
 use crate::selection::table_name::Name;
 use crate::settings::destination::{self, Output};
-use crate::settings::mysql_binlog::BinlogSettings;
+use crate::settings::mysql_binlog::{BinlogSettings, selection_text};
 use crate::settings::source::SourceSettings;
 use crate::{Config, Error, Relay, Syncer, TableName};
 
@@ -44,6 +44,8 @@ pub(crate) struct Settings {
     pub(crate) initial_commit_ts: Option<CommitTs>,
     /// Whether the drainer may start at the end of a restore: `-initial-commit-ts` is not set.
     pub(crate) follows_restore: bool,
+    /// Describes the filters and routes.
+    pub(crate) selection_text: String,
     pub(crate) source: Option<SourceSettings>,
     pub(crate) routes: Routes,
     /// Set if the destination is MySQL's binlog.
@@ -208,6 +210,7 @@ impl Config {
             cluster_dir,
             initial_commit_ts,
             follows_restore: self.initial_commit_ts.is_none(),
+            selection_text: selection_text(syncer),
             source: SourceSettings::parse(self, &env)?,
             routes: Routes::parse(&syncer.route)?,
             binlog: BinlogSettings::parse(self, &env)?,

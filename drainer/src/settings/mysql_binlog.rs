@@ -123,7 +123,7 @@ impl BinlogSettings {
 
 /// Describes the filters and routes. The server UUID derives from this text, so its form must never
 /// change.
-fn selection_text(syncer: &Syncer) -> String {
+pub(super) fn selection_text(syncer: &Syncer) -> String {
     let sorted = |mut names: Vec<String>| {
         names.sort();
         names.join(" ")
