@@ -32,6 +32,7 @@
 //! - [`Authority`] makes certificates.
 //! - [`missing_metrics`] finds metrics of the original that our programs lack.
 
+mod balancer;
 mod binlog_server;
 pub mod change_feed;
 mod client;
@@ -62,6 +63,7 @@ mod tidb_snapshots;
 mod tls;
 mod zstd;
 
+pub use balancer::{Balancer, BalancerFault};
 pub use binlog_server::{BinlogServer, mysql_client};
 pub use client::Client;
 pub use compare::{Comparison, assert_same};

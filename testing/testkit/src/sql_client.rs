@@ -161,7 +161,9 @@ impl SqlClient {
     fn dump_table(&self, schema: &str, table: &str) -> anyhow::Result<TableContents> {
         let described = self.sql(&format!(
             "SELECT HEX(column_name), data_type FROM information_schema.columns \
-             WHERE table_schema = {} AND table_name = {} ORDER BY ordinal_position;",
+             WHERE table_schema = {} AND table_name = {} \
+             AND (column_name <> 'my_row_id' OR extra NOT LIKE '%INVISIBLE%') \
+             ORDER BY ordinal_position;",
             quote(schema),
             quote(table)
         ))?;

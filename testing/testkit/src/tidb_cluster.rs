@@ -155,6 +155,19 @@ impl LoneTidb {
     }
 }
 
+/// A proxy can move a session only if TiDB has a key with which it signs the session's token.
+fn session_token_config(dir: &Path) -> anyhow::Result<String> {
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519)?;
+    let certificate = rcgen::CertificateParams::default().self_signed(&key)?;
+    let mut config = "[security]\n".to_owned();
+    for (kind, pem) in [("cert", certificate.pem()), ("key", key.serialize_pem())] {
+        let path = dir.join(format!("session-{kind}.pem"));
+        fs::write(&path, pem)?;
+        config += &format!("session-token-signing-{kind} = '{}'\n", path.display());
+    }
+    Ok(config)
+}
+
 /// Lets a TiDB listen only on 127.0.0.1.
 fn tidb_flags(sql_port: u16) -> Vec<String> {
     vec![
@@ -217,6 +230,7 @@ impl TidbCluster {
         } else {
             TIDB_CONFIG.to_owned()
         };
+        let text = text + &session_token_config(folder.path())?;
         let mut tidb = tidb_flags(sql_port);
         tidb.extend([
             config("tidb", &text)?,
@@ -261,6 +275,19 @@ impl TidbCluster {
         }
         self.processes[part as usize] = Some(process);
         Ok(())
+    }
+
+    /// Starts one more TiDB server. Stop it gently, or the next DDL waits for it.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start_second_tidb(&self) -> anyhow::Result<(Process, SqlClient)> {
+        let port = free_port();
+        // Of two flags with one name, the later one counts.
+        let flags = [self.flags[TidbPart::Tidb as usize].clone(), tidb_flags(port)].concat();
+        let mut process = Process::start(self.programs.dir.join("tidb-server"), &flags)?;
+        process.wait_for_port(port, START_TIMEOUT)?;
+        Ok((process, SqlClient::new(port)))
     }
 
     /// Kills a server, like a crash.

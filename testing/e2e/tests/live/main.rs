@@ -8,6 +8,7 @@
 #![expect(clippy::print_stderr, reason = "a test harness shows its progress")]
 
 mod backups;
+mod balancers;
 mod bank;
 mod console;
 mod conversions;
@@ -34,6 +35,7 @@ mod sessions;
 mod shared_capture;
 mod site;
 mod staged;
+mod two_servers;
 mod under_writes;
 mod undo;
 mod undo_ddl;
@@ -60,6 +62,7 @@ const NEEDS_CLUSTER: &str = "needs a real cluster: ./dev test --cluster DIR";
 fn main() -> anyhow::Result<ExitCode> {
     let programs = TidbPrograms::given()?;
     if let Ok(name) = std::env::var("BINLOG_RECORD") {
+        generator::save_if_seed(&name)?;
         record::record(&programs.context(NEEDS_CLUSTER)?, &Scenario::named(&name)?)?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -132,6 +135,30 @@ fn main() -> anyhow::Result<ExitCode> {
                 mysql_replicas::from_dumpling,
             ),
             live.trial(mode, "generated_seeds", has_foreign_keys, generator::judge_seeds),
+            live.trial(
+                mode,
+                "balancer_with_seeds",
+                has_foreign_keys,
+                generator::judge_seeds_behind_a_balancer,
+            ),
+            live.trial(
+                mode,
+                "balancer_delays_a_write",
+                Needs::default(),
+                balancers::a_late_write_never_wins,
+            ),
+            live.trial(
+                mode,
+                "balancer_moves_an_undo",
+                Needs::default(),
+                balancers::a_moved_session_fails_the_undo,
+            ),
+            live.trial(
+                mode,
+                "balancer_before_a_first_copy",
+                Needs::default(),
+                balancers::a_first_copy_outlasts_the_faults,
+            ),
             live.trial(
                 mode,
                 "conversions_of_all_pairs",

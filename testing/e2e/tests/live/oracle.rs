@@ -4,8 +4,10 @@
 //! The right answer comes from the source itself. A scenario says which tables may be in doubt;
 //! naming another one is a fault, too. This file uses no code of the product.
 
+mod tidb_replica;
+mod verdict;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -18,61 +20,18 @@ use binlog_testkit::{
 };
 use binlog_types::Ts;
 
+use self::tidb_replica::TidbReplica;
+pub(crate) use self::verdict::Verdict;
 use crate::node::Node;
 use crate::scenario::{Name, Outcome, Scenario};
 use crate::site::{Mode, PATIENCE, Site, Target, drop_databases};
+use crate::two_servers::TwoServers;
 
 /// A DDL mostly waits, so several scenarios run side by side.
 const THREADS: usize = 5;
 pub(crate) const REPLICAS: [&str; 3] = ["MySQL", "MariaDB", "TiDB"];
 /// The programs write with this account, which has only the privileges that the manual names.
 const ACCOUNT: &str = "oracle";
-
-#[derive(Debug, Default)]
-pub(crate) struct Verdict {
-    pub(crate) faults: Vec<String>,
-    pub(crate) outcome: Outcome,
-    /// The tables and views that were equal, summed over the destinations.
-    equal: usize,
-    kills: usize,
-    /// The tables that the source itself calls corrupt. No destination can equal them.
-    corrupt: BTreeSet<String>,
-    /// The tables in doubt, as `DESTINATION DATABASE.TABLE`, and whether they differ.
-    pub(crate) doubted: BTreeMap<String, bool>,
-}
-
-impl Verdict {
-    pub(crate) fn add(&mut self, other: Verdict) {
-        self.faults.extend(other.faults);
-        self.outcome.add(&other.outcome);
-        self.corrupt.extend(other.corrupt);
-        self.kills += other.kills;
-        self.equal += other.equal;
-        self.doubted.extend(other.doubted);
-    }
-
-    pub(crate) fn counts(&self) -> String {
-        let differing = self.doubted.values().filter(|differs| **differs).count();
-        format!(
-            "{} statements accepted, {} refused; {} kills; {} tables and views equal, {} in doubt, \
-             of which {differing} differ; corrupt in the source: {:?}; {} faults",
-            self.outcome.accepted,
-            self.outcome.refused,
-            self.kills,
-            self.equal,
-            self.doubted.len(),
-            self.corrupt,
-            self.faults.len()
-        )
-    }
-}
-
-impl fmt::Display for Verdict {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.counts())?;
-        self.faults.iter().try_for_each(|fault| write!(f, "\nFAULT {fault}"))
-    }
-}
 
 /// What a server has.
 #[derive(Clone)]
@@ -103,18 +62,24 @@ impl Contents {
 /// Judges a MySQL, a MariaDB, a TiDB and a restore.
 pub(crate) struct Oracle {
     mariadb: SqlServer,
-    tidb: LoneTidb,
+    tidb: TidbReplica,
+    /// The setting by which MySQL demands a primary key, as a managed one does.
+    pub(crate) key_rule: Option<&'static str>,
     /// The one of [`REPLICAS`] whose drainer is killed again and again while the scenarios run.
     pub(crate) killed: Option<&'static str>,
 }
 
 impl Oracle {
     pub(crate) fn start(site: &Site) -> Result<Self> {
-        let oracle = Oracle {
-            mariadb: Mariadb::start()?,
-            tidb: LoneTidb::start(&site.programs)?,
-            killed: None,
-        };
+        Self::with_tidb(site, TidbReplica::Lone(LoneTidb::start(&site.programs)?))
+    }
+
+    pub(crate) fn behind_a_balancer(site: &Site) -> Result<Self> {
+        Self::with_tidb(site, TidbReplica::Balanced(TwoServers::of(site.second_cluster())?))
+    }
+
+    fn with_tidb(site: &Site, tidb: TidbReplica) -> Result<Self> {
+        let oracle = Oracle { mariadb: Mariadb::start()?, tidb, key_rule: None, killed: None };
         let privileges = documented_privileges()?;
         for server in oracle.servers(site) {
             let account = format!("{ACCOUNT}@'127.0.0.1'");
@@ -122,17 +87,30 @@ impl Oracle {
                 "CREATE USER IF NOT EXISTS {account}; GRANT {privileges} ON *.* TO {account}"
             ))?;
         }
+        // The manual asks for it if a table has hundreds of columns.
+        let grant = format!("GRANT SESSION_VARIABLES_ADMIN ON *.* TO {ACCOUNT}@'127.0.0.1'");
+        site.client(Target::Mysql).sql(&grant)?;
         Ok(oracle)
     }
 
     /// In the order of [`REPLICAS`].
     fn servers(&self, site: &Site) -> [SqlClient; 3] {
-        [site.client(Target::Mysql), *self.mariadb, self.tidb.client]
+        [site.client(Target::Mysql), *self.mariadb, self.tidb.client()]
     }
 
     /// Empties all servers, and runs the scenarios, which have different databases.
     pub(crate) fn judge(&self, site: &mut Site, scenarios: &[Scenario]) -> Result<Verdict> {
-        [*self.mariadb, self.tidb.client].iter().try_for_each(drop_databases)?;
+        let Some(rule) = self.key_rule else { return self.run_and_compare(site, scenarios) };
+        let mysql = site.client(Target::Mysql);
+        mysql.sql(&format!("SET GLOBAL {rule} = ON"))?;
+        let verdict = self.run_and_compare(site, scenarios);
+        mysql.sql(&format!("SET GLOBAL {rule} = OFF"))?;
+        verdict
+    }
+
+    fn run_and_compare(&self, site: &mut Site, scenarios: &[Scenario]) -> Result<Verdict> {
+        let read_timeout = self.tidb.read_timeout();
+        [*self.mariadb, self.tidb.client()].iter().try_for_each(drop_databases)?;
         site.clear()?;
         let start = site.source.now()?;
         let mut servers: Vec<_> = REPLICAS.into_iter().zip(self.servers(site)).collect();
@@ -144,11 +122,12 @@ impl Oracle {
             drainers.push(Node::start(
                 "drainer",
                 &site.source.pd_url(),
-                &config(*client, start, scenarios),
+                &config(*client, start, read_timeout, scenarios),
             )?);
         }
         let victim = servers.iter().position(|(place, _)| Some(*place) == self.killed);
-        let mut verdict = run_all(site, scenarios, victim.map(|index| &mut drainers[index]))?;
+        let victim = victim.map(|index| &mut drainers[index]);
+        let mut verdict = self.tidb.with_faults(|| run_all(site, scenarios, victim))?;
         let source = read_source(site.source.client(), &mut verdict)?;
         let end = site.source.now()?;
         let replicated = source.clone().replicated(scenarios);
@@ -168,7 +147,7 @@ impl Oracle {
                 }
                 let ignored: Vec<&str> =
                     case.stopped.iter().flat_map(|scenario| scenario.databases()).collect();
-                let config = config(client, start, scenarios);
+                let config = config(client, start, read_timeout, scenarios);
                 // If it stops again at once, the next round finds that.
                 let _ = drainer.restart_with(&format!(
                     "{config}\nignore-schemas = 'mysql,{}'",
@@ -227,7 +206,12 @@ fn documented_privileges() -> Result<String> {
         .to_owned())
 }
 
-fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
+fn config(
+    destination: SqlClient,
+    start: Ts,
+    read_timeout: Duration,
+    scenarios: &[Scenario],
+) -> String {
     let name = |(database, table): &Name| format!("{{ schema = '{database}', table = '{table}' }}");
     let routes = scenarios.iter().flat_map(|scenario| &scenario.routes);
     let routes: Vec<String> = routes
@@ -240,7 +224,8 @@ fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
     format!(
         "initial-commit-ts = {start}\ndetect-interval = 1\n[syncer]\nworker-count = 4\nroute = \
          [{}]\nignore-table = [{}]\n\
-         to = {{ host = '127.0.0.1', port = {}, user = '{ACCOUNT}' }}",
+         to = {{ host = '127.0.0.1', port = {}, user = '{ACCOUNT}', \
+         read-timeout = '{read_timeout:?}' }}",
         routes.join(", "),
         ignored.join(", "),
         destination.port()

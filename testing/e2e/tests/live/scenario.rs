@@ -31,6 +31,8 @@ enum Step {
     },
     /// Starts a DDL, which may fail.
     Meanwhile(String),
+    /// Starts a client that tries a statement until the next `Wait`.
+    Repeat(String),
     Wait,
     Session(u32),
     Point(String),
@@ -156,6 +158,7 @@ impl Scenario {
             ("fails", sql) => self.steps.push(statement(sql, Expected::Failure)),
             ("try", sql) => self.steps.push(statement(sql, Expected::Either)),
             ("meanwhile", sql) => self.steps.push(Step::Meanwhile(sql.to_owned())),
+            ("repeat", sql) => self.steps.push(Step::Repeat(sql.to_owned())),
             ("wait", "") => self.steps.push(Step::Wait),
             ("session", number) => self.steps.push(Step::Session(number.parse()?)),
             ("may-doubt", table) => self.may_doubt.push(parse_name(table)?),
@@ -239,6 +242,7 @@ impl Scenario {
                 Step::Point(name) => _ = points.insert(name.clone(), source.now()?),
                 Step::Session(number) => session = *number,
                 Step::Meanwhile(sql) => sessions.start(session, sql).await?,
+                Step::Repeat(sql) => sessions.repeat(sql).await?,
                 Step::Wait => {
                     sessions.wait().await?.iter().for_each(|answer| outcome.count(answer))
                 }

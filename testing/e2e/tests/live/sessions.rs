@@ -8,6 +8,8 @@ use anyhow::{Context as _, Result};
 use binlog_testkit::SqlClient;
 use sqlx::mysql::MySqlConnectOptions;
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -15,6 +17,8 @@ use crate::site::PATIENCE;
 
 /// How long the other sessions wait for a DDL to get under way.
 const DDL_START: Duration = Duration::from_secs(2);
+/// A client that repeats a statement stops after this many successes.
+const MAX_REPETITIONS: usize = 100;
 /// Has a row while a DDL waits for a transaction:
 /// <https://docs.pingcap.com/tidb/stable/metadata-lock/>.
 const WAITING_DDL: &str = "SELECT 1 FROM mysql.tidb_mdl_info LIMIT 1";
@@ -29,11 +33,13 @@ pub(crate) struct Sessions {
     idle: BTreeMap<u32, MySqlConnection>,
     /// The session whose DDL runs in the background.
     busy: Option<(u32, RunningDdl)>,
+    /// The clients that repeat a statement. Each stops when its sender is dropped.
+    repeaters: Vec<(oneshot::Sender<()>, JoinHandle<Result<()>>)>,
 }
 
 impl Sessions {
     pub(crate) fn new(client: SqlClient) -> Self {
-        Sessions { client, idle: BTreeMap::new(), busy: None }
+        Sessions { client, idle: BTreeMap::new(), busy: None, repeaters: Vec::new() }
     }
 
     async fn take(&mut self, session: u32) -> Result<MySqlConnection> {
@@ -66,8 +72,32 @@ impl Sessions {
         Ok(())
     }
 
-    /// Waits for the DDL in the background. `None`: there is none.
+    /// Starts a client that tries a statement again and again, without a pause.
+    pub(crate) async fn repeat(&mut self, sql: &str) -> Result<()> {
+        let mut connection = connect(self.client).await?;
+        sqlx::raw_sql("SET foreign_key_checks = 0").execute(&mut connection).await?;
+        let (stop, mut stopped) = oneshot::channel();
+        let sql = sql.to_owned();
+        let task = tokio::spawn(async move {
+            let mut successes = 0;
+            while successes < MAX_REPETITIONS && stopped.try_recv() == Err(TryRecvError::Empty) {
+                let answer;
+                (connection, answer) = execute(connection, sql.clone()).await?;
+                successes += usize::from(answer.is_ok());
+            }
+            Ok(connection.close().await?)
+        });
+        self.repeaters.push((stop, task));
+        Ok(())
+    }
+
+    /// Stops the clients that repeat a statement, and waits for the DDL in the background. `None`:
+    /// there is no such DDL.
     pub(crate) async fn wait(&mut self) -> Result<Option<Answer>> {
+        for (stop, task) in self.repeaters.drain(..) {
+            drop(stop);
+            task.await??;
+        }
         let Some((session, task)) = self.busy.take() else { return Ok(None) };
         let (connection, answer) = task.await??;
         self.idle.insert(session, connection);

@@ -98,7 +98,7 @@ impl Site {
         source.start(TidbPart::Tidb)?;
         let pumps = early_pumps.map_or_else(start_pumps, Ok)?;
         let programs = programs.clone();
-        let mysql = Mysql::start()?;
+        let mysql = Mysql::start_with(&["--disabled-storage-engines=MyISAM,MEMORY"])?;
         Ok(Site {
             mode,
             programs,

@@ -5,6 +5,7 @@
 pub(crate) mod batch;
 mod script;
 pub(crate) mod shrink;
+mod spelling;
 pub(crate) mod table;
 pub(crate) mod types;
 pub(crate) mod undo;
@@ -13,6 +14,7 @@ pub(crate) mod upkeep;
 use std::ops::Range;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use binlog_testkit::fixtures::testdata_dir;
 
 use self::script::scenario_text;
 use crate::oracle::{Oracle, REPLICAS, Verdict};
@@ -33,21 +35,45 @@ pub(crate) fn scenario(seed: u64, mode: Mode) -> Result<Scenario> {
     Scenario::parse(&format!("seed-{seed}"), &scenario_text(seed, mode))
 }
 
+/// Writes the scenario `seed-NUMBER` into `testdata`, so that it can be recorded.
+pub(crate) fn save_if_seed(name: &str) -> Result<()> {
+    let path = testdata_dir().join(format!("scenarios/{name}.sql"));
+    if let Some(seed) = name.strip_prefix("seed-")
+        && !path.exists()
+    {
+        std::fs::write(path, scenario_text(seed.parse()?, Mode::Binlogs))?;
+    }
+    Ok(())
+}
+
 /// The groups of seeds take turns.
-fn killed_replica(seed: u64) -> &'static str {
-    REPLICAS[seed as usize / SEEDS_AT_ONCE % REPLICAS.len()]
+fn set_conditions(oracle: &mut Oracle, seed: u64) {
+    const KEY_RULES: [Option<&str>; 4] =
+        [Some("sql_require_primary_key"), Some("sql_generate_invisible_primary_key"), None, None];
+    let group = seed as usize / SEEDS_AT_ONCE;
+    oracle.killed = Some(REPLICAS[group % REPLICAS.len()]);
+    oracle.key_rule = KEY_RULES[group % KEY_RULES.len()];
+}
+
+pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
+    let oracle = Oracle::start(site)?;
+    judge_with(site, oracle, 0..25)
+}
+
+pub(crate) fn judge_seeds_behind_a_balancer(site: &mut Site) -> Result<()> {
+    let oracle = Oracle::behind_a_balancer(site)?;
+    judge_with(site, oracle, 0..5)
 }
 
 /// Runs all seeds. Then shrinks the first one that has failed.
-pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
-    let mut oracle = Oracle::start(site)?;
-    let seeds: Vec<u64> = seeds(0..25)?.collect();
+fn judge_with(site: &mut Site, mut oracle: Oracle, default: Range<u64>) -> Result<()> {
+    let seeds: Vec<u64> = seeds(default)?.collect();
     let mut total = Verdict::default();
     let mut failed = Vec::new();
     for group in seeds.chunks(SEEDS_AT_ONCE) {
         let scenarios =
             group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
-        oracle.killed = Some(killed_replica(group[0]));
+        set_conditions(&mut oracle, group[0]);
         let verdict = oracle.judge(site, &scenarios)?;
         eprintln!("seeds {group:?}: {verdict}");
         let has_fault = |(_, scenario): &(&u64, &Scenario)| {
@@ -62,7 +88,7 @@ pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
     }
     eprintln!("{} seeds: {}", seeds.len(), total.counts());
     if let Some(seed) = failed.first() {
-        oracle.killed = Some(killed_replica(*seed));
+        set_conditions(&mut oracle, *seed);
         let path = shrink::shrink(site, &oracle, *seed, &scenario_text(*seed, site.mode))?;
         bail!(
             "the seeds {failed:?} fail. {} has the first one, as short as it got",
@@ -94,6 +120,11 @@ pub(crate) fn seeds_repeat_and_differ() -> Result<()> {
         "-- route",
         "-- ignore",
         "-- meanwhile",
+        "-- repeat",
+        "ADD PRIMARY KEY",
+        "AUTO_INCREMENT",
+        " f62 ",
+        "Ц",
     ];
     for kind in kinds {
         let count = texts.iter().filter(|text| text.contains(kind)).count();

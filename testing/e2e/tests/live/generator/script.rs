@@ -4,12 +4,15 @@
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::spelling::{column_of, in_any_case};
 use super::table::{Column, Name, Table, WRITERS, pick, quoted};
 use super::types::TYPES;
 use crate::site::Mode;
 
 /// The session that runs the DDL.
 const DDL_SESSION: u32 = 0;
+/// The value of `w` in the rows of the clients that never pause.
+const REPEATER: u32 = WRITERS + 1;
 const ROUNDS: usize = 5;
 const SQL_MODES: [&str; 6] = [
     "DEFAULT",
@@ -37,7 +40,7 @@ pub(crate) fn scenario_text(seed: u64, mode: Mode) -> String {
     let mut script = Script {
         random: StdRng::seed_from_u64(seed),
         mode,
-        databases: [format!("s{seed}_shop"), format!("S{seed}_Other db")],
+        databases: [format!("s{seed}_shop"), format!("S{seed}_Öther db")],
         tables: Vec::new(),
         dropped: Vec::new(),
         hidden: None,
@@ -91,7 +94,7 @@ impl Script {
 
     fn new_name(&mut self) -> Name {
         let long = "x".repeat(62);
-        let stem = *pick(&mut self.random, &["t", "t", "Orders", "a b`c", "größe", &long]);
+        let stem = *pick(&mut self.random, &["t", "t", "Orders", "a b`c", "größe", "заказ", &long]);
         Name {
             table: format!("{stem}{}", self.number()),
             database: pick(&mut self.random, &self.databases).clone(),
@@ -101,14 +104,14 @@ impl Script {
     /// One of the ways in which the DDL session can name a table. TiDB ignores the case.
     fn spell(&mut self, name: &Name) -> String {
         let mut name = name.clone();
-        if self.random.random_bool(0.25) {
-            name.table = name.table.to_ascii_uppercase();
+        if self.random.random_bool(0.5) {
+            name.table = in_any_case(&mut self.random, &name.table);
         }
         if name.database == self.databases[0] && self.random.random_bool(0.6) {
             return quoted(&name.table);
         }
         if self.random.random_bool(0.25) {
-            name.database = name.database.to_ascii_uppercase();
+            name.database = in_any_case(&mut self.random, &name.database);
         }
         name.sql()
     }
@@ -125,11 +128,15 @@ impl Script {
         }
         self.run(DDL_SESSION, "", &format!("USE {}", quoted(&self.databases[0])));
         self.run(DDL_SESSION, "", "CREATE TABLE log (w INT)");
+        self.run(DDL_SESSION, "", "CREATE TABLE all_keys (k INT PRIMARY KEY)");
+        let keys: Vec<String> = (0..=48).map(|key| format!("({key})")).collect();
+        self.run(DDL_SESSION, "", &format!("INSERT INTO all_keys VALUES {}", keys.join(", ")));
         (0..=WRITERS).for_each(|session| self.change_settings(session));
         for _ in 0..2 {
             let name = self.new_name();
             let create = self.create_table(name);
-            self.run(DDL_SESSION, "try", &create);
+            let created = self.tables[self.tables.len() - 1].clone();
+            self.run_under_repeats(&create, &[created]);
         }
         let first = self.tables[0].name().clone();
         let second = self.tables[1].name().clone();
@@ -162,7 +169,9 @@ impl Script {
             self.tables[index].has_relations = true;
             self.tables[index].name().clone()
         });
-        let (table, body) = Table::new(&mut self.random, name.clone(), parent.as_ref());
+        let all_keys = Name { database: self.databases[0].clone(), table: "all_keys".to_owned() };
+        let parent = parent.or(self.random.random_bool(0.2).then_some(all_keys));
+        let (table, body) = Table::near_limits(&mut self.random, name.clone(), parent.as_ref());
         self.tables.push(table);
         format!("CREATE TABLE {} {body}", name.sql())
     }
@@ -182,6 +191,16 @@ impl Script {
             }
             self.run(writer, "try", &sql);
         }
+    }
+
+    /// Runs a DDL, while clients keep trying to insert into these forms of its tables.
+    fn run_under_repeats(&mut self, ddl: &str, tables: &[Table]) {
+        for table in tables {
+            let insert = table.insert(&mut self.random, REPEATER);
+            self.lines.push(format!("-- repeat: {insert}"));
+        }
+        self.run(DDL_SESSION, "try", ddl);
+        self.lines.push("-- wait".to_owned());
     }
 
     fn write_anywhere(&mut self, writer: u32) {
@@ -207,11 +226,12 @@ impl Script {
         }
         let index = self.random.random_range(0..self.tables.len());
         let before = self.tables[index].clone();
+        let table_count = self.tables.len();
         let Ddl { mut statements, removes_partition } = self.ddl(index);
         let last = statements.pop().expect("a DDL has a statement");
         statements.iter().for_each(|sql| self.run(DDL_SESSION, "try", sql));
         let after = self.tables[index].clone();
-        match self.random.random_range(0..3) {
+        match self.random.random_range(0..4) {
             0 => self.run(DDL_SESSION, "try", &last),
             // The transaction touches the table only after the DDL, so the DDL does not wait for
             // it.
@@ -226,6 +246,13 @@ impl Script {
                 self.insert(1, index);
                 self.write(1, &after);
                 self.end(1);
+            }
+            2 => {
+                let result = self.tables.get(table_count).unwrap_or(&after).clone();
+                self.run_under_repeats(&last, &[before, result]);
+                if removes_partition && self.mode == Mode::Binlogs {
+                    self.doubt_partition(index, &last);
+                }
             }
             // The DDL waits for the transaction, and another session writes meanwhile.
             _ => {
@@ -267,7 +294,7 @@ impl Script {
         if self.tables[index].is_partitioned && self.random.random_bool(0.5) {
             return Ddl { statements: self.partition_ddl(index, &table), removes_partition: true };
         }
-        let statements = match self.random.random_range(0..14) {
+        let statements = match self.random.random_range(0..17) {
             0 => vec![format!("TRUNCATE TABLE {table}")],
             1 => {
                 let name = self.new_name();
@@ -280,7 +307,7 @@ impl Script {
             }
             2 if !self.tables[index].has_relations => {
                 // The new table takes the place of the old one in the list.
-                let (new, body) = Table::new(&mut self.random, name.clone(), None);
+                let (new, body) = Table::near_limits(&mut self.random, name.clone(), None);
                 self.dropped.push(std::mem::replace(&mut self.tables[index], new));
                 self.tables[index].may_be_doubted = self.hidden.as_ref() == Some(&name);
                 vec![format!("DROP TABLE {table}"), format!("CREATE TABLE {} {body}", name.sql())]
@@ -308,7 +335,8 @@ impl Script {
                     self.change_index(index)
                 )]
             }
-            8 => vec![format!("ALTER TABLE {table} {}", self.change_index(index))],
+            8 | 11 => vec![format!("ALTER TABLE {table} {}", self.change_index(index))],
+            12 | 13 => self.rewrite_and_rename_column(index, &table),
             9 | 10 => vec![format!("ALTER TABLE {table} {}", self.add_column(index))],
             _ => vec![format!("ALTER TABLE {table} {}", self.change_column(index))],
         };
@@ -348,6 +376,20 @@ impl Script {
         }
     }
 
+    /// The column gets a new id and a new name, so only the DDL's text tells that it stays.
+    fn rewrite_and_rename_column(&mut self, index: usize, table: &str) -> Vec<String> {
+        let number = self.number();
+        let name = format!("{}{number}", pick(&mut self.random, &["cost", "цена", "größe"]));
+        let spelled = column_of(&mut self.random, self.tables[index].name(), &name);
+        let other_part = self.add_column(index);
+        vec![
+            format!("ALTER TABLE {table} ADD {name} SMALLINT DEFAULT 12"),
+            format!(
+                "ALTER TABLE {table} CHANGE {spelled} price{number} BIGINT UNSIGNED, {other_part}"
+            ),
+        ]
+    }
+
     fn add_column(&mut self, index: usize) -> String {
         let number = self.number();
         let column = Column::new(&mut self.random, number);
@@ -369,6 +411,7 @@ impl Script {
             format!("ADD UNIQUE u{number} (k, w, {column})"),
             "DROP INDEX k".to_owned(),
             "DROP PRIMARY KEY".to_owned(),
+            "ADD PRIMARY KEY (k, w)".to_owned(),
         ];
         pick(&mut self.random, &choices).clone()
     }
@@ -381,7 +424,7 @@ impl Script {
         let table = &mut self.tables[index];
         let random = &mut self.random;
         let position = random.random_range(0..table.columns.len());
-        let old = quoted(&table.columns[position].name);
+        let old = column_of(random, table.name(), &table.columns[position].name);
         let column = &mut table.columns[position];
         match random.random_range(0..5) {
             0 => {
@@ -389,6 +432,7 @@ impl Script {
                 format!("DROP COLUMN {old}")
             }
             1 => {
+                let old = quoted(&in_any_case(random, &column.name));
                 column.name = Column::new(random, number).name;
                 format!("RENAME COLUMN {old} TO {}", quoted(&column.name))
             }

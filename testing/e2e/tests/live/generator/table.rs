@@ -99,6 +99,20 @@ pub(super) const PARTITIONINGS: [&str; 3] = [
      PARTITION p2 VALUES IN (2, 3))",
     " PARTITION BY HASH (k) PARTITIONS 3",
 ];
+/// MySQL takes none of these for a primary key.
+const ONLY_UNIQUE_KEYS: [Key; 2] = [
+    Key::new("INT NOT NULL", ", UNIQUE KEY (k)"),
+    Key::new("INT NOT NULL AUTO_INCREMENT", ", UNIQUE KEY (k)"),
+];
+/// Counts and types of columns that bring a table to a limit of MySQL, or past it.
+const FILLERS: [(usize, &str); 6] = [
+    (63, "VARCHAR(255)"),
+    (80, "VARCHAR(255) DEFAULT 'x'"),
+    (70, "CHAR(255)"),
+    (220, "TEXT"),
+    (400, "VARCHAR(50)"),
+    (990, "INT DEFAULT 1"),
+];
 const GENERATED: [&str; 4] = [
     "INT AS (n * 2 + w) VIRTUAL",
     r"VARCHAR(40) AS (CONCAT(n, '\\t')) STORED",
@@ -159,9 +173,30 @@ impl Table {
     /// Returns the table, and what follows its name in CREATE TABLE. With a `parent`, it gets a
     /// foreign key.
     pub(super) fn new(random: &mut StdRng, name: Name, parent: Option<&Name>) -> (Self, String) {
+        Self::generate(random, name, parent, false)
+    }
+
+    /// Like [`Table::new`], but some tables are of a kind that MySQL does not take as it is.
+    pub(super) fn near_limits(
+        random: &mut StdRng,
+        name: Name,
+        parent: Option<&Name>,
+    ) -> (Self, String) {
+        Self::generate(random, name, parent, true)
+    }
+
+    fn generate(
+        random: &mut StdRng,
+        name: Name,
+        parent: Option<&Name>,
+        is_near_limits: bool,
+    ) -> (Self, String) {
         let is_partitioned = parent.is_none() && random.random_bool(0.35);
         let is_integer = is_partitioned || parent.is_some() || random.random_bool(0.5);
-        let key = *pick(random, if is_integer { &INTEGER_KEYS[..] } else { &TEXT_KEYS });
+        let keys = if is_integer { &INTEGER_KEYS[..] } else { &TEXT_KEYS };
+        let keys =
+            if is_near_limits && random.random_bool(0.15) { &ONLY_UNIQUE_KEYS } else { keys };
+        let key = *pick(random, keys);
         let columns: Vec<Column> =
             (0..random.random_range(1..=3)).map(|number| Column::new(random, number)).collect();
         let mut body = format!("(k {}, w INT NOT NULL DEFAULT 0, n INT", key.column);
@@ -170,6 +205,10 @@ impl Table {
         }
         if random.random_bool(0.3) {
             body += &format!(", g {}", pick(random, &GENERATED));
+        }
+        if is_near_limits && random.random_bool(0.08) {
+            let (count, ty) = *pick(random, &FILLERS);
+            body.extend((0..count).map(|number| format!(", f{number} {ty}")));
         }
         body += key.index;
         if let Some(parent) = parent {
