@@ -7,11 +7,15 @@
 //! | `-- interrupted-copy: db.t` | starts it, and kills it while it copies this table |
 //! | `-- down: SQL` | runs in the destination |
 //! | `-- check-down: SQL => value` | the destination must give this value, by default 1 |
+//! | `-- check: SQL => value` | the same for the source |
+//! | `-- route: a -> b`, `-- route: a.t -> b.u` | a route of the drainer; before `-- copy` |
 //! | `-- differs: db.t \| text \| …` | `binlogctl compare` must end with 3, and print each text |
 //! | `-- copy-table: db.t,…` | `binlogctl copy-table` must succeed |
 //! | `-- compare` | `binlogctl compare` and the test must both find all tables equal |
 //!
 //! Each file ends with `-- compare`. `-- down mysql: …` limits a step to that destination.
+
+use std::collections::HashMap;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use binlog_e2e::program;
@@ -64,6 +68,7 @@ struct Stage<'a> {
     destination: SqlClient,
     replica: Replica,
     is_replicating: bool,
+    routes: HashMap<String, String>,
     changed_globals: Vec<ChangedGlobal>,
     source: Sessions,
     runtime: Runtime,
@@ -80,6 +85,7 @@ impl<'a> Stage<'a> {
             destination,
             replica: Replica::new(&program("drainer"), &pd_url, &source.url(), Some(destination))?,
             is_replicating: false,
+            routes: HashMap::new(),
             changed_globals: Vec::new(),
             source: Sessions::new(source),
             runtime: Runtime::new()?,
@@ -120,7 +126,9 @@ impl<'a> Stage<'a> {
                 self.remember_global(self.destination, value)?;
                 self.destination.sql(value).map(drop)
             }
-            "check-down" => self.expect_answer(value),
+            "check" => expect_answer(self.site.source.client(), value),
+            "check-down" => expect_answer(self.destination, value),
+            "route" => self.add_route(value),
             "differs" => self.expect_difference(value),
             "copy-table" => self.replica.ctl(&format!("copy-table -table {value}"), 0).map(drop),
             "compare" => self.expect_equal(),
@@ -148,11 +156,25 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    fn expect_answer(&self, check: &str) -> Result<()> {
-        let (query, expected) = check.split_once(" => ").unwrap_or((check, "1"));
-        let answer = self.destination.sql(query)?;
-        ensure!(answer.trim() == expected, "the destination answers {answer:?}");
+    fn add_route(&mut self, route: &str) -> Result<()> {
+        let (from, to) = route.split_once(" -> ").context("a route is SOURCE -> TARGET")?;
+        let [source, target] = [from, to].map(|name| match name.split_once('.') {
+            Some((database, table)) => format!("{{ schema = '{database}', table = '{table}' }}"),
+            None => format!("{{ schema = '{name}' }}"),
+        });
+        self.replica.syncer += &format!("[[syncer.route]]\nsource = {source}\ntarget = {target}\n");
+        self.routes.insert(from.to_owned(), to.to_owned());
         Ok(())
+    }
+
+    /// Rewrites one of the [`ROW_QUERIES`] for the destination.
+    fn routed(&self, query: &str) -> Option<String> {
+        let (select, name) = query.rsplit_once(' ')?;
+        let (database, table) = name.split_once('.')?;
+        match self.routes.get(name) {
+            Some(target) => Some(format!("{select} {target}")),
+            None => Some(format!("{select} {}.{table}", self.routes.get(database)?)),
+        }
     }
 
     fn expect_difference(&self, expected: &str) -> Result<()> {
@@ -171,12 +193,20 @@ impl<'a> Stage<'a> {
         for query in queries.lines() {
             // A file may have lowered the quota, which is meant for the drainer's queries.
             let expected = sorted_rows(source, &format!("SET tidb_mem_quota_query = -1; {query}"))?;
-            let found = sorted_rows(self.destination, query)?;
+            let found =
+                sorted_rows(self.destination, self.routed(query).as_deref().unwrap_or(query))?;
             let first = expected.iter().zip(&found).find(|(expected, found)| expected != found);
             ensure!(expected == found, "compare says equal, but `{query}` differs: {first:?}");
         }
         Ok(())
     }
+}
+
+fn expect_answer(server: SqlClient, check: &str) -> Result<()> {
+    let (query, expected) = check.split_once(" => ").unwrap_or((check, "1"));
+    let answer = server.sql(query)?;
+    ensure!(answer.trim() == expected, "the server answers {answer:?}");
+    Ok(())
 }
 
 fn sorted_rows(server: SqlClient, query: &str) -> Result<Vec<Vec<String>>> {
