@@ -30,7 +30,7 @@ const NO_SAFE_POINT: &str = "can not get 'tikv_gc_safe_point'";
 #[derive(Debug)]
 pub struct SnapshotReader {
     connection: MySqlConnection,
-    server: MySqlDestination,
+    server: Box<MySqlDestination>,
     session: SessionId,
     /// The id that TiDB's session had when it last set a snapshot.
     connection_id: u64,
@@ -54,13 +54,13 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be reached, or refuses the session.
     pub async fn connect(server: &MySqlDestination) -> Result<Self, Error> {
-        let connected = opening::open(server, None).await;
+        let connected = opening::open(server).await;
         let (connection, session) = connected.map_err(|source| {
             Error::live(binlog_database::Error::Connect { destination: server.to_string(), source })
         })?;
         let mut reader = SnapshotReader {
             connection,
-            server: server.clone(),
+            server: Box::new(server.clone()),
             connection_id: session.number(),
             session,
             kind: DbKind::MySql,
@@ -385,7 +385,7 @@ fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use binlog_catalog::Value;
-    use binlog_testkit::SqlServer;
+    use binlog_testkit::{Balancer, BalancerFault, Mariadb, SqlServer};
 
     use super::*;
 
@@ -443,5 +443,41 @@ mod tests {
             }
             reader.close().await;
         }
+    }
+
+    async fn reader_at(port: u16) -> SnapshotReader {
+        let server = MySqlDestination {
+            host: "127.0.0.1".into(),
+            port,
+            user: "root".into(),
+            read_timeout: Some(std::time::Duration::from_secs(1)),
+            ..MySqlDestination::default()
+        };
+        SnapshotReader::connect(&server).await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_silent_connection_fails_and_a_long_query_does_not() {
+        // The watchdog must get past the second server, which does not know the session.
+        let servers = [Mariadb::start().unwrap(), Mariadb::start().unwrap()];
+        let balancer = Balancer::before(&[*servers[0], *servers[1]]).unwrap();
+        let mut slow = reader_at(balancer.client.port()).await;
+        let mut silent = reader_at(balancer.client.port()).await;
+        balancer.plan(BalancerFault::Silence, "SELECT 42");
+        let (slept, lost) =
+            tokio::join!(slow.fetch_number("SELECT SLEEP(8)"), silent.fetch_number("SELECT 42"));
+        assert_eq!(slept.unwrap(), 0);
+        assert!(lost.unwrap_err().to_string().contains("is silent"));
+    }
+
+    #[tokio::test]
+    async fn no_row_comes_from_another_session_than_that_of_the_snapshot() {
+        let server = Mariadb::start().unwrap();
+        let mut reader = reader_at(server.port()).await;
+        reader.position = Some(CommitTs::new(1));
+        assert_eq!(reader.fetch_number("SELECT 7").await.unwrap(), 7);
+        reader.connection = reader_at(server.port()).await.connection;
+        let error = reader.stream("SELECT 7".to_owned()).next().await.unwrap_err();
+        assert!(error.to_string().contains("snapshot is lost"), "{error}");
     }
 }
