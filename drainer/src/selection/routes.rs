@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{rename_databases, rename_tables};
-use binlog_catalog::internals::SqlName as _;
-use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, TableRef};
+use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::sql::tokens;
+use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, Table, TableKind, TableRef};
 use binlog_snapshot::TablePair;
 use binlog_types::{Doubt, TableId};
 
@@ -160,6 +161,12 @@ impl Routes {
                 (database, table)
             })
         };
+        if let [SchemaChange::CreateTable(table)] = ddl.changes.as_slice()
+            && self.targets.contains_key(&Name::of(table).key())
+            && let Some(query) = with_own_collation(&ddl.query, &table.table)
+        {
+            ddl.query = query;
+        }
         ddl.schema = self.target(&Name::new(&ddl.schema, "")).database;
         for change in std::mem::take(&mut ddl.changes) {
             ddl.changes.extend(self.route_change(change)?);
@@ -217,6 +224,21 @@ impl Routes {
     }
 }
 
+/// Adds the table's collation to a CREATE TABLE that leaves it to the database. The database into
+/// which a route moves the table may have another one.
+fn with_own_collation(statement: &str, table: &Table) -> Option<String> {
+    let words: Vec<_> = tokens(statement).collect();
+    let mut cursor = Cursor::new(&words);
+    cursor.take_until(|word| word.is_symbol('('));
+    let is_like_another = cursor.take_brackets()?.first()?.is_word("like");
+    let has_own = ["charset", "character set", "collate"].iter().any(|word| cursor.has_ahead(word));
+    if is_like_another || has_own || table.kind != TableKind::Table || table.collate.is_empty() {
+        return None;
+    }
+    let (head, options) = statement.split_at_checked(cursor.previous()?.end())?;
+    Some(format!("{head} CHARSET={} COLLATE={} {options}", table.charset, table.collate))
+}
+
 /// Maps a name, or returns it unchanged if it has no route. A table's route takes precedence over
 /// that of its database.
 fn look_up(map: &BTreeMap<Name, Name>, name: &Name) -> Name {
@@ -234,8 +256,6 @@ fn target_conflict(a: &Name, b: &Name, target: &Name) -> Error {
 
 #[cfg(test)]
 mod tests {
-    use binlog_catalog::Table;
-
     use super::*;
 
     fn name(text: &str) -> Name {
@@ -281,6 +301,18 @@ mod tests {
                 change => Name::of(change.tables()[0]).to_string(),
             });
             assert_eq!(dropped.collect::<Vec<_>>(), expected);
+        }
+    }
+
+    #[test]
+    fn a_moved_table_names_the_collation_that_it_has_from_its_database() {
+        let table = Table { charset: "gbk".into(), collate: "gbk_bin".into(), ..Table::default() };
+        assert_eq!(
+            with_own_collation("CREATE TABLE t (c CHAR(1) CHARSET ascii);", &table).unwrap(),
+            "CREATE TABLE t (c CHAR(1) CHARSET ascii) CHARSET=gbk COLLATE=gbk_bin ;"
+        );
+        for rest in ["LIKE u", "(LIKE u)", "(c TEXT) DEFAULT CHARACTER SET gbk"] {
+            assert_eq!(with_own_collation(&format!("CREATE TABLE t {rest}"), &table), None);
         }
     }
 }
