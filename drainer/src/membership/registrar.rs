@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_cli::hostname;
-use binlog_cluster::{LeaseHolder, NameLease, NodeKind, NodeState, RunningNode};
+use binlog_cluster::{LeaseHolder, NameLease, NodeKind, NodeState, NodeStatus, RunningNode};
 use binlog_types::{ClockHandle, CommitTs, NodeId};
 use tokio_util::sync::CancellationToken;
 
@@ -68,8 +68,7 @@ pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cl
 /// Checks that this drainer has not replicated before, or that the operator asks for a new start.
 /// Otherwise its checkpoint is lost, and a start at the present would skip binlogs.
 pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
-    let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
-    let entry = entry.map_err(Error::cluster("read this drainer's entry in the registry"))?;
+    let entry = own_entry(context).await?;
     let Some(entry) =
         entry.filter(|entry| entry.state != NodeState::Offline && entry.max_commit_ts > 0)
     else {
@@ -93,6 +92,34 @@ pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
          the changes from there to the new start are skipped"
     );
     Ok(())
+}
+
+/// Warns if the settings lead back to a checkpoint that the last run has not kept up. That is right
+/// if they also lead to another destination, so the drainer goes on.
+pub(crate) async fn warn_of_older_checkpoint(
+    context: &Context,
+    checkpoint: CommitTs,
+) -> Result<(), Error> {
+    if let Some(entry) = own_entry(context).await?
+        && let Some(last_place) = entry.label(CHECKPOINT_LABEL)
+        && last_place != checkpoint_place(&context.settings)
+        && CommitTs::new(entry.max_commit_ts.unsigned_abs()) > checkpoint
+    {
+        tracing::warn!(
+            %checkpoint,
+            last_place,
+            last_position = entry.max_commit_ts,
+            "the last run had a newer checkpoint in another place. If it wrote to the same tables, \
+             they get the changes in between twice, and tables without a key get duplicate rows. \
+             Compare them with the source"
+        );
+    }
+    Ok(())
+}
+
+async fn own_entry(context: &Context) -> Result<Option<NodeStatus>, Error> {
+    let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
+    entry.map_err(Error::cluster("read this drainer's entry in the registry"))
 }
 
 /// Holds the name until `release` is cancelled. The drainer must not write to the destination after

@@ -74,6 +74,7 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         }
     }
     if let Some(checkpoint) = checkpoint {
+        registrar::warn_of_older_checkpoint(context, checkpoint.commit_ts).await?;
         context.set_checkpoint(checkpoint.commit_ts);
     }
     context.take_ordered_skips().await?;

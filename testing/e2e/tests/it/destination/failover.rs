@@ -115,6 +115,10 @@ async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
     drainer = setup.start_drainer(&server, "[syncer.to.checkpoint]\nschema = 'second'", &from_now);
     drainer.wait_for_output("starting anew", LIMIT).unwrap();
     drainer.wait_for_output("replicating", LIMIT).unwrap();
+    drainer.stop(LIMIT).unwrap();
+
+    drainer = setup.start_drainer(&server, "", &from_now);
+    drainer.wait_for_output("a newer checkpoint in another place", LIMIT).unwrap();
 }
 
 /// Without `-initial-commit-ts`, a drainer that has no checkpoint starts at the present.
