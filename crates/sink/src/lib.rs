@@ -65,6 +65,7 @@ pub use checkpoint::checkpoint_of_row;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::refused_text::execute_fitted_ddl;
 pub use ddl::scope::DdlScope;
+pub use ddl::statement_text::with_ttl_off;
 pub use doubts::Doubts;
 pub use error::{Error, ErrorLocation};
 pub use files::FileDestination;

@@ -19,7 +19,7 @@ pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let last_part = lines.get_mut(end.checked_sub(1)?)?;
     *last_part = last_part.strip_suffix(',').unwrap_or(last_part);
     let (parts, options) = lines.split_at_checked(end)?;
-    let options = options.join("\n").replace("TTL_ENABLE='ON'", "TTL_ENABLE='OFF'");
+    let options = binlog_sink::with_ttl_off(&options.join("\n"));
     let statement = format!("CREATE TABLE {copy}{}\n{options}", parts.join("\n"));
     let keeps_name = tokens(copy).last().is_some_and(|last| last.text == name.text);
     Some(if keeps_name { statement } else { with_own_check_names(&statement, copy) })

@@ -33,7 +33,7 @@ mod sql_modes;
 mod sqlite;
 mod sqlite_copy;
 mod statement;
-mod statement_text;
+pub(crate) mod statement_text;
 mod supported_parts;
 pub(crate) mod table_diff;
 #[cfg(test)]

@@ -123,7 +123,7 @@ fn adapted_text(ddl: &Ddl) -> Option<String> {
 }
 
 /// Returns the text with `TTL_ENABLE = 'OFF'`, if it sets a TTL.
-fn with_ttl_off(text: &str) -> String {
+pub fn with_ttl_off(text: &str) -> String {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     let mut edits: Vec<(usize, usize, &str)> = Vec::new();
     let mut cursor = Cursor::new(&tokens);

@@ -13,7 +13,7 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 use super::selection::SelectedBackup;
 use super::sequence_defaults::without_missing_sequences;
-use crate::definition::{dead_foreign_key_note, remove_dead_foreign_keys};
+use crate::definition::{dead_foreign_key_note, has_ttl, remove_dead_foreign_keys};
 use crate::error::Error;
 use crate::new_name::{NewName, renamed};
 
@@ -65,6 +65,13 @@ impl<'a> SchemaWriter<'a> {
             });
             for key in remove_dead_foreign_keys(&mut statement) {
                 self.omit(dead_foreign_key_note(&name, &key));
+            }
+            if has_ttl(&statement) && self.mapper.session().is_tidb() {
+                statement = binlog_sink::with_ttl_off(&statement);
+                self.omit(format!(
+                    "{name} has its TTL off, so that TiDB keeps the restored rows. To turn it on, \
+                     set TTL_ENABLE = 'ON' with ALTER TABLE"
+                ));
             }
             for sequence in missing {
                 self.omit(format!(

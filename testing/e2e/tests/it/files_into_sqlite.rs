@@ -78,6 +78,13 @@ async fn files_of_the_original_restore_the_source() {
     }
 }
 
+#[test]
+fn a_restore_from_files_warns_of_a_ttl() {
+    let dir = files_of_the_original("types");
+    let (_, messages) = reparo("restore", dir.path(), &["-table=types_tidb.ttlt"]).unwrap();
+    assert!(messages.contains("a table has a TTL"), "{messages}");
+}
+
 #[tokio::test]
 async fn what_the_files_of_the_original_do_not_tell_is_an_error() {
     let dir = files_of_the_original("ddl");

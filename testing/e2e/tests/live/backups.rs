@@ -83,6 +83,23 @@ pub(crate) fn by_reparo(site: &mut Site) -> anyhow::Result<()> {
     )
 }
 
+pub(crate) fn with_a_ttl(site: &mut Site) -> anyhow::Result<()> {
+    let source = site.source.client();
+    source
+        .sql("CREATE DATABASE web; CREATE TABLE web.visits (at DATE) TTL = at + INTERVAL 1 DAY")?;
+    let folder = tempfile::tempdir()?;
+    let backup = folder.path().join("backup").display().to_string();
+    reparo(&["backup", "-live", &source.url(), "-out", &backup])?;
+    let stop = format!("-stop={}", site.source.now()?);
+    site.reparo(
+        "restore",
+        &["-full-backup", &backup, "-db=web", "-rename=web:copy", &stop, "-into", &source.url()],
+    )?;
+    let shown = source.sql("SHOW CREATE TABLE copy.visits")?;
+    ensure!(shown.contains("TTL_ENABLE='OFF'"), "{shown}");
+    Ok(())
+}
+
 pub(crate) fn by_dumpling(site: &mut Site) -> anyhow::Result<()> {
     let dumpling = site.programs.find("dumpling").context("no dumpling")?;
     let port = site.source.client().port();

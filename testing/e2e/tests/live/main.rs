@@ -186,6 +186,7 @@ fn main() -> anyhow::Result<ExitCode> {
                 backups::table_before_a_drop,
             ),
             live.trial(mode, "our_backup_under_writes", Needs::default(), backups::by_reparo),
+            live.trial(mode, "a_restored_ttl_is_off", has_foreign_keys, backups::with_a_ttl),
             live.trial(mode, "dumpling_under_writes", tool("dumpling"), backups::by_dumpling),
             live.trial(mode, "br_under_writes", tool("br"), backups::by_br),
             live.trial(mode, "br_into_the_source", tool("br"), doubts::br_into_the_source),

@@ -7,7 +7,7 @@ use binlog_catalog::{Event, Transaction};
 use binlog_formats::files::has_definition;
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeFeed};
-use binlog_sink::{Checkpoint, Doubts, TableMapper};
+use binlog_sink::{Checkpoint, Doubts, TableMapper, with_ttl_off};
 use binlog_types::{CommitTs, SchemaVersion, SourceGap, TableId, local_time};
 use tokio::time::Instant;
 
@@ -32,6 +32,7 @@ pub(crate) struct DatabaseWriter {
     resume_point: ResumePoint,
     /// Maps rows to the destination's tables. Only set if events may lack table definitions.
     table_mapper: Option<TableMapper>,
+    reads_files: bool,
     /// An interrupted run may have executed the next DDL already.
     next_ddl_may_have_run: bool,
     schema_version: SchemaVersion,
@@ -80,6 +81,7 @@ impl DatabaseWriter {
             net_writer,
             restore_table: state.restore_table,
             table_mapper,
+            reads_files: matches!(range.feed, RangeFeed::Files(_)),
             next_ddl_may_have_run: resume_point.is_resumed,
             schema_version: resume_point.schema_version,
             saved_at: Instant::now(),
@@ -135,6 +137,9 @@ impl DatabaseWriter {
         self.schema_version = self.schema_version.max(batch.schema_version);
         self.queue.sink.add_remarks(std::mem::take(&mut batch.remarks));
         let events = std::mem::take(&mut batch.events);
+        if self.reads_files {
+            events.iter().for_each(|event| self.warn_of_ttl(event));
+        }
         let has_ddl = events.iter().any(|event| matches!(event, Event::Ddl(_)));
         if self.table_mapper.is_some() {
             self.apply_file_events(events, batch, through).await?;
@@ -236,6 +241,20 @@ impl DatabaseWriter {
             self.next_ddl_may_have_run = false;
         }
         sink_queue::submit(&mut self.queue, rows, batch, through).await
+    }
+
+    /// Files do not say whether their pumps captured.
+    fn warn_of_ttl(&self, event: &Event) {
+        let Event::Ddl(ddl) = event else { return };
+        if with_ttl_off(&ddl.query) == ddl.query {
+            return;
+        }
+        let text = format!(
+            "a table has a TTL, whose deletes the files lack unless the pumps ran with -capture: {}",
+            binlog_database::shorten_sql(&ddl.query)
+        );
+        tracing::warn!("{text}");
+        self.queue.sink.doubts().add_omission(text);
     }
 
     /// Saves the checkpoint. Only that of a finished restore is marked as consistent.
