@@ -167,8 +167,8 @@ fn a_row_that_no_partition_takes_any_more_is_certainly_lost() {
     let mut interpreter =
         during(job_type::DROP_TABLE_PARTITION, &before, &ranges(5, "`id`", &[(11, "100")]));
     changes(&mut interpreter, 31, &insert(2, 150));
-    event(&mut interpreter, 49, &ddl(JOB));
-    assert_eq!(changes(&mut interpreter, 50, &insert(5, 151)), []);
+    event(&mut interpreter, 48, &ddl(JOB));
+    assert_eq!(changes(&mut interpreter, 49, &insert(5, 151)), []);
     assert_eq!(doubts(&mut interpreter), []);
 }
 
@@ -242,6 +242,14 @@ fn a_ddl_without_rows_in_its_steps_stays_at_its_record() {
         1,
         "it was written after the drop"
     );
+    assert_eq!(doubts(&mut interpreter), []);
+}
+
+#[test]
+fn a_captured_transaction_with_the_commit_ts_of_the_ddl_raises_no_doubt() {
+    let mut interpreter = during_drop_partition("`id`");
+    event(&mut interpreter, 50, &ddl(JOB));
+    assert_eq!(changes(&mut interpreter, 50, &insert(5, 2)).len(), 1);
     assert_eq!(doubts(&mut interpreter), []);
 }
 

@@ -78,7 +78,9 @@ impl Interpreter {
     /// Whether a job, which has already taken effect, was still running at `commit_ts`.
     fn is_running(&self, job: &Job, commit_ts: CommitTs) -> bool {
         match self.history.job(JobId(job.id)) {
-            Some(Ok(ended)) => commit_ts.raw() <= ended.finished_ts,
+            // Only a captured transaction can share its commit_ts with the job's end, and the
+            // capture has left out its lost rows.
+            Some(Ok(ended)) => commit_ts.raw() < ended.finished_ts,
             _ => self.early.moved.contains(&JobId(job.id)),
         }
     }
