@@ -77,7 +77,9 @@ async fn follow(
     let mut call = tonic::Request::new(outgoing);
     call.metadata_mut().insert("features", MetadataValue::from_static("stream-multiplexing"));
     // TiKV answers the call only after the first request.
-    let mut feed = ChangeDataClient::new(channel).max_decoding_message_size(usize::MAX);
+    let mut feed = ChangeDataClient::new(channel)
+        .accept_compressed(tonic::codec::CompressionEncoding::Gzip)
+        .max_decoding_message_size(usize::MAX);
     let answer = async move { feed.event_feed_v2(call).await.map(tonic::Response::into_inner) };
     let mut events = answer.into_stream().try_flatten().boxed();
     let mut client = Client {
