@@ -136,7 +136,10 @@ fn is_in_rows(column: &Column) -> bool {
 
 fn value_if_absent(column: &Column, source: &Table) -> Absent {
     let known = source.columns.iter().any(|c| c.id == column.id && c.public);
-    if !is_in_rows(column) || !known {
+    // TiDB reads the original default, also in a column that the writer did not know. The
+    // destination would fill in the present one.
+    let has_other_default = column.default.is_some() && column.default != column.origin_default;
+    if !is_in_rows(column) || !known && !has_other_default {
         return Absent::NoValue;
     }
     // TiDB omits NULLs of columns without a default, and generated columns have no default.

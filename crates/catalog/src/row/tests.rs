@@ -262,3 +262,25 @@ fn malformed_rows_are_errors() {
     assert!(error.contains("got 1 values for the 16 columns"), "{error}");
     assert_eq!(table.columns[0].ty.flag & flag::PRI_KEY, flag::PRI_KEY);
 }
+
+#[test]
+fn a_column_that_the_writer_did_not_know_does_not_get_a_later_default() {
+    let table =
+        || TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("k", ColumnType::int());
+    let source = Arc::new(table().build());
+    let Ok(Mutation::Insert(bytes)) = insert_row(&source, 1, &vec![Some(Value::Int(1))]) else {
+        panic!("no insert")
+    };
+    for (original, expected) in
+        [(None, Some(Value::Null)), (Some("5"), Some(Value::Int(5))), (Some("7"), None)]
+    {
+        let mut target = table().column("v", ColumnType::int()).build();
+        target.columns[1].default = Some("7".into());
+        target.columns[1].origin_default = original.map(Into::into);
+        let plan = Plan::new(Arc::clone(&source), Arc::new(target)).unwrap();
+        assert_eq!(
+            plan.insert(&bytes).unwrap(),
+            ChangeKind::Insert(vec![Some(Value::Int(1)), expected])
+        );
+    }
+}
