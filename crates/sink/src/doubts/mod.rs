@@ -99,6 +99,20 @@ impl Doubts {
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 
+    /// Whether a keyless row that collides in a unique index may be left out. If so, adds a doubt.
+    ///
+    /// A keyless row is found by all its values. If the destination has converted one of them in
+    /// its own way, a delete misses the row, which then keeps its unique value. The new row gives
+    /// way, because the row that is there may also be another, valid one.
+    pub(crate) fn accept_collision(&self, location: &ErrorLocation) -> bool {
+        let is_explained = self.may_lack_rows(&location.schema, &location.table);
+        if is_explained {
+            let reason = "another row of the destination may have the unique value of a new row";
+            self.add_at(location, DoubtCause::MissingRows, reason.to_owned());
+        }
+        is_explained
+    }
+
     /// Logs a row that must give way in a unique index of the destination, and puts its table in
     /// doubt. `values` are SQL literals. Call this before the row is deleted.
     pub(crate) fn add_displaced_row(&self, location: &ErrorLocation, index: &str, values: &str) {

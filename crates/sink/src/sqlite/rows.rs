@@ -62,7 +62,9 @@ async fn insert_or_delete_copies(
         let columns = layout.columns_with_value(row);
         let sql = insert_statement("INSERT", layout, &columns, 1);
         for _ in 0..copies {
-            execute(connection, layout, count.commit_ts, &sql, &[(&columns, row)]).await?;
+            let result =
+                execute(connection, layout, count.commit_ts, &sql, &[(&columns, row)]).await;
+            skip_collision(doubts, layout, count.commit_ts, result)?;
         }
         return Ok(());
     }
@@ -71,6 +73,17 @@ async fn insert_or_delete_copies(
     let deleted = execute(connection, layout, count.commit_ts, &sql, &[(&columns, row)]).await?;
     let location = layout.location_at(count.commit_ts);
     doubts.check_copies(&location, "delete", Copies { expected: copies, found: deleted }, &sql)
+}
+
+/// Turns the collision of a keyless row into no changed row, if a doubt explains it.
+fn skip_collision(
+    doubts: &Doubts,
+    layout: &Layout,
+    commit_ts: CommitTs,
+    result: Result<u64, Error>,
+) -> Result<u64, Error> {
+    let collides = layout.key_offsets.is_none() && result.as_ref().is_err_and(is_duplicate);
+    if collides && doubts.accept_collision(&layout.location_at(commit_ts)) { Ok(0) } else { result }
 }
 
 fn quoted_table(layout: &Layout) -> String {
@@ -228,7 +241,8 @@ async fn apply_one_by_one(
                 ("update", sql, vec![(columns, after), (condition_columns, before)])
             }
         };
-        let changed_rows = execute(connection, layout, change.commit_ts, &sql, &values).await?;
+        let result = execute(connection, layout, change.commit_ts, &sql, &values).await;
+        let changed_rows = skip_collision(doubts, layout, change.commit_ts, result)?;
         if !has_key {
             doubts.check_copies(
                 &layout.location_at(change.commit_ts),

@@ -4,7 +4,7 @@ use binlog_catalog::{Chunk, ColumnType, Event, Remarks, TableRef, Transaction, d
 use binlog_sink::{Sink, SinkOptions};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-use crate::support::{Database, builder, created, in_db, insert, int, options, txn};
+use crate::support::{Database, builder, created, in_db, insert, int, options, txn, update};
 
 fn keyless(id: i64, name: &str) -> TableRef {
     in_db(builder(id, name).column("n", ColumnType::int()).build())
@@ -44,5 +44,31 @@ async fn a_count_of_rows_from_another_filter_makes_a_doubt() {
         sink.distrust_row_progress();
         sink.apply(vec![txn(20, vec![insert(&second, vec![int(2)])])]).await.unwrap();
         assert_eq!(Vec::from_iter(sink.doubts().list().iter().map(Doubt::name)), ["d.second"]);
+    }
+}
+
+#[tokio::test]
+async fn a_keyless_row_that_a_conversion_has_changed_stops_no_later_row() {
+    for database in Database::all() {
+        let columns = builder(1, "t").column("k", ColumnType::int()).column("v", ColumnType::int());
+        let table = in_db(columns.unique("k", &["k"]).build());
+        let first = txn(20, vec![insert(&table, vec![int(22), int(0)])]);
+        let mut sink = database.open().await;
+        sink.apply(vec![created(10, &[&table]), first]).await.unwrap();
+        // The source has 1 where the destination has 0.
+        sink.doubts().add(doubt_about(&table, CommitTs::new(25), DoubtCause::Conversion, "v"));
+
+        let colliding = update(&table, vec![int(22), int(1)], vec![int(22), int(2)]);
+        let later = insert(&table, vec![int(23), int(3)]);
+        sink.apply(vec![txn(30, vec![colliding, later])]).await.unwrap();
+        assert_eq!(database.rows("d", "t").await, ["22,0", "23,3"]);
+        assert!(sink.doubts().list().iter().any(|doubt| doubt.cause == DoubtCause::MissingRows));
+
+        // Without a doubt, nothing explains a collision.
+        assert!(sink.doubts().trust("d.t"));
+        let duplicate = txn(40, vec![insert(&table, vec![int(23), int(4)])]);
+        let error = sink.apply(vec![duplicate]).await.unwrap_err();
+        let text = format!("{error:?}");
+        assert!(text.contains("Duplicate entry") || text.contains("UNIQUE constraint"), "{text}");
     }
 }

@@ -24,7 +24,7 @@ use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
 use crate::mysql::work::mass_delete::MassDelete;
 use crate::mysql::work::row_statement::{
     Limits, RowError, RowStatement, SingleRowStatement, check_length, is_duplicate,
-    without_unplaced_rows,
+    without_colliding_rows, without_unplaced_rows,
 };
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
@@ -199,7 +199,18 @@ impl TxnPart {
     ) -> Result<(), RowError> {
         match self {
             TxnPart::Sql { sql, location, expected_rows } => {
-                let mut result = connection.execute_in_transaction(sql).await;
+                let ignoring = if overwrite_duplicates {
+                    without_colliding_rows(connection, location, sql)
+                } else {
+                    None
+                };
+                let mut result =
+                    connection.execute_in_transaction(ignoring.as_ref().unwrap_or(sql)).await;
+                if result.as_ref().is_err_and(is_duplicate)
+                    && let Some(sql) = without_colliding_rows(connection, location, sql)
+                {
+                    result = connection.execute_in_transaction(&sql).await;
+                }
                 if let Some(sql) = without_unplaced_rows(connection, location, sql, &result) {
                     result = connection.execute_in_transaction(&sql).await;
                 }

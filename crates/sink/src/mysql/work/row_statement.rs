@@ -103,7 +103,23 @@ pub(crate) fn without_unplaced_rows<T>(
     }
     let reason = "the destination has no partition for a row".to_owned();
     connection.doubts.add_at(location, DoubtCause::MissingRows, reason);
-    let verb = tokens(sql).next()?;
+    with_ignore(sql)
+}
+
+/// Returns the statement to run instead of `sql`, whose row collides in a unique index of a keyless
+/// table. `None`: no doubt explains the collision.
+pub(crate) fn without_colliding_rows(
+    connection: &Connection,
+    location: &ErrorLocation,
+    sql: &str,
+) -> Option<Arc<String>> {
+    with_ignore(sql).filter(|_| connection.doubts.accept_collision(location))
+}
+
+/// Lets an INSERT, REPLACE or UPDATE skip the rows that the server refuses. `None`: `sql` is a
+/// DELETE.
+fn with_ignore(sql: &str) -> Option<Arc<String>> {
+    let verb = tokens(sql).next().filter(|verb| !verb.is_word("delete"))?;
     let comment = sql.get(..verb.start)?;
     let rest = sql.get(verb.end()..)?;
     let inserts = verb.is_word("insert") || verb.is_word("replace");
