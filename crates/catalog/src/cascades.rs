@@ -7,38 +7,8 @@ use binlog_types::{CommitTs, Range, SchemaVersion, TableId};
 use crate::history::Versions;
 use crate::meta::{ForeignKey, cascading_keys};
 use crate::packed::PackedTable;
-use crate::sql_name::SqlName as _;
-use crate::{Error, FilterLists, SchemaHistory, Table};
-
-/// The name of a table, with that of its database.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[allow(missing_docs, reason = "the names say it")]
-pub struct QualifiedName {
-    pub database: String,
-    pub table: String,
-}
-
-impl QualifiedName {
-    /// Copies the names.
-    pub fn new(database: &str, table: &str) -> Self {
-        QualifiedName { database: database.to_owned(), table: table.to_owned() }
-    }
-
-    /// The lists of a filter that selects only this table.
-    pub fn lists(&self) -> FilterLists {
-        let exactly = |name: &String| {
-            if name.starts_with('~') { format!("~^{}$", regex::escape(name)) } else { name.clone() }
-        };
-        let do_tables = vec![(exactly(&self.database), exactly(&self.table))];
-        FilterLists { do_tables, ..FilterLists::default() }
-    }
-
-    /// The name in lower case, as TiDB compares it.
-    #[must_use]
-    pub fn folded(&self) -> Self {
-        QualifiedName { database: self.database.folded(), table: self.table.folded() }
-    }
-}
+use crate::qualified_name::QualifiedName;
+use crate::{Error, SchemaHistory, Table};
 
 /// A foreign key with CASCADE or SET NULL, in one version of its table.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,15 +4,14 @@
 //! This module is internal: its items may change in any release.
 
 pub use crate::captured::{Coverage, Held, Hole, ListInUse};
-pub use crate::cascades::{
-    Cascade, QualifiedName, cascades_in, reachable_cascades, related_tables,
-};
+pub use crate::cascades::{Cascade, cascades_in, reachable_cascades, related_tables};
 pub use crate::column_pairs::{new_column_ids, unpaired_column};
 pub use crate::cursor::{Cursor, split_at_commas};
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;
 pub use crate::ddl::text_table::table_of_definition;
 pub use crate::later_names::{NameInUse, later_names};
+pub use crate::qualified_name::QualifiedName;
 pub use crate::row::{BufferedRow, Partitioning, RowBuffer, RowKind};
 pub use crate::sql_name::SqlName;
 pub use crate::undo_marks::{

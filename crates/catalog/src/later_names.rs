@@ -5,7 +5,8 @@ use std::collections::HashSet;
 use binlog_types::Range;
 
 use crate::SchemaHistory;
-use crate::cascades::{QualifiedName, versions_in};
+use crate::cascades::versions_in;
+use crate::qualified_name::QualifiedName;
 
 /// A name of a table, and when the table had it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -32,6 +32,7 @@ mod later_names;
 pub mod meta;
 mod model;
 pub mod packed;
+mod qualified_name;
 mod row;
 pub mod sql;
 mod sql_name;

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::packed::unpack_json;
 use binlog_catalog::{Table, TableKind, TableRef};
 use binlog_query::charset::Collation;
@@ -14,7 +15,6 @@ use binlog_types::{TableId, Ts};
 use serde::Deserialize;
 
 use crate::context::Context;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema as SourceSchema;
 
@@ -32,7 +32,7 @@ impl Catalog {
         let definer = BinlogDefiner(Definitions::new(context.cluster.compares_bytes));
         let mut schema = Schema::new(Arc::new(definer.clone()));
         for database in &source.databases {
-            let name = routes.target(&Name::new(&database.name, "")).database;
+            let name = routes.target(&QualifiedName::new(&database.name, "")).database;
             schema.add_database(&name, definer.convert(&database.charset, &database.collate));
         }
         for name in routes.databases_of_moved_tables() {

@@ -6,4 +6,3 @@
 pub(crate) mod event_filter;
 pub(crate) mod event_rules;
 pub(crate) mod routes;
-pub(crate) mod table_name;

@@ -9,23 +9,22 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use binlog_catalog::ddl::{rename_databases, rename_tables};
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::internals::{Cursor, QualifiedName, SqlName as _};
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, Table, TableKind, TableRef};
 use binlog_snapshot::TablePair;
 use binlog_types::{Doubt, TableId};
 
 use crate::error::{Error, refuse};
-use crate::selection::table_name::Name;
 use crate::settings::config::Route;
 
 const MAX_NAME_CHARS: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Routes {
-    /// The target of each source. Both maps are by [`Name::key`].
-    targets: BTreeMap<Name, Name>,
-    sources: BTreeMap<Name, Name>,
+    /// The target of each source. Both maps are by [`QualifiedName::folded`].
+    targets: BTreeMap<QualifiedName, QualifiedName>,
+    sources: BTreeMap<QualifiedName, QualifiedName>,
 }
 
 impl Routes {
@@ -51,42 +50,44 @@ impl Routes {
                 ));
             }
             let table = if target.table.is_empty() { &source.table } else { &target.table };
-            pairs
-                .push((Name::new(&source.schema, &source.table), Name::new(&target.schema, table)));
+            pairs.push((
+                QualifiedName::new(&source.schema, &source.table),
+                QualifiedName::new(&target.schema, table),
+            ));
         }
         Routes::new(pairs)
     }
 
-    pub(crate) fn new(pairs: Vec<(Name, Name)>) -> Result<Self, Error> {
+    pub(crate) fn new(pairs: Vec<(QualifiedName, QualifiedName)>) -> Result<Self, Error> {
         let mut routes = Routes::default();
         for (source, target) in pairs {
-            if routes.targets.insert(source.key(), target.clone()).is_some() {
+            if routes.targets.insert(source.folded(), target.clone()).is_some() {
                 return refuse(format!("[[syncer.route]] has two routes for {source}. Remove one"));
             }
-            if let Some(other) = routes.sources.insert(target.key(), source.clone()) {
+            if let Some(other) = routes.sources.insert(target.folded(), source.clone()) {
                 return Err(target_conflict(&source, &other, &target));
             }
         }
         Ok(routes)
     }
 
-    pub(crate) fn pairs(&self) -> Vec<(Name, Name)> {
+    pub(crate) fn pairs(&self) -> Vec<(QualifiedName, QualifiedName)> {
         self.targets.clone().into_iter().collect()
     }
 
-    pub(crate) fn target(&self, source: &Name) -> Name {
+    pub(crate) fn target(&self, source: &QualifiedName) -> QualifiedName {
         look_up(&self.targets, source)
     }
 
-    pub(crate) fn source(&self, target: &Name) -> Name {
+    pub(crate) fn source(&self, target: &QualifiedName) -> QualifiedName {
         look_up(&self.sources, target)
     }
 
     /// Returns the target of `source`. Fails if a route has reserved that name for another source.
-    fn checked_target(&self, source: &Name) -> Result<Name, Error> {
+    fn checked_target(&self, source: &QualifiedName) -> Result<QualifiedName, Error> {
         let target = self.target(source);
         let owner = self.source(&target);
-        if owner.key() == source.key() {
+        if owner.folded() == source.folded() {
             Ok(target)
         } else {
             Err(target_conflict(source, &owner, &target))
@@ -94,7 +95,7 @@ impl Routes {
     }
 
     pub(crate) fn pair(&self, table: &TableRef) -> Result<TablePair, Error> {
-        let target = self.checked_target(&Name::of(table))?;
+        let target = self.checked_target(&QualifiedName::of(table))?;
         Ok(TablePair::new(table, &target.database, &target.table))
     }
 
@@ -133,7 +134,8 @@ impl Routes {
 
     pub(crate) fn apply_to_remarks(&self, mut remarks: Remarks) -> Result<Remarks, Error> {
         for doubt in &mut remarks.doubts {
-            let Name { database, table } = self.target(&Name::new(&doubt.database, &doubt.table));
+            let QualifiedName { database, table } =
+                self.target(&QualifiedName::new(&doubt.database, &doubt.table));
             // Routes may move tables to any database. So a doubt about all tables of one database
             // must cover all databases.
             let covers_all_databases = table == Doubt::ANY && !self.targets.is_empty();
@@ -153,21 +155,22 @@ impl Routes {
         });
         ddl.query = if is_of_database {
             rename_databases(&ddl.query, |name| {
-                Some(self.targets.get(&Name::new(name, "").key())?.database.clone())
+                Some(self.targets.get(&QualifiedName::new(name, "").folded())?.database.clone())
             })
         } else {
             rename_tables(&ddl.query, &ddl.schema, |database, table| {
-                let Name { database, table } = self.target(&Name::new(database, table));
+                let QualifiedName { database, table } =
+                    self.target(&QualifiedName::new(database, table));
                 (database, table)
             })
         };
         if let [SchemaChange::CreateTable(table)] = ddl.changes.as_slice()
-            && self.targets.contains_key(&Name::of(table).key())
+            && self.targets.contains_key(&QualifiedName::of(table).folded())
             && let Some(query) = with_own_collation(&ddl.query, &table.table)
         {
             ddl.query = query;
         }
-        ddl.schema = self.target(&Name::new(&ddl.schema, "")).database;
+        ddl.schema = self.target(&QualifiedName::new(&ddl.schema, "")).database;
         for change in std::mem::take(&mut ddl.changes) {
             ddl.changes.extend(self.route_change(change)?);
         }
@@ -198,7 +201,7 @@ impl Routes {
             *table = self.pair(table)?.target;
         }
         if let Some(database) = database {
-            let name = self.checked_target(&Name::new(&database.name, ""))?.database;
+            let name = self.checked_target(&QualifiedName::new(&database.name, ""))?.database;
             *database = Arc::new(Database { name, ..Database::clone(database) });
         }
         let SchemaChange::DropDatabase { database, tables } = change else {
@@ -217,8 +220,9 @@ impl Routes {
 
     /// The databases that get single tables of other databases. No DDL of the source creates them.
     pub(crate) fn databases_of_moved_tables(&self) -> impl Iterator<Item = &str> {
-        let moves = |(source, target): &(&Name, &Name)| {
-            self.target(&Name::new(&source.database, "")).key().database != target.key().database
+        let moves = |(source, target): &(&QualifiedName, &QualifiedName)| {
+            self.target(&QualifiedName::new(&source.database, "")).folded().database
+                != target.folded().database
         };
         self.targets.iter().filter(moves).map(|(_, target)| target.database.as_str())
     }
@@ -241,13 +245,17 @@ fn with_own_collation(statement: &str, table: &Table) -> Option<String> {
 
 /// Maps a name, or returns it unchanged if it has no route. A table's route takes precedence over
 /// that of its database.
-fn look_up(map: &BTreeMap<Name, Name>, name: &Name) -> Name {
-    let of_database =
-        || Some(Name::new(&map.get(&Name::new(&name.database, "").key())?.database, &name.table));
-    map.get(&name.key()).cloned().or_else(of_database).unwrap_or_else(|| name.clone())
+fn look_up(map: &BTreeMap<QualifiedName, QualifiedName>, name: &QualifiedName) -> QualifiedName {
+    let of_database = || {
+        Some(QualifiedName::new(
+            &map.get(&QualifiedName::new(&name.database, "").folded())?.database,
+            &name.table,
+        ))
+    };
+    map.get(&name.folded()).cloned().or_else(of_database).unwrap_or_else(|| name.clone())
 }
 
-fn target_conflict(a: &Name, b: &Name, target: &Name) -> Error {
+fn target_conflict(a: &QualifiedName, b: &QualifiedName, target: &QualifiedName) -> Error {
     Error::Config(format!(
         "{a} and {b} have one target, {target}. Give {a} another one in [[syncer.route]], or \
          filter it out"
@@ -258,24 +266,24 @@ fn target_conflict(a: &Name, b: &Name, target: &Name) -> Error {
 mod tests {
     use super::*;
 
-    fn name(text: &str) -> Name {
+    fn name(text: &str) -> QualifiedName {
         let (database, table) = text.split_once('.').unwrap_or((text, ""));
-        Name::new(database, table)
+        QualifiedName::new(database, table)
     }
 
     #[test]
     fn no_pair_of_routes_gives_two_tables_one_name() {
         let tables = ["a.x", "a.y", "b.x", "b.y", "c.x"].map(name);
-        let all = |names: &[Name]| -> Vec<_> {
+        let all = |names: &[QualifiedName]| -> Vec<_> {
             names.iter().flat_map(|a| names.iter().map(|b| (a.clone(), b.clone()))).collect()
         };
         let pairs = [all(&tables), all(&["A", "b", "c"].map(name))].concat();
         let mut accepted = 0;
         for chosen in pairs.iter().flat_map(|a| pairs.iter().map(|b| vec![a.clone(), b.clone()])) {
             let Ok(routes) = Routes::new(chosen) else { continue };
-            let mut targets: Vec<Name> = tables
+            let mut targets: Vec<QualifiedName> = tables
                 .iter()
-                .filter_map(|table| Some(routes.checked_target(table).ok()?.key()))
+                .filter_map(|table| Some(routes.checked_target(table).ok()?.folded()))
                 .collect();
             targets.sort();
             assert!(targets.windows(2).all(|pair| pair[0] != pair[1]), "{routes:?}");
@@ -298,7 +306,7 @@ mod tests {
                 .unwrap();
             let dropped = changes.iter().map(|change| match change {
                 SchemaChange::DropDatabase { database, .. } => database.name.clone(),
-                change => Name::of(change.tables()[0]).to_string(),
+                change => QualifiedName::of(change.tables()[0]).to_string(),
             });
             assert_eq!(dropped.collect::<Vec<_>>(), expected);
         }

@@ -9,13 +9,13 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, put};
+use binlog_catalog::internals::QualifiedName;
 use binlog_cluster::Action;
 use binlog_types::{CommitTs, DoubtCause, SourceGap};
 use serde::Serialize;
 
 use crate::context::Context;
 use crate::open_text::{doubt_without_values, without_values};
-use crate::selection::table_name::Name;
 use crate::serving::report;
 use crate::table_states::Detail;
 use crate::upkeep::orders;
@@ -274,12 +274,12 @@ async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) ->
     json_response(serde_json::to_string_pretty(&reply))
 }
 
-fn order_response(work: &str, tables: Result<Vec<Name>, crate::Error>) -> Response {
+fn order_response(work: &str, tables: Result<Vec<QualifiedName>, crate::Error>) -> Response {
     let reply = match tables {
         Ok(tables) => Reply {
             message: format!("the {work} is ordered"),
             code: SUCCESS,
-            data: Some(Vec::from_iter(tables.iter().map(Name::to_string))),
+            data: Some(Vec::from_iter(tables.iter().map(QualifiedName::to_string))),
         },
         Err(error) => Reply { message: error.to_string(), code: FAILURE, data: None },
     };

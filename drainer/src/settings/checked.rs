@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_database::MySqlDestination;
@@ -19,7 +20,6 @@ use crate::reader_state::AcceptSettings;
 use crate::selection::event_filter::EventFilterSettings;
 use crate::selection::event_rules::EventRules;
 use crate::selection::routes::Routes;
-use crate::selection::table_name::Name;
 use crate::settings::destination::{self, Output};
 use crate::settings::mysql_binlog::{BinlogSettings, selection_text};
 use crate::settings::source::SourceSettings;
@@ -130,12 +130,12 @@ impl ChangeFilter for RoutedRules {
         if self.rules.is_empty() {
             return false;
         }
-        let source = self.routes.source(&Name::new(database, table));
+        let source = self.routes.source(&QualifiedName::new(database, table));
         self.rules.leaves_out_changes(&source.database, &source.table)
     }
 
     fn leaves_out_events(&self, database: &str, table: &str) -> bool {
-        let source = self.routes.source(&Name::new(database, table));
+        let source = self.routes.source(&QualifiedName::new(database, table));
         self.rules.may_skip_events_of(&source.database, &source.table)
     }
 }

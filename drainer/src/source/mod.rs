@@ -10,6 +10,7 @@ pub(crate) mod schema;
 use std::sync::Arc;
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
 use binlog_cluster::{PdClient, TikvClient};
 use binlog_snapshot::SnapshotReader;
@@ -19,7 +20,6 @@ use self::failure::Failure;
 use self::gc::{GcHold, GcHolds};
 use self::schema::Schema;
 use crate::context::Context;
-use crate::selection::table_name::Name;
 use crate::settings::source::SourceSettings;
 
 #[derive(Debug)]
@@ -112,7 +112,10 @@ pub(crate) async fn expect_no_ddl(
         if let Some(table) =
             tables.iter().find(|table| job.as_ref().is_none_or(|job| job.may_have_changed(table)))
         {
-            return Err(Failure::Transient(format!("a DDL is changing {}", Name::of(table))));
+            return Err(Failure::Transient(format!(
+                "a DDL is changing {}",
+                QualifiedName::of(table)
+            )));
         }
     }
     Ok(())

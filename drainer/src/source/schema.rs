@@ -3,22 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Database, TableKind, TableRef, meta};
 use binlog_cluster::{SchemaSnapshot, TikvClient};
 use binlog_proto::store::ObjectKind;
 use binlog_types::{CommitTs, SchemaVersion};
 
 use super::failure::Failure;
-use crate::selection::table_name::Name;
 use crate::settings::checked::Settings;
 
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
     pub(crate) at: CommitTs,
     pub(crate) databases: Vec<Arc<Database>>,
-    /// Tables, views and sequences, by [`Name::key`].
-    pub(crate) objects: BTreeMap<Name, TableRef>,
+    /// Tables, views and sequences, by [`QualifiedName::folded`].
+    pub(crate) objects: BTreeMap<QualifiedName, TableRef>,
 }
 
 /// Whether an object is an ordinary table, and no view, sequence or temporary table.
@@ -57,7 +56,7 @@ impl Schema {
                     Arc::new(meta::parse_table(&json, snapshot.version).map_err(unreadable)?);
                 if filter.allows(database, &table.name) {
                     let table = TableRef { schema: Arc::clone(database), table };
-                    schema.objects.insert(Name::of(&table).key(), table);
+                    schema.objects.insert(QualifiedName::of(&table).folded(), table);
                 }
             }
         }
@@ -78,8 +77,8 @@ impl Schema {
         self.objects.values().filter(|object| object.table.kind == TableKind::View).collect()
     }
 
-    pub(crate) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
-        self.objects.get(&name.key()).filter(stores_rows).ok_or_else(|| unknown_table(name))
+    pub(crate) fn table(&self, name: &QualifiedName) -> Result<&TableRef, Failure> {
+        self.objects.get(&name.folded()).filter(stores_rows).ok_or_else(|| unknown_table(name))
     }
 }
 

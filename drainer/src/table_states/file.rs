@@ -8,13 +8,13 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_types::CommitTs;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::state::TableState;
 use crate::error::Error;
-use crate::selection::table_name::Name;
 
 pub(super) const VERSION: u32 = 2;
 /// Even a small file may grow by this many bytes before it is written anew.
@@ -39,9 +39,9 @@ pub(super) struct Record {
     #[serde(flatten)]
     pub(super) rounds: Rounds,
     pub(super) tables: Vec<TableState>,
-    /// By [`Name::key`].
+    /// By [`QualifiedName::folded`].
     #[serde(default)]
-    pub(super) removed: Vec<Name>,
+    pub(super) removed: Vec<QualifiedName>,
 }
 
 /// Parses JSON, and refuses it if its field `version` is above `newest_version`.

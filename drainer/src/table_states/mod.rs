@@ -14,12 +14,12 @@ mod tests;
 use std::path::Path;
 
 use binlog_catalog::Ddl;
+use binlog_catalog::internals::QualifiedName;
 use binlog_monitor::TableReport;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::file::StateFile;
 use crate::error::Error;
-use crate::selection::table_name::Name;
 
 pub(crate) use self::file::parse_versioned;
 pub(crate) use self::state::{Advice, CompareOrder, CopyOrder, Detail, RepairedRows, TableState};
@@ -74,7 +74,7 @@ impl TableStates {
     /// because a DDL has dropped or renamed the table.
     pub(crate) fn with<T>(
         &self,
-        name: &Name,
+        name: &QualifiedName,
         visit: impl FnOnce(&mut TableState) -> T,
     ) -> Option<T> {
         self.lock().get_mut(name).map(visit)

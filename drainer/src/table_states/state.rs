@@ -1,12 +1,12 @@
 //! The orders and results of one table.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_monitor::TableReport;
 use binlog_snapshot::CompareProgress;
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 
 use crate::open_text::without_values;
-use crate::selection::table_name::Name;
 
 /// Who has ordered a copy: an operator, or the drainer itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub(crate) struct RepairedRows {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct TableState {
-    pub(crate) name: Name,
+    pub(crate) name: QualifiedName,
     pub(crate) is_view: bool,
 
     pub(crate) copy: Option<CopyOrder>,
@@ -104,7 +104,7 @@ pub(crate) enum Detail {
 }
 
 impl TableState {
-    pub(crate) fn new(name: &Name) -> Self {
+    pub(crate) fn new(name: &QualifiedName) -> Self {
         TableState { name: name.clone(), ..TableState::default() }
     }
 

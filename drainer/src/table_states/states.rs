@@ -2,23 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, SchemaChange, Table, TableKind};
 use binlog_types::CommitTs;
 
 use super::file::{Record, Rounds, VERSION};
 use super::state::{CompareOrder, TableState};
-use crate::selection::table_name::Name;
 
 #[derive(Debug, Default)]
 pub(crate) struct States {
-    /// By [`Name::key`].
-    tables: BTreeMap<Name, TableState>,
+    /// By [`QualifiedName::folded`].
+    tables: BTreeMap<QualifiedName, TableState>,
     /// The commit_ts of the newest DDL passed to the sink. After a crash, DDLs up to here may be
     /// replayed.
     pub(crate) last_ddl: CommitTs,
     pub(crate) rounds: Rounds,
     /// The keys whose states may have changed since the last save.
-    unsaved: BTreeSet<Name>,
+    unsaved: BTreeSet<QualifiedName>,
     /// `rounds` at the last save. `None` if that save has failed.
     saved_rounds: Option<Rounds>,
 }
@@ -28,42 +28,45 @@ impl States {
         self.tables.values()
     }
 
-    pub(crate) fn get(&self, name: &Name) -> Option<&TableState> {
-        self.tables.get(&name.key())
+    pub(crate) fn get(&self, name: &QualifiedName) -> Option<&TableState> {
+        self.tables.get(&name.folded())
     }
 
-    pub(crate) fn get_mut(&mut self, name: &Name) -> Option<&mut TableState> {
-        let key = name.key();
+    pub(crate) fn get_mut(&mut self, name: &QualifiedName) -> Option<&mut TableState> {
+        let key = name.folded();
         let state = self.tables.get_mut(&key)?;
         self.unsaved.insert(key);
         Some(state)
     }
 
-    pub(crate) fn entry(&mut self, name: &Name) -> &mut TableState {
-        self.unsaved.insert(name.key());
-        self.tables.entry(name.key()).or_insert_with(|| TableState::new(name))
+    pub(crate) fn entry(&mut self, name: &QualifiedName) -> &mut TableState {
+        self.unsaved.insert(name.folded());
+        self.tables.entry(name.folded()).or_insert_with(|| TableState::new(name))
     }
 
     pub(crate) fn insert(&mut self, state: TableState) {
         if self.get(&state.name) != Some(&state) {
-            self.unsaved.insert(state.name.key());
-            self.tables.insert(state.name.key(), state);
+            self.unsaved.insert(state.name.folded());
+            self.tables.insert(state.name.folded(), state);
         }
     }
 
-    pub(crate) fn remove(&mut self, name: &Name) -> Option<TableState> {
-        let state = self.tables.remove(&name.key())?;
-        self.unsaved.insert(name.key());
+    pub(crate) fn remove(&mut self, name: &QualifiedName) -> Option<TableState> {
+        let state = self.tables.remove(&name.folded())?;
+        self.unsaved.insert(name.folded());
         Some(state)
     }
 
-    pub(crate) fn names_where(&self, is_wanted: impl Fn(&TableState) -> bool) -> Vec<Name> {
+    pub(crate) fn names_where(
+        &self,
+        is_wanted: impl Fn(&TableState) -> bool,
+    ) -> Vec<QualifiedName> {
         self.all().filter(|state| is_wanted(state)).map(|state| state.name.clone()).collect()
     }
 
     /// Returns the new tables for whose creation time `is_due` is true. Returns each table only
     /// once.
-    pub(crate) fn take_created(&mut self, is_due: impl Fn(CommitTs) -> bool) -> Vec<Name> {
+    pub(crate) fn take_created(&mut self, is_due: impl Fn(CommitTs) -> bool) -> Vec<QualifiedName> {
         let names = self.names_where(|state| state.created_at.is_some_and(&is_due));
         for name in &names {
             self.entry(name).created_at = None;
@@ -77,7 +80,7 @@ impl States {
         for key in &record.removed {
             self.tables.remove(key);
         }
-        self.tables.extend(record.tables.into_iter().map(|state| (state.name.key(), state)));
+        self.tables.extend(record.tables.into_iter().map(|state| (state.name.folded(), state)));
     }
 
     pub(super) fn is_saved(&self) -> bool {
@@ -114,17 +117,21 @@ impl States {
         for change in &ddl.changes {
             match change {
                 SchemaChange::RenameTable { before, after } if is_new => {
-                    if let Some(state) = self.remove(&Name::of(before)) {
-                        renamed.push(TableState { name: Name::of(after), activity: None, ..state });
+                    if let Some(state) = self.remove(&QualifiedName::of(before)) {
+                        renamed.push(TableState {
+                            name: QualifiedName::of(after),
+                            activity: None,
+                            ..state
+                        });
                     }
                 }
                 SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. } if is_new => {
                     for table in change.tables() {
-                        needs_save |= self.remove(&Name::of(table)).is_some();
+                        needs_save |= self.remove(&QualifiedName::of(table)).is_some();
                     }
                 }
                 SchemaChange::TruncateTable { after, .. } if is_new => {
-                    if let Some(state) = self.get_mut(&Name::of(after)) {
+                    if let Some(state) = self.get_mut(&QualifiedName::of(after)) {
                         state.differences = None;
                         state.refusal = None;
                     }
@@ -134,14 +141,14 @@ impl States {
                 SchemaChange::CreateTable(table)
                     if is_new && table.table.kind == TableKind::Table && !table.table.temporary =>
                 {
-                    self.entry(&Name::of(table)).created_at = Some(ddl.commit_ts);
+                    self.entry(&QualifiedName::of(table)).created_at = Some(ddl.commit_ts);
                 }
                 // The destination converts values by its own rules, so the result may differ.
                 SchemaChange::AlterTable { before, after }
                     if converts_values(&before.table, &after.table) =>
                 {
                     let order = CompareOrder { at: ddl.commit_ts, repairs: true };
-                    self.entry(&Name::of(after)).order_comparison(order);
+                    self.entry(&QualifiedName::of(after)).order_comparison(order);
                     needs_save = true;
                 }
                 _ => {}
@@ -153,7 +160,7 @@ impl States {
         }
         for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
             self.tables
-                .entry(Name::of(table).key())
+                .entry(QualifiedName::of(table).folded())
                 .and_modify(|state| state.changed_at = ddl.commit_ts);
         }
         self.last_ddl = self.last_ddl.max(ddl.commit_ts);

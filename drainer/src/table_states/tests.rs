@@ -11,7 +11,7 @@ fn fixture(name: &str) -> Vec<u8> {
     fs::read(binlog_testkit::fixtures::testdata_dir().join("formats").join(name)).unwrap()
 }
 
-fn opened(content: &[u8]) -> Result<TableStates, Error> {
+fn opened(content: &[u8]) -> Result<TableStates, Failure> {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("tables.json"), content).unwrap();
     let states = TableStates::new(dir.path());
@@ -36,7 +36,10 @@ fn a_new_table_is_due_once_under_its_last_name() {
     let rename = SchemaChange::RenameTable { before: table("a"), after: table("b") };
     states.follow(&binlog_snapshot::ddl_of(CommitTs::new(20), vec![rename]));
     assert_eq!(states.take_created(|at| at < CommitTs::new(10)), []);
-    assert_eq!(states.take_created(|at| at == CommitTs::new(10)), [Name::new("shop", "b")]);
+    assert_eq!(
+        states.take_created(|at| at == CommitTs::new(10)),
+        [QualifiedName::new("shop", "b")]
+    );
     assert_eq!(states.take_created(|_| true), []);
 }
 
@@ -93,7 +96,8 @@ fn a_save_writes_what_has_changed_and_the_file_stays_small() {
     let states = TableStates::new(dir.path());
     let save_tables = |count: u32, at: u64| {
         for number in 0..count {
-            states.lock().entry(&Name::new("d", &number.to_string())).tried_at = CommitTs::new(at);
+            states.lock().entry(&QualifiedName::new("d", &number.to_string())).tried_at =
+                CommitTs::new(at);
         }
         states.save().unwrap();
         fs::read(&path).unwrap()
@@ -106,7 +110,7 @@ fn a_save_writes_what_has_changed_and_the_file_stays_small() {
     }
     fs::remove_file(&path).unwrap();
     save_tables(1, 9);
-    states.lock().remove(&Name::new("d", "7"));
+    states.lock().remove(&QualifiedName::new("d", "7"));
     let reopened = opened(&save_tables(1, 10)).unwrap();
     assert!(reopened.lock().all().eq(states.lock().all()));
 }

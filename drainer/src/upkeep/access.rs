@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
 use binlog_sink::{Doubts, RecycleBin, SinkOptions};
 use binlog_snapshot::{Fill, Pace};
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep};
 use super::schema_cache::SchemaCache;
 use crate::context::Context;
 use crate::pause::{Pause, Sharing};
-use crate::selection::table_name::Name;
 use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
@@ -165,13 +165,19 @@ impl Access {
     }
 
     /// The doubts that cover a table of the source, by its name or by a wildcard.
-    pub(super) fn doubts_about(&self, name: &Name) -> Vec<Doubt> {
+    pub(super) fn doubts_about(&self, name: &QualifiedName) -> Vec<Doubt> {
         let target = self.context.settings.routes.target(name);
         self.doubts.about(&target.database, &target.table)
     }
 
     /// Adds a doubt about a table of the source.
-    pub(super) fn add_doubt(&self, name: &Name, since: CommitTs, cause: DoubtCause, reason: &str) {
+    pub(super) fn add_doubt(
+        &self,
+        name: &QualifiedName,
+        since: CommitTs,
+        cause: DoubtCause,
+        reason: &str,
+    ) {
         let target = self.context.settings.routes.target(name);
         self.doubts.add(Doubt::new((&target.database, &target.table), since, cause, reason));
     }

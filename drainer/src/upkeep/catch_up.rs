@@ -6,6 +6,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, FilterLists, Start};
 use binlog_database::Session;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
@@ -16,7 +17,6 @@ use tokio::time::{Instant, timeout};
 
 use super::access::Access;
 use crate::selection::routes::Routes;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const MEMORY_BUDGET: usize = 16 << 20;
@@ -29,15 +29,15 @@ pub(super) struct Course {
     /// Names the checkpoint.
     pub(super) id: CommitTs,
     /// The table in the source.
-    pub(super) table: Name,
+    pub(super) table: QualifiedName,
     /// The table in the destination that has the rows of `snapshot`.
-    pub(super) target: Name,
+    pub(super) target: QualifiedName,
     pub(super) snapshot: CommitTs,
 }
 
 pub(super) struct CatchUp<'a> {
     access: &'a Access,
-    table: Name,
+    table: QualifiedName,
     /// Redirects the table's changes to the copy.
     route: Routes,
     checkpoint: TemporaryCheckpoint,
@@ -202,8 +202,9 @@ impl<'a> CatchUp<'a> {
             spool_dir: Some(settings.data_dir.clone()),
             ..StreamOptions::default()
         };
-        let key = self.table.key();
-        let is_ours = move |database: &str, table: &str| Name::new(database, table).key() == key;
+        let key = self.table.folded();
+        let is_ours =
+            move |database: &str, table: &str| QualifiedName::new(database, table).folded() == key;
         let wants_table = is_ours.clone();
         let is_relevant = move |event: &Event| match event {
             Event::Transaction(transaction) => !transaction.changes.is_empty(),

@@ -2,6 +2,7 @@
 //! which translates them like any DDL of the source.
 
 use binlog_catalog::ddl::{creation_order, rename_tables};
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, TableRef};
 use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
@@ -14,7 +15,6 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use crate::selection::routes::Routes;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 
@@ -47,7 +47,7 @@ pub(super) async fn create_all(
     for object in creation_order(objects) {
         match definition(reader, schema, object).await {
             Err(Failure::Permanent(why)) if object.table.kind == TableKind::View => {
-                tracing::warn!(view = %Name::of(object), why, "left out a view that does not work \
+                tracing::warn!(view = %QualifiedName::of(object), why, "left out a view that does not work \
                     in the source")
             }
             text => creator.create(reader, routes, object, text?).await?,
@@ -72,8 +72,9 @@ pub(super) async fn definition(
         return Ok(text);
     }
     Ok(rename_tables(&text, &object.schema, |database, table| {
-        let written = Name::new(database, table);
-        let Name { database, table } = schema.objects.get(&written.key()).map_or(written, Name::of);
+        let written = QualifiedName::new(database, table);
+        let QualifiedName { database, table } =
+            schema.objects.get(&written.folded()).map_or(written, QualifiedName::of);
         (database, table)
     }))
 }
@@ -84,15 +85,15 @@ pub(super) async fn create_copy(
     reader: &mut SnapshotReader,
     table: &TableRef,
     text: &str,
-    copy: &Name,
+    copy: &QualifiedName,
 ) -> Result<(), Failure> {
-    let source = Name::of(table);
+    let source = QualifiedName::of(table);
     let text = copy_statement(text, &backtick(&source.table))
         .ok_or_else(|| Failure::Permanent(format!("cannot read this definition: {text}")))?;
     let text = with_own_check_names(&text, &copy.table);
     // Keep the other routes, because a column's default may name a routed sequence.
     let mut routes = access.context.settings.routes.pairs();
-    routes.retain(|(from, _)| *from != source.key());
+    routes.retain(|(from, _)| *from != source.folded());
     routes.push((source, copy.clone()));
     let mut creator = Creator::open(access, reader.position().unwrap_or_default()).await?;
     creator.session.create_database(&copy.database).await?;
@@ -144,12 +145,15 @@ impl Creator {
         mut text: String,
     ) -> Result<(), Failure> {
         for key in remove_dead_foreign_keys(&mut text) {
-            tracing::warn!("{}", dead_foreign_key_note(&Name::of(object).to_string(), &key));
+            tracing::warn!(
+                "{}",
+                dead_foreign_key_note(&QualifiedName::of(object).to_string(), &key)
+            );
         }
         let ddl = ddl_of(self.at, vec![SchemaChange::CreateTable(object.clone())]);
         self.apply(routes, Ddl { schema: object.schema.to_string(), query: text.clone(), ..ddl })
             .await?;
-        let target = routes.target(&Name::of(object));
+        let target = routes.target(&QualifiedName::of(object));
         let quoted = mysql_table(&target.database, &target.table);
         match object.table.kind {
             TableKind::Table if !self.session.is_tidb() => {

@@ -12,6 +12,7 @@ mod selection;
 
 use std::sync::Arc;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, OwnTable, Session};
 use parking_lot::Mutex;
 
@@ -19,7 +20,6 @@ use self::first::FirstCopy;
 use self::format::Contents;
 use crate::context::Context;
 use crate::leases::Lease;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 pub(super) use self::entry::{Stage, TableCopy};
@@ -29,7 +29,7 @@ pub(super) use self::selection::Selection;
 pub(crate) struct Journal {
     context: Arc<Context>,
     destination: Destination,
-    table: Name,
+    table: QualifiedName,
     /// Its lock also puts the changes in order.
     session: tokio::sync::Mutex<Session>,
     contents: Mutex<Contents>,
@@ -38,7 +38,7 @@ pub(crate) struct Journal {
     pub(super) ddl_turn: tokio::sync::Mutex<()>,
 }
 
-fn own_table(name: &Name) -> OwnTable<'_> {
+fn own_table(name: &QualifiedName) -> OwnTable<'_> {
     OwnTable::new(
         &name.database,
         &name.table,
@@ -51,7 +51,7 @@ impl Journal {
         context: &Arc<Context>,
         destination: &Destination,
     ) -> Result<Self, Failure> {
-        let table = Name::new(
+        let table = QualifiedName::new(
             &context.settings.checkpoint_schema,
             &format!("{}_copy", context.settings.checkpoint_table),
         );
@@ -116,8 +116,13 @@ impl Journal {
     }
 
     /// Returns the copy of the source's table `name`.
-    pub(super) fn copy_of(&self, name: &Name) -> Option<TableCopy> {
-        self.contents.lock().copies.iter().find(|copy| copy.table.key() == name.key()).cloned()
+    pub(super) fn copy_of(&self, name: &QualifiedName) -> Option<TableCopy> {
+        self.contents
+            .lock()
+            .copies
+            .iter()
+            .find(|copy| copy.table.folded() == name.folded())
+            .cloned()
     }
 
     pub(super) async fn save(&self, copy: &TableCopy) -> Result<(), Failure> {
@@ -130,7 +135,7 @@ impl Journal {
 
     /// Removes all that the copy of `name` has written. If it has replaced its table, completes the
     /// swap instead, and returns what could not be kept.
-    pub(super) async fn end(&self, name: &Name) -> Result<Vec<String>, Failure> {
+    pub(super) async fn end(&self, name: &QualifiedName) -> Result<Vec<String>, Failure> {
         let Some(copy) = self.copy_of(name) else { return Ok(Vec::new()) };
         let problems = Box::pin(cleanup::run(&self.context, &self.destination, &copy)).await?;
         self.change(|contents| contents.copies.retain(|other| other.id != copy.id)).await?;
@@ -138,7 +143,7 @@ impl Journal {
     }
 
     /// Like [`Journal::end`], if nobody waits for the result. A problem is a doubt, too.
-    pub(super) async fn discard(&self, name: &Name) -> Result<(), Failure> {
+    pub(super) async fn discard(&self, name: &QualifiedName) -> Result<(), Failure> {
         self.end(name).await.map(drop)
     }
 

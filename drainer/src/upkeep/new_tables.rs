@@ -4,12 +4,12 @@
 //! and a repair brings their older rows. A table that already has rows in the destination gets the
 //! doubt `differs`, which keeps repairs away unless the drainer has `-repair`.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use super::journal::Selection;
 use super::{definitions, privileges};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::stores_rows;
 use crate::table_states::CopyOrder;
@@ -29,10 +29,11 @@ pub(super) async fn add(
     let mut missing = Vec::new();
     let mut empty = Vec::new();
     for (key, object) in &schema.objects {
-        let name = Name::of(object);
+        let name = QualifiedName::of(object);
         let target = access.context.settings.routes.pair(object)?.target;
         let is_new = earlier.as_ref().is_some_and(|(filter, routes)| {
-            !filter.allows(&name.database, &name.table) || routes.target(&name) != Name::of(&target)
+            !filter.allows(&name.database, &name.table)
+                || routes.target(&name) != QualifiedName::of(&target)
         });
         // Expect an old table only if the source still has it under the same name. Otherwise, a
         // killed run may already have applied its RENAME or DROP, after the checkpoint.
@@ -46,7 +47,11 @@ pub(super) async fn add(
         if (is_new || is_missing) && stores_rows(&object) {
             // The advice to drop the table no longer holds.
             let is_left_behind = |doubt: &Doubt| doubt.cause == DoubtCause::LeftBehind;
-            access.doubts.settle(&Name::of(&target).to_string(), CommitTs::MAX, is_left_behind);
+            access.doubts.settle(
+                &QualifiedName::of(&target).to_string(),
+                CommitTs::MAX,
+                is_left_behind,
+            );
             if !is_missing && session.has_rows(&target.schema, &target.table.name).await? {
                 protect(access, &name, checkpoint);
             } else {
@@ -73,7 +78,7 @@ pub(super) async fn add(
 }
 
 /// Keeps repairs, and an older order, away from the rows that a new table has in the destination.
-fn protect(access: &Access, name: &Name, checkpoint: CommitTs) {
+fn protect(access: &Access, name: &QualifiedName, checkpoint: CommitTs) {
     let reason = "it had rows in the destination before it was replicated";
     access.add_doubt(name, checkpoint, DoubtCause::Differs, reason);
     forget_results(access, name);
@@ -85,7 +90,7 @@ fn protect(access: &Access, name: &Name, checkpoint: CommitTs) {
 }
 
 /// Forgets what was known about the table under an earlier filter or route.
-fn forget_results(access: &Access, name: &Name) {
+fn forget_results(access: &Access, name: &QualifiedName) {
     access.context.tables.with(name, |state| {
         state.equal_as_of = None;
         state.copied_as_of = None;

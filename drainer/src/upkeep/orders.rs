@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Destination;
 use binlog_sink::ChangeFilter as _;
@@ -11,7 +11,6 @@ use binlog_types::CommitTs;
 use super::permission::skips_in;
 use crate::context::Context;
 use crate::error::{Error, refuse};
-use crate::selection::table_name::Name;
 use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
@@ -47,7 +46,8 @@ fn objects<'a>(context: &Context, schema: &'a Schema) -> Vec<&'a TableRef> {
 
 fn find<'a>(objects: &[&'a TableRef], table: &str) -> Result<&'a TableRef, Failure> {
     let wanted = table.folded();
-    let mut found = objects.iter().filter(|object| Name::of(object).key().to_string() == wanted);
+    let mut found =
+        objects.iter().filter(|object| QualifiedName::of(object).folded().to_string() == wanted);
     match (found.next(), found.next()) {
         (Some(object), None) => Ok(object),
         (None, _) => Err(unknown_table(table)),
@@ -56,16 +56,16 @@ fn find<'a>(objects: &[&'a TableRef], table: &str) -> Result<&'a TableRef, Failu
 }
 
 fn state_of<'a>(states: &'a mut States, object: &TableRef) -> &'a mut TableState {
-    let state = states.entry(&Name::of(object));
+    let state = states.entry(&QualifiedName::of(object));
     state.is_view = object.table.kind == TableKind::View;
     state
 }
 
 /// Orders a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
-pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name>, Error> {
+pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<QualifiedName>, Error> {
     let schema = current_schema(context).await?;
     let object = find(&objects(context, &schema), table)?;
-    let name = Name::of(object);
+    let name = QualifiedName::of(object);
     let skips = known_skips(context, &name);
     let mut states = context.tables.lock();
     let state = state_of(&mut states, object);
@@ -83,7 +83,7 @@ pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name
 }
 
 /// The skips that have concerned the table, and all that the drainer has been told to make.
-fn known_skips(context: &Context, name: &Name) -> Vec<CommitTs> {
+fn known_skips(context: &Context, name: &QualifiedName) -> Vec<CommitTs> {
     let target = context.settings.routes.target(name);
     let mut doubts = context.tables_in_doubt();
     doubts.retain(|doubt| target.is_affected_by(doubt));
@@ -95,7 +95,7 @@ fn known_skips(context: &Context, name: &Name) -> Vec<CommitTs> {
 pub(crate) async fn compare(
     context: &Arc<Context>,
     table: Option<&str>,
-) -> Result<Vec<Name>, Error> {
+) -> Result<Vec<QualifiedName>, Error> {
     let schema = current_schema(context).await?;
     let rules = &context.settings.event_filter.event_rules;
     let mut objects = objects(context, &schema);
@@ -109,7 +109,7 @@ pub(crate) async fn compare(
     for object in &objects {
         state_of(&mut context.tables.lock(), object).order_comparison(order);
     }
-    let names = objects.into_iter().map(Name::of).collect();
+    let names = objects.into_iter().map(QualifiedName::of).collect();
     forget_unselected(&mut context.tables.lock(), &schema);
     context.tables.save()?;
     Ok(names)
@@ -118,7 +118,7 @@ pub(crate) async fn compare(
 /// Forgets the tables that the filter no longer selects. No DDL would remove their states.
 fn forget_unselected(states: &mut States, schema: &Schema) {
     let is_unselected = |state: &TableState| {
-        !schema.objects.contains_key(&state.name.key()) && !is_cancellable(state)
+        !schema.objects.contains_key(&state.name.folded()) && !is_cancellable(state)
     };
     for name in states.names_where(is_unselected) {
         states.remove(&name);
@@ -131,10 +131,14 @@ fn is_cancellable(state: &TableState) -> bool {
 
 /// Ends the orders of one table, or of all. Returns the tables that had one. Their work stops a
 /// moment later, when their `activity` ends. Needs neither the source nor the destination.
-pub(crate) fn cancel(context: &Arc<Context>, table: Option<&str>) -> Result<Vec<Name>, Error> {
+pub(crate) fn cancel(
+    context: &Arc<Context>,
+    table: Option<&str>,
+) -> Result<Vec<QualifiedName>, Error> {
     source_of(context)?;
     let wanted = table.map(str::folded);
-    let is_wanted = |name: &Name| wanted.as_ref().is_none_or(|key| name.key().to_string() == *key);
+    let is_wanted =
+        |name: &QualifiedName| wanted.as_ref().is_none_or(|key| name.folded().to_string() == *key);
     let mut states = context.tables.lock();
     let names = states.names_where(|state| is_cancellable(state) && is_wanted(&state.name));
     if names.is_empty()

@@ -3,10 +3,10 @@
 //! The rule rests on the settings and on the doubts, which are saved in the destination. So it also
 //! holds after the data directory is lost.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_types::{ByteSize, CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::{CompareOrder, CopyOrder, TableState};
 
@@ -26,7 +26,7 @@ pub(super) const FOUND_DIFFERENCE: &str = "a comparison has found a difference";
 impl Access {
     /// Fails if the drainer must not change the table without an operator's order. A writer asks
     /// again inside its pause, because only then are all skips up to its position known.
-    pub(super) fn may_change(&self, name: &Name) -> Result<(), Failure> {
+    pub(super) fn may_change(&self, name: &QualifiedName) -> Result<(), Failure> {
         let doubts = self.doubts_about(name);
         match self.context.tables.lock().get(name) {
             Some(state) => self.expect_no_protection(state, &doubts),
@@ -35,7 +35,7 @@ impl Access {
     }
 
     /// Returns the order to copy a table. Fails if it is cancelled, suspended or not allowed.
-    pub(super) fn may_copy(&self, name: &Name) -> Result<CopyOrder, Failure> {
+    pub(super) fn may_copy(&self, name: &QualifiedName) -> Result<CopyOrder, Failure> {
         let doubts = self.doubts_about(name);
         let ended = || Failure::Permanent("its order has ended".to_owned());
         let mut states = self.context.tables.lock();
@@ -92,7 +92,11 @@ impl Access {
     }
 
     /// Returns why a table may differ from the source on purpose, or `None` if it should be equal.
-    pub(super) fn reason_to_differ(&self, name: &Name, doubts: &[Doubt]) -> Option<&'static str> {
+    pub(super) fn reason_to_differ(
+        &self,
+        name: &QualifiedName,
+        doubts: &[Doubt],
+    ) -> Option<&'static str> {
         let rules = &self.context.settings.event_filter.event_rules;
         if self.settings.has_own_definitions {
             Some("sync-ddl or sync-mode leaves its definition to you")

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use tokio::time::{Instant, sleep};
 
 use super::access::{Access, time_between};
 use super::repairs::{self, IMPORT_TIME, Policy, RETRY_WAIT};
 use super::{advice, orders, sweep};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::{Advice, CompareOrder, TableState};
 
@@ -94,7 +94,7 @@ fn compare_suspects(access: &Access) {
     let context = &access.context;
     let now = access.position();
     for (database, table) in access.doubts.take_suspects(access.started_at) {
-        let name = context.settings.routes.source(&Name::new(&database, &table));
+        let name = context.settings.routes.source(&QualifiedName::new(&database, &table));
         // A doubt already explains the missing row.
         if !is_watched(access, &name) || access.doubts_about(&name).iter().any(names_a_table) {
             continue;
@@ -110,7 +110,7 @@ fn compare_suspects(access: &Access) {
 }
 
 /// Whether the drainer compares the table on a mere suspicion.
-fn is_watched(access: &Access, name: &Name) -> bool {
+fn is_watched(access: &Access, name: &QualifiedName) -> bool {
     access.settings.repairs_per_day > 0
         && access.reason_to_differ(name, &access.doubts_about(name)).is_none()
 }
@@ -120,9 +120,9 @@ fn names_a_table(doubt: &Doubt) -> bool {
 }
 
 /// Returns the source's name of the table in doubt, or `None` if no table is replicated into it.
-fn source_name(access: &Access, doubt: &Doubt) -> Option<Name> {
+fn source_name(access: &Access, doubt: &Doubt) -> Option<QualifiedName> {
     let settings = &access.context.settings;
-    let name = settings.routes.source(&Name::new(&doubt.database, &doubt.table));
+    let name = settings.routes.source(&QualifiedName::new(&doubt.database, &doubt.table));
     let is_replicated = doubt.cause != DoubtCause::LeftBehind
         && settings.routes.target(&name).is_affected_by(doubt)
         && settings.event_filter.table_filter.allows(&name.database, &name.table);
@@ -140,18 +140,18 @@ fn review_all(access: &Access, is_importing: bool) {
     let are_names_settled = last_ddl <= applied;
     let (named, unnamed): (Vec<_>, Vec<_>) =
         access.doubts.list().into_iter().partition(names_a_table);
-    let mut by_table: BTreeMap<Name, Vec<Doubt>> = BTreeMap::new();
+    let mut by_table: BTreeMap<QualifiedName, Vec<Doubt>> = BTreeMap::new();
     for name in
         states.names_where(|state| state.differs() || state.is_suspended || state.advice.is_some())
     {
-        by_table.insert(name.key(), Vec::new());
+        by_table.insert(name.folded(), Vec::new());
     }
     for doubt in named {
         let Some(name) = source_name(access, &doubt) else { continue };
         if are_names_settled && states.get(&name).is_none() {
             states.insert(TableState::new(&name));
         }
-        by_table.entry(name.key()).or_default().push(doubt);
+        by_table.entry(name.folded()).or_default().push(doubt);
     }
     for (name, mut doubts) in by_table {
         let settled = states.get(&name).filter(|state| state.changed_at <= applied);
@@ -225,7 +225,7 @@ async fn leave_unselected_behind(access: &Access) -> Result<(), Failure> {
         doubt.cause == DoubtCause::SetAside
             && doubt.since <= position
             && source_name(access, doubt)
-                .is_none_or(|name| !schema.objects.contains_key(&name.key()))
+                .is_none_or(|name| !schema.objects.contains_key(&name.folded()))
     });
     if gone.is_empty() {
         return Ok(());

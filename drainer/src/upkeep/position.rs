@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::SnapshotReader;
 use binlog_types::CommitTs;
 use tokio::time::timeout;
@@ -10,7 +11,6 @@ use tokio::time::timeout;
 use super::access::Access;
 use crate::context::Context;
 use crate::pause::Pause;
-use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::source::gc::GcHold;
@@ -56,7 +56,7 @@ pub(super) async fn pin(
     defined_at: CommitTs,
     position: CommitTs,
 ) -> Result<(), Failure> {
-    expect_unchanged(&access.context, &Name::of(table), defined_at)?;
+    expect_unchanged(&access.context, &QualifiedName::of(table), defined_at)?;
     if reader.position() != Some(position) && !reader.read_at(position).await? {
         return Err(Failure::snapshot_collected());
     }
@@ -66,7 +66,7 @@ pub(super) async fn pin(
 /// Fails if a DDL with a commit_ts above `after` has changed, dropped or renamed the table.
 pub(super) fn expect_unchanged(
     context: &Context,
-    name: &Name,
+    name: &QualifiedName,
     after: CommitTs,
 ) -> Result<(), Failure> {
     let changed_at = context.tables.with(name, |state| state.changed_at);

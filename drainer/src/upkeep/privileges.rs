@@ -1,10 +1,10 @@
 //! Checks the accounts in the source and the destination, before a copy writes anything.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::{Destination, Grants, Session};
 
 use super::access::Access;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 /// Needed for the drainer's own tables, and for the replicated ones.
@@ -23,7 +23,7 @@ pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), 
     }
     destination.require(&BASIC_PRIVILEGES, &settings.checkpoint_schema, None);
     for object in objects {
-        let name = Name::of(object);
+        let name = QualifiedName::of(object);
         let target = settings.routes.pair(object)?.target;
         source.require(&["SELECT"], &name.database, Some(&name.table));
         destination.require(

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_cli::time_left;
 use binlog_types::CommitTs;
 use tokio::time::{Instant, sleep};
@@ -10,7 +11,6 @@ use tokio::time::{Instant, sleep};
 use super::access::POLL_INTERVAL;
 use super::position::expect_unchanged;
 use crate::context::Context;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ impl Progress<'_> {
 /// `after` has changed, dropped or renamed the table.
 pub(super) fn report_activity(
     context: &Context,
-    name: &Name,
+    name: &QualifiedName,
     after: CommitTs,
     activity: String,
 ) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 //! A result, the end of its order, and the next order or the advice appear in one step. So the
 //! status never shows a table as left alone between its comparison and its copy.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_monitor::TableReport;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
@@ -10,7 +11,6 @@ use super::access::Access;
 use super::comparing::{Outcome, Verdict};
 use super::permission::FOUND_DIFFERENCE;
 use super::{planning, repairs};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::{CompareOrder, CopyOrder, RepairedRows, TableState};
 
@@ -23,7 +23,7 @@ pub(super) struct Compared {
     pub(super) result: Result<Verdict, Failure>,
 }
 
-pub(super) async fn record_comparison(access: &Access, name: &Name, compared: Compared) {
+pub(super) async fn record_comparison(access: &Access, name: &QualifiedName, compared: Compared) {
     let Compared { order, may_repair, result } = compared;
     let as_of = result.as_ref().map_or(access.position(), |verdict| verdict.as_of);
     finish(access, name, as_of, |state, is_importing| {
@@ -49,7 +49,7 @@ pub(super) async fn record_comparison(access: &Access, name: &Name, compared: Co
 /// because a later run may have to finish it.
 pub(super) async fn record_copy(
     access: &Access,
-    name: &Name,
+    name: &QualifiedName,
     ordered_at: CommitTs,
     result: Result<(), Failure>,
 ) {
@@ -76,7 +76,7 @@ pub(super) async fn record_copy(
 /// whether an import may have added rows after `as_of`.
 async fn finish(
     access: &Access,
-    name: &Name,
+    name: &QualifiedName,
     as_of: CommitTs,
     record: impl FnOnce(&mut TableState, bool),
 ) {

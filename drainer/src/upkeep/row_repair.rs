@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::Value;
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::Grants;
 use binlog_snapshot::TablePair;
 use binlog_types::{Backoff, CommitTs};
@@ -15,7 +16,6 @@ use tokio::time::{Instant, sleep};
 use self::attempt::{Attempt, SMALL_BATCH_KEYS, SavedTable};
 use self::setback::Setback;
 use super::access::Access;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const MAX_BATCH_KEYS: usize = 250;
@@ -52,7 +52,7 @@ struct Batch {
 #[derive(Debug)]
 pub(super) struct RowRepair {
     access: Arc<Access>,
-    name: Name,
+    name: QualifiedName,
     saved: Option<SavedTable>,
     /// Shrinks after a batch that was too large, and grows slowly after a success.
     batch_keys: usize,
@@ -61,7 +61,7 @@ pub(super) struct RowRepair {
 }
 
 impl RowRepair {
-    pub(super) fn new(access: &Arc<Access>, name: &Name) -> Self {
+    pub(super) fn new(access: &Arc<Access>, name: &QualifiedName) -> Self {
         RowRepair {
             access: Arc::clone(access),
             name: name.clone(),

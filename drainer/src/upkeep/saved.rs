@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_sink::saved_tables::{TABLE_PREFIX, name};
 use binlog_types::{CommitTs, Ts, is_plausible_ts};
 
 use super::access::Access;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 /// Rows that repairs have updated or deleted, in version 1 of the format.
@@ -16,12 +16,12 @@ const ROWS_PREFIX: &str = "saved1";
 const MAX_FILLING_TIME: Duration = Duration::from_secs(3600);
 
 /// The name for a table that a copy replaces. `at` must be a fresh TSO.
-pub(super) fn table_name(target: &Name, at: CommitTs) -> String {
+pub(super) fn table_name(target: &QualifiedName, at: CommitTs) -> String {
     name(TABLE_PREFIX, &target.table, at)
 }
 
 /// The name for a table of saved rows. `at` must be a fresh TSO.
-pub(super) fn rows_name(target: &Name, at: CommitTs) -> String {
+pub(super) fn rows_name(target: &QualifiedName, at: CommitTs) -> String {
     name(ROWS_PREFIX, &target.table, at)
 }
 
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_table_expires_after_its_last_row() {
-        let target = Name::new("shop", &"a `".repeat(21));
+        let target = QualifiedName::new("shop", &"a `".repeat(21));
         assert!(table_name(&target, CommitTs::new(u64::MAX)).len() <= 64);
         assert_eq!(hours_until_expiry(&table_name(&target, CREATED_AT)), Some(24));
         assert_eq!(hours_until_expiry(&rows_name(&target, CREATED_AT)), Some(25));

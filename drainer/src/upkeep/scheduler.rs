@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::Destination;
 use binlog_types::CommitTs;
 use tokio::task::JoinSet;
@@ -22,7 +23,6 @@ use super::journal::Journal;
 use super::results::{self, Compared};
 use super::{table_copy, views};
 use crate::leases::Lease;
-use crate::selection::table_name::Name;
 use crate::table_states::{CompareOrder, States, TableState};
 
 const MAX_COPIES: usize = 4;
@@ -44,16 +44,16 @@ pub(super) struct Scheduler {
     access: Arc<Access>,
     journal: Arc<Journal>,
     snapshots: Snapshots,
-    /// The holds on TiKV's GC for the copies of an earlier run, by [`Name::key`].
-    inherited: BTreeMap<Name, Lease>,
+    /// The holds on TiKV's GC for the copies of an earlier run, by [`QualifiedName::folded`].
+    inherited: BTreeMap<QualifiedName, Lease>,
     /// Each task returns its table.
-    tasks: JoinSet<Name>,
-    /// By [`Name::key`].
-    running: BTreeMap<Name, Task>,
+    tasks: JoinSet<QualifiedName>,
+    /// By [`QualifiedName::folded`].
+    running: BTreeMap<QualifiedName, Task>,
     /// The tables that wait for a copy, the next one last.
-    copies: Vec<Name>,
+    copies: Vec<QualifiedName>,
     /// The tables that wait for a comparison, the next one last.
-    comparisons: Vec<Name>,
+    comparisons: Vec<QualifiedName>,
     discard_at: Instant,
 }
 
@@ -62,7 +62,7 @@ impl Scheduler {
     pub(super) fn new(access: Arc<Access>, journal: Journal) -> Self {
         let resumable = journal.copies().into_iter().filter(|copy| copy.needs_versions());
         let inherited =
-            resumable.map(|copy| (copy.table.key(), access.gc.inherit(copy.snapshot))).collect();
+            resumable.map(|copy| (copy.table.folded(), access.gc.inherit(copy.snapshot))).collect();
         Scheduler {
             access,
             journal: Arc::new(journal),
@@ -94,9 +94,9 @@ impl Scheduler {
         }
     }
 
-    fn note_end(&mut self, name: &Name) {
-        self.running.remove(&name.key());
-        self.inherited.remove(&name.key());
+    fn note_end(&mut self, name: &QualifiedName) {
+        self.running.remove(&name.folded());
+        self.inherited.remove(&name.folded());
         self.access.context.tables.with(name, |state| state.activity = None);
     }
 
@@ -116,7 +116,7 @@ impl Scheduler {
         let (mut copies, mut comparisons): (Vec<_>, Vec<_>) =
             waiting.partition(|state| state.copy.is_some());
         copies.sort_by_cached_key(|state| {
-            let can_resume = self.inherited.contains_key(&state.name.key());
+            let can_resume = self.inherited.contains_key(&state.name.folded());
             (Reverse(can_resume), state.copy_ordered_at)
         });
         // The newest order goes first, because an operator may be waiting for its result.
@@ -132,8 +132,8 @@ impl Scheduler {
         self.comparisons = queue_of(&comparisons);
     }
 
-    fn is_running(&self, name: &Name) -> bool {
-        self.running.contains_key(&name.key())
+    fn is_running(&self, name: &QualifiedName) -> bool {
+        self.running.contains_key(&name.folded())
     }
 
     /// Removes the copies whose order is lost, or that could not remove themselves.
@@ -145,7 +145,7 @@ impl Scheduler {
                 continue;
             }
             let journal = Arc::clone(&self.journal);
-            self.running.insert(name.key(), Task::Copy);
+            self.running.insert(name.folded(), Task::Copy);
             self.tasks.spawn(async move {
                 if let Err(error) = journal.discard(&name).await {
                     tracing::warn!(table = %name, %error, "cannot remove an unfinished copy");
@@ -203,18 +203,18 @@ impl Scheduler {
         }
     }
 
-    fn start_copy(&mut self, name: Name) {
+    fn start_copy(&mut self, name: QualifiedName) {
         let mut states = self.access.context.tables.lock();
         let Some(state) = states.get_mut(&name).filter(|state| state.copy.is_some()) else {
             return;
         };
         state.activity = Some(format!("copying {name}"));
-        self.running.insert(name.key(), Task::Copy);
+        self.running.insert(name.folded(), Task::Copy);
         let job = CopyJob { name, is_view: state.is_view, ordered_at: state.copy_ordered_at };
         self.tasks.spawn(job.run(Arc::clone(&self.access), Arc::clone(&self.journal)));
     }
 
-    fn start_comparison(&mut self, name: Name) {
+    fn start_comparison(&mut self, name: QualifiedName) {
         let mut states = self.access.context.tables.lock();
         let Some(state) = states.get_mut(&name) else { return };
         let Some(order) = state.comparison else { return };
@@ -222,24 +222,24 @@ impl Scheduler {
         let may_repair = self.access.may_repair(state, order);
         let interrupt = CancellationToken::new();
         self.running
-            .insert(name.key(), Task::Comparison { may_repair, interrupt: interrupt.clone() });
+            .insert(name.folded(), Task::Comparison { may_repair, interrupt: interrupt.clone() });
         let job = CompareJob { name, order, may_repair, interrupt };
         self.tasks.spawn(job.run(Arc::clone(&self.access), self.snapshots.clone()));
     }
 }
 
-fn queue_of(sorted: &[&TableState]) -> Vec<Name> {
+fn queue_of(sorted: &[&TableState]) -> Vec<QualifiedName> {
     sorted.iter().take(QUEUE_LENGTH).rev().map(|state| state.name.clone()).collect()
 }
 
 struct CopyJob {
-    name: Name,
+    name: QualifiedName,
     is_view: bool,
     ordered_at: CommitTs,
 }
 
 impl CopyJob {
-    async fn run(self, access: Arc<Access>, journal: Arc<Journal>) -> Name {
+    async fn run(self, access: Arc<Access>, journal: Arc<Journal>) -> QualifiedName {
         let result = if self.is_view {
             Box::pin(views::create(&access, &self.name)).await
         } else {
@@ -251,14 +251,14 @@ impl CopyJob {
 }
 
 struct CompareJob {
-    name: Name,
+    name: QualifiedName,
     order: CompareOrder,
     may_repair: bool,
     interrupt: CancellationToken,
 }
 
 impl CompareJob {
-    async fn run(self, access: Arc<Access>, snapshots: Snapshots) -> Name {
+    async fn run(self, access: Arc<Access>, snapshots: Snapshots) -> QualifiedName {
         let CompareJob { name, order, may_repair, interrupt } = self;
         let allowed = CompareOrder { repairs: may_repair, ..order };
         let comparison = Box::pin(comparing::run(&access, &snapshots, &name, allowed));

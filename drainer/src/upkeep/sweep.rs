@@ -4,12 +4,12 @@
 //! have a result, and then passes to the tables that are not equal. So a sweep needs no room in the
 //! list of doubts, however many tables there are.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::{Access, time_between};
 use super::permission::Protection;
 use super::repairs::{RETRY_WAIT, ends_if_equal, wait_after};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::{CompareOrder, TableState};
 
@@ -56,10 +56,10 @@ async fn covered_tables(
     access: &Access,
     doubt: &Doubt,
     position: CommitTs,
-) -> Result<Vec<Name>, Failure> {
+) -> Result<Vec<QualifiedName>, Failure> {
     let routes = &access.context.settings.routes;
     let schema = access.schema_at(position).await?;
-    let names = schema.tables().into_iter().map(Name::of);
+    let names = schema.tables().into_iter().map(QualifiedName::of);
     Ok(names.filter(|name| routes.target(name).is_affected_by(doubt)).collect())
 }
 
@@ -89,14 +89,17 @@ async fn begin(access: &Access, doubts: &[Doubt], now: CommitTs) -> Result<(), F
 
 /// Selects the tables that are new, or empty in the destination, because imports usually fill such
 /// tables. The others are read only once, when the doubt is old enough to end.
-async fn likely_imported(access: &Access, names: Vec<Name>) -> Result<Vec<Name>, Failure> {
+async fn likely_imported(
+    access: &Access,
+    names: Vec<QualifiedName>,
+) -> Result<Vec<QualifiedName>, Failure> {
     let context = &access.context;
     let mut session = access.session().await?;
     let mut likely = Vec::new();
     for name in names {
         let is_new =
             context.tables.lock().get(&name).is_some_and(|state| state.created_at.is_some());
-        let Name { database, table } = context.settings.routes.target(&name);
+        let QualifiedName { database, table } = context.settings.routes.target(&name);
         // If the table cannot be read, its comparison will say why.
         if is_new || !session.has_rows(&database, &table).await.unwrap_or(false) {
             likely.push(name);

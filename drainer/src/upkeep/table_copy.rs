@@ -12,6 +12,7 @@ mod swapping;
 
 use std::sync::Arc;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Blueprint, TablePair};
 use binlog_types::CommitTs;
 use tokio::time::sleep;
@@ -20,7 +21,6 @@ use self::attempts::Attempts;
 use self::job::{Job, while_ok};
 use super::access::Access;
 use super::journal::{Journal, Stage, TableCopy};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::gc::GcHold;
 
@@ -30,7 +30,7 @@ pub(super) use self::renaming::finish_swaps;
 pub(super) async fn run(
     access: &Arc<Access>,
     journal: &Journal,
-    name: &Name,
+    name: &QualifiedName,
 ) -> Result<(), Failure> {
     let mut copier = Copier { access, journal, name, attempts: Attempts::new(), versions: None };
     let mut result = copier.run().await;
@@ -62,7 +62,7 @@ pub(super) async fn run(
 struct Copier<'a> {
     access: &'a Access,
     journal: &'a Journal,
-    name: &'a Name,
+    name: &'a QualifiedName,
     attempts: Attempts,
     /// Keeps the snapshot until the copy is filled, also between the attempts.
     versions: Option<GcHold>,
@@ -141,7 +141,7 @@ impl<'a> Copier<'a> {
     }
 
     async fn exists(&self, copy: &TableCopy) -> Result<bool, Failure> {
-        let Name { database, table } = copy.temporary_name();
+        let QualifiedName { database, table } = copy.temporary_name();
         let mut session = self.access.session().await?;
         let exists = session.has_table(&database, &table).await?;
         session.close().await;
@@ -159,8 +159,8 @@ impl<'a> Copier<'a> {
         let copy = TableCopy {
             id: access.now().await?,
             snapshot,
-            table: Name::of(&table.source),
-            target: Name::of(&table.target),
+            table: QualifiedName::of(&table.source),
+            target: QualifiedName::of(&table.target),
             order: access.may_copy(name)?,
             stage: Stage::Creating,
             blueprint: Blueprint::default(),

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use binlog_catalog::ddl::creation_order;
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
@@ -14,16 +15,15 @@ use tokio::time::sleep;
 use super::access::Access;
 use super::definitions::{Creator, definition};
 use super::position::reach;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
 
 const MAX_ATTEMPTS: u32 = 30;
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);
 
-fn find<'a>(schema: &'a Schema, name: &Name) -> Result<&'a TableRef, Failure> {
+fn find<'a>(schema: &'a Schema, name: &QualifiedName) -> Result<&'a TableRef, Failure> {
     let view =
-        schema.objects.get(&name.key()).filter(|object| object.table.kind == TableKind::View);
+        schema.objects.get(&name.folded()).filter(|object| object.table.kind == TableKind::View);
     view.ok_or_else(|| unknown_table(name))
 }
 
@@ -33,10 +33,10 @@ pub(super) async fn differences(
     access: &Access,
     reader: &mut SnapshotReader,
     schema: &Schema,
-    name: &Name,
+    name: &QualifiedName,
 ) -> Result<Vec<String>, Failure> {
     let view = find(schema, name)?;
-    let target = access.context.settings.routes.target(&Name::of(view));
+    let target = access.context.settings.routes.target(&QualifiedName::of(view));
     let mut session = access.session().await?;
     let problem = find_problem(&mut session, view, &target).await;
     session.close().await;
@@ -52,7 +52,7 @@ pub(super) async fn differences(
 async fn find_problem(
     session: &mut Session,
     view: &TableRef,
-    target: &Name,
+    target: &QualifiedName,
 ) -> Result<Option<String>, Failure> {
     if !session.has_table(&target.database, &target.table).await? {
         return Ok(Some("missing: the view".to_owned()));
@@ -81,7 +81,7 @@ async fn find_problem(
 }
 
 /// Creates a view from the source's definition, in place of the one that the destination may have.
-pub(super) async fn create(access: &Access, name: &Name) -> Result<(), Failure> {
+pub(super) async fn create(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     let mut attempts = 1;
     loop {
         match Box::pin(attempt(access, name)).await {
@@ -95,7 +95,7 @@ pub(super) async fn create(access: &Access, name: &Name) -> Result<(), Failure> 
     }
 }
 
-async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
+async fn attempt(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     let context = &access.context;
     let routes = &context.settings.routes;
     access.may_copy(name)?;
@@ -108,13 +108,14 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     // Also retry the other views that the destination has refused, because this view may read them.
     let doubts = access.doubts.list();
     let was_refused = |view: &TableRef| {
-        let target = routes.target(&Name::of(view));
+        let target = routes.target(&QualifiedName::of(view));
         doubts.iter().any(|doubt| doubt.cause == DoubtCause::View && target.is_affected_by(doubt))
     };
     let is_wanted = |view: &TableRef| view.table.id == wanted.table.id;
     let mut views = schema.views();
     views.retain(|view| {
-        is_wanted(view) || (was_refused(view) && access.may_change(&Name::of(view)).is_ok())
+        is_wanted(view)
+            || (was_refused(view) && access.may_change(&QualifiedName::of(view)).is_ok())
     });
     let mut statements = Vec::new();
     for view in creation_order(&views) {
@@ -136,7 +137,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let refusals = creator.refused_views();
     let mut result = Ok(());
     for (view, _) in statements {
-        let target = routes.target(&Name::of(view));
+        let target = routes.target(&QualifiedName::of(view));
         match refusals.iter().find(|doubt| target.is_affected_by(doubt)) {
             None => record_creation(access, view, position),
             Some(doubt) if is_wanted(view) => {
@@ -152,7 +153,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
 }
 
 fn record_creation(access: &Access, view: &TableRef, position: CommitTs) {
-    let name = Name::of(view);
+    let name = QualifiedName::of(view);
     tracing::info!(view = %name, %position, "created the view again");
     access.doubts.settle(
         &access.context.settings.routes.target(&name).to_string(),

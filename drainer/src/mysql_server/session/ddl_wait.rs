@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
 use binlog_query::schema::Needs;
 use tokio::time::{Instant, sleep};
@@ -13,7 +14,6 @@ use crate::mysql_server::moments::moment::Moment;
 use crate::mysql_server::server::Server;
 use crate::mysql_server::tidb::Tidb;
 use crate::mysql_server::wire::CommandError;
-use crate::selection::table_name::Name;
 
 /// How long a statement waits for a DDL on a table that it needs.
 const MAX_WAIT: Duration = Duration::from_secs(20);
@@ -27,7 +27,7 @@ pub(super) enum Concern<'a> {
     Nothing,
     Needed(&'a Needs),
     /// These must exist.
-    Named(&'a [Name]),
+    Named(&'a [QualifiedName]),
     Everything,
 }
 
@@ -70,7 +70,8 @@ impl Concern<'_> {
             jobs.iter().any(|job| job.as_ref().is_none_or(shows))
         });
         let routes = &server.context.settings.routes;
-        Ok(changing.map(|table| format!("a DDL is changing {}", routes.target(&Name::of(table)))))
+        Ok(changing
+            .map(|table| format!("a DDL is changing {}", routes.target(&QualifiedName::of(table)))))
     }
 }
 

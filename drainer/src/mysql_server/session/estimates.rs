@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::TableRef;
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::error_class::server_code;
 use binlog_database::literal;
 use binlog_database::names::mysql_table;
 use binlog_query::schema::{Estimate, Estimates};
 use binlog_snapshot::{Error, SnapshotReader};
-
-use crate::selection::table_name::Name;
 
 /// TiDB updates its statistics only every minute or so, and until then a new table seems empty.
 /// So a table that seems to have fewer rows than this is counted, up to this number.
@@ -31,7 +30,7 @@ pub(super) async fn read(
     let statistics: BTreeMap<_, _> = rows.iter().filter_map(|row| parse(row)).collect();
     for table in tables {
         // TiDB does not list a table for which the account has no grant.
-        let listed = statistics.get(&Name::of(table)).copied();
+        let listed = statistics.get(&QualifiedName::of(table)).copied();
         let mut is_known = listed.is_some();
         let mut estimate = listed.unwrap_or_default();
         if estimate.rows < FEW_ROWS && tables.len() <= FEW_TABLES {
@@ -68,7 +67,7 @@ fn statistics_query(tables: &[&TableRef]) -> String {
     sql
 }
 
-fn parse(row: &[Option<String>]) -> Option<(Name, Estimate)> {
+fn parse(row: &[Option<String>]) -> Option<(QualifiedName, Estimate)> {
     let [Some(database), Some(table), Some(rows), Some(data), Some(index)] = row else {
         return None;
     };
@@ -77,5 +76,5 @@ fn parse(row: &[Option<String>]) -> Option<(Name, Estimate)> {
         data_bytes: data.parse().ok()?,
         index_bytes: index.parse().ok()?,
     };
-    Some((Name::new(database, table), estimate))
+    Some((QualifiedName::new(database, table), estimate))
 }

@@ -11,6 +11,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_formats::mysql_binlog::Point;
 use binlog_query::variables::Variables;
 use binlog_query::{SqlError, SqlResult};
@@ -26,7 +27,6 @@ use crate::mysql_server::moments::read_lock::HeldLock;
 use crate::mysql_server::server::Server;
 use crate::mysql_server::tidb::Tidb;
 use crate::mysql_server::wire::CommandError;
-use crate::selection::table_name::Name;
 
 /// How long a position that was told without a lock waits for its first read.
 const TOLD_LASTS: Duration = Duration::from_secs(60);
@@ -276,7 +276,10 @@ impl<'a> Holdings<'a> {
         Ok(())
     }
 
-    pub(super) async fn lock_tables(&mut self, names: &[Name]) -> Result<(), CommandError> {
+    pub(super) async fn lock_tables(
+        &mut self,
+        names: &[QualifiedName],
+    ) -> Result<(), CommandError> {
         self.table_lock = None;
         self.table_lock = Some(self.take_lock(Concern::Named(names)).await?);
         Ok(())

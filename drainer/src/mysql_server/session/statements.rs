@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_query::result::{Column, Relation};
 use binlog_query::schema::{Needs, is_system_database};
 use binlog_query::tree::{Expr, Node, Set, Show, ShowKind, Statement};
@@ -17,7 +18,6 @@ use crate::mysql_server::moments::moment::expired;
 use crate::mysql_server::processes;
 use crate::mysql_server::reply::Reply;
 use crate::mysql_server::wire::CommandError;
-use crate::selection::table_name::Name;
 
 /// How long USE tries to find out whether its database exists.
 const USE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -104,8 +104,10 @@ impl Session<'_> {
             Statement::LockTables(tables) => {
                 let mut names = Vec::new();
                 for table in tables {
-                    names
-                        .push(Name::new(table.database_or(self.database.as_deref())?, &table.name));
+                    names.push(QualifiedName::new(
+                        table.database_or(self.database.as_deref())?,
+                        &table.name,
+                    ));
                 }
                 holdings.lock_tables(&names).await?;
             }

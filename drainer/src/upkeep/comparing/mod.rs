@@ -27,10 +27,11 @@ pub(super) use self::snapshots::Snapshots;
 use self::subject::Subject;
 use self::verdict::Interruption;
 pub(super) use self::verdict::{Outcome, Verdict};
+use binlog_catalog::internals::QualifiedName;
+
 use super::access::Access;
 use super::row_repair::RowRepair;
 use super::{position, views};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::CompareOrder;
 
@@ -44,7 +45,7 @@ const MAX_PATIENT_ATTEMPTS: u32 = 60;
 pub(super) async fn run(
     access: &Arc<Access>,
     snapshots: &Snapshots,
-    name: &Name,
+    name: &QualifiedName,
     order: CompareOrder,
 ) -> Result<Verdict, Failure> {
     let mut repair = RowRepair::new(access, name);
@@ -99,7 +100,7 @@ impl Attempts {
 async fn attempt(
     access: &Arc<Access>,
     snapshots: &Snapshots,
-    name: &Name,
+    name: &QualifiedName,
     order: CompareOrder,
     repair: &mut RowRepair,
 ) -> Result<Verdict, Interruption> {
@@ -134,7 +135,7 @@ async fn compare_table(
 /// Checks a view. It has no rows, so the destination needs no snapshot.
 async fn compare_view(
     access: &Access,
-    name: &Name,
+    name: &QualifiedName,
     earliest: CommitTs,
 ) -> Result<Verdict, Failure> {
     let last_ddl = || access.context.tables.lock().last_ddl;

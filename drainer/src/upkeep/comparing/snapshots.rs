@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{DbKind, Destination};
 use binlog_snapshot::{Side, Sides};
 use binlog_types::CommitTs;
@@ -18,7 +19,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::idle_readers::IdleReaders;
 use super::verdict::Interruption;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::gc::GcHold;
 use crate::upkeep::access::{Access, POLL_INTERVAL};
@@ -45,8 +45,8 @@ pub(crate) struct Snapshots {
     sources: IdleReaders,
     /// Stays locked while a snapshot is opened.
     newest: Arc<tokio::sync::Mutex<Weak<Snapshot>>>,
-    /// A table cannot use the snapshots that were opened before this time. By [`Name::key`].
-    outdated: Arc<Mutex<BTreeMap<Name, Instant>>>,
+    /// A table cannot use the snapshots that were opened before this time. By [`QualifiedName::folded`].
+    outdated: Arc<Mutex<BTreeMap<QualifiedName, Instant>>>,
 }
 
 #[derive(Debug)]
@@ -92,7 +92,7 @@ impl Snapshots {
     pub(super) async fn lane(
         &self,
         access: &Access,
-        name: &Name,
+        name: &QualifiedName,
         since: Since,
     ) -> Result<Lane, Interruption> {
         // Nobody closes the semaphore.
@@ -121,14 +121,14 @@ impl Snapshots {
     }
 
     /// Keeps a table from the snapshots that are open now, for example after its repair.
-    pub(super) fn outdate(&self, name: &Name) {
+    pub(super) fn outdate(&self, name: &QualifiedName) {
         let mut outdated = self.outdated.lock();
         outdated.retain(|_, time| time.elapsed() < LENDING_TIME);
-        outdated.insert(name.key(), Instant::now());
+        outdated.insert(name.folded(), Instant::now());
     }
 
-    fn suits(&self, snapshot: &Snapshot, name: &Name, since: Since) -> bool {
-        let outdated_at = self.outdated.lock().get(&name.key()).copied();
+    fn suits(&self, snapshot: &Snapshot, name: &QualifiedName, since: Since) -> bool {
+        let outdated_at = self.outdated.lock().get(&name.folded()).copied();
         (snapshot.position, snapshot.opened_at) >= (since.position, since.time)
             && snapshot.opened_at.elapsed() < LENDING_TIME
             && outdated_at.is_none_or(|time| time < snapshot.opened_at)

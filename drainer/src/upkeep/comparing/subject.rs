@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Comparison, Side, TablePair};
 use binlog_types::CommitTs;
 use tokio::sync::OnceCell;
@@ -11,7 +12,6 @@ use tokio::time::{Instant, sleep};
 
 use super::snapshots::{Lane, Since, Snapshots};
 use super::verdict::Interruption;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::upkeep::access::Access;
 use crate::upkeep::position;
@@ -23,7 +23,7 @@ const SHOW_AFTER: Duration = Duration::from_millis(200);
 pub(super) struct Subject<'a> {
     pub(super) access: &'a Arc<Access>,
     pub(super) snapshots: &'a Snapshots,
-    pub(super) name: &'a Name,
+    pub(super) name: &'a QualifiedName,
     pub(super) table: TablePair,
     /// The position of the definition. No lane of this attempt has an earlier one.
     pub(super) defined_at: CommitTs,
@@ -38,7 +38,7 @@ impl<'a> Subject<'a> {
     pub(super) async fn find(
         access: &'a Arc<Access>,
         snapshots: &'a Snapshots,
-        name: &'a Name,
+        name: &'a QualifiedName,
         earliest: CommitTs,
     ) -> Result<Self, Interruption> {
         let changed_at = access

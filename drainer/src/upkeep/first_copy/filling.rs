@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_monitor::FirstCopyProgress;
 use binlog_snapshot::{Fill, Pace, TablePair};
 use binlog_types::Doubt;
 use tokio::time::Instant;
 
 use super::{hold, survey};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 use crate::upkeep::access::Access;
@@ -30,7 +30,7 @@ pub(super) async fn run(access: &Access, schema: &Schema, copy: &FirstCopy) -> R
     let mut doubts = Vec::new();
     let mut open = Vec::new();
     for table in &tables {
-        match kept.get(&Name::of(&table.source)).map(|finished| &finished.warning) {
+        match kept.get(&QualifiedName::of(&table.source)).map(|finished| &finished.warning) {
             Some(Some(warning)) => doubts.push(fill.doubt_about_value(&table.target, warning)),
             Some(None) => {}
             None => open.push(table.clone()),
@@ -104,9 +104,10 @@ fn record(
 ) -> Result<(), Failure> {
     for table in tables {
         let mut states = access.context.tables.lock();
-        let state = states.entry(&Name::of(&table.source));
+        let state = states.entry(&QualifiedName::of(&table.source));
         state.copied_as_of = Some(fill.snapshot);
-        state.is_lossy = doubts.iter().any(|doubt| Name::of(&table.target).is_affected_by(doubt));
+        state.is_lossy =
+            doubts.iter().any(|doubt| QualifiedName::of(&table.target).is_affected_by(doubt));
     }
     access.context.tables.save()?;
     for doubt in doubts {

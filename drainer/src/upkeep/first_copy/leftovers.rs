@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::Session;
 use binlog_snapshot::Fill;
 
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::upkeep::access::Access;
 use crate::upkeep::journal::Journal;
@@ -15,7 +15,7 @@ use crate::upkeep::journal::first::{Claim, Content, Finished, FirstCopy};
 struct Written {
     rows_by_part: BTreeMap<i64, u64>,
     /// By the name in the destination.
-    finished: BTreeMap<Name, Finished>,
+    finished: BTreeMap<QualifiedName, Finished>,
 }
 
 impl Written {
@@ -25,7 +25,7 @@ impl Written {
         for table in Fill::finished_tables(session, schema, as_of).await? {
             let state =
                 Finished { as_of, rows: table.rows, warning: table.warning, catch_up: None };
-            finished.insert(Name::new(&table.database, &table.table), state);
+            finished.insert(QualifiedName::new(&table.database, &table.table), state);
         }
         Ok(Written { rows_by_part: Fill::written_rows(session, schema, as_of).await?, finished })
     }
@@ -83,7 +83,10 @@ pub(super) async fn take_stock(
 }
 
 /// Counts the rows of a table in the destination. `None`: there is no such table.
-pub(super) async fn count(session: &mut Session, table: &Name) -> Result<Option<u64>, Failure> {
+pub(super) async fn count(
+    session: &mut Session,
+    table: &QualifiedName,
+) -> Result<Option<u64>, Failure> {
     if !session.has_table(&table.database, &table.table).await? {
         return Ok(None);
     }

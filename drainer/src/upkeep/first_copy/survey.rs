@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Session;
 use binlog_snapshot::Fill;
 
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, stores_rows};
 use crate::upkeep::access::Access;
@@ -32,11 +32,11 @@ impl<'a> Survey<'a> {
         let mut survey = Survey::default();
         let mut filled = Vec::new();
         for object in schema.objects.values() {
-            let table = Name::of(object);
+            let table = QualifiedName::of(object);
             if kept.contains(&table) {
                 continue;
             }
-            let target = Name::of(&access.context.settings.routes.pair(object)?.target);
+            let target = QualifiedName::of(&access.context.settings.routes.pair(object)?.target);
             let verb = if !session.has_table(&target.database, &target.table).await? {
                 survey.missing.push(object);
                 drop_verb(&session, object.table.kind)
@@ -102,7 +102,7 @@ pub(super) async fn expect_unchanged(
     let fills_all = !copy.undo.is_empty();
     let mut session = access.session().await?;
     for table in schema.tables() {
-        let name = Name::of(table);
+        let name = QualifiedName::of(table);
         if gets_rows(access, table) != (fills_all || filled.contains(&name)) {
             return Err(Failure::Outdated(format!("the event rules for {name} have changed")));
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
 use binlog_snapshot::{Fill, Swap, SwapError, SwapReport, SwapSession};
 use binlog_types::{Backoff, Doubt, DoubtCause};
@@ -9,7 +10,6 @@ use tokio::time::sleep;
 
 use super::entry::{Stage, TableCopy};
 use crate::context::Context;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::CompareOrder;
 use crate::upkeep::catch_up;
@@ -50,7 +50,7 @@ pub(super) async fn run(
 async fn finish_swap(
     context: &Context,
     destination: &Destination,
-    name: &Name,
+    name: &QualifiedName,
     swap: &Swap,
 ) -> Result<SwapReport, Failure> {
     let mut session = SwapSession::open(destination).await?;
@@ -82,7 +82,7 @@ async fn publish(context: &Context, copy: &TableCopy, report: &SwapReport) -> Re
     context.tables.with(&copy.table, |state| state.notes.clone_from(&report.notes));
     if !report.problems.is_empty() {
         let doubts = context.doubts.get().cloned().unwrap_or_default();
-        let Name { database, table } = &copy.target;
+        let QualifiedName { database, table } = &copy.target;
         let reason = format!("its copy lacks a key or a trigger: {}", report.problems.join("; "));
         let since = context.applied_through();
         doubts.add(Doubt::new((database, table), since, DoubtCause::Other, reason));
@@ -99,7 +99,7 @@ async fn drop_tables(
 ) -> Result<(), Failure> {
     let own_schema = &context.settings.checkpoint_schema;
     let mut session = Session::open(destination).await?;
-    let Name { database, table } = copy.temporary_name();
+    let QualifiedName { database, table } = copy.temporary_name();
     if session.has_table(&database, &table).await? {
         let table = session.quoted_table_name(&database, &table);
         session.execute_with_retry(&format!("DROP TABLE IF EXISTS {table}")).await?;

@@ -1,10 +1,10 @@
 //! The journal's entry for a new copy of one table.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Blueprint, Swap};
 use binlog_types::{CommitTs, Doubt};
 use serde::{Deserialize, Serialize};
 
-use crate::selection::table_name::Name;
 use crate::table_states::CopyOrder;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,9 +14,9 @@ pub(crate) struct TableCopy {
     pub(crate) id: CommitTs,
     pub(crate) snapshot: CommitTs,
     /// The table's name in the source.
-    pub(crate) table: Name,
+    pub(crate) table: QualifiedName,
     /// The table's name in the destination.
-    pub(crate) target: Name,
+    pub(crate) target: QualifiedName,
     pub(crate) order: CopyOrder,
     pub(crate) stage: Stage,
     #[serde(default)]
@@ -54,8 +54,8 @@ pub(crate) enum Stage {
 impl TableCopy {
     /// Returns the name of the copy until the swap. The name contains the id, so that a late
     /// statement of a killed run cannot write to a newer copy.
-    pub(crate) fn temporary_name(&self) -> Name {
-        Name::new(&self.target.database, &format!("_binlog_copy_{}", self.id))
+    pub(crate) fn temporary_name(&self) -> QualifiedName {
+        QualifiedName::new(&self.target.database, &format!("_binlog_copy_{}", self.id))
     }
 
     pub(crate) fn at_stage(&self, stage: Stage) -> Self {

@@ -1,9 +1,8 @@
 //! The journal's entry for the first copy.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
-
-use crate::selection::table_name::Name;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct FirstCopy {
@@ -24,9 +23,9 @@ pub(crate) struct FirstCopy {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Claim {
     /// Its name in the source.
-    pub(crate) table: Name,
+    pub(crate) table: QualifiedName,
     /// Its name in the destination.
-    pub(crate) target: Name,
+    pub(crate) target: QualifiedName,
     /// The statement that drops it, or empties it if it is the user's.
     pub(crate) undo: String,
     pub(crate) content: Content,

@@ -1,10 +1,10 @@
 //! The journal's record of which tables the destination gets, and under which names.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{FilterLists, TableFilter};
 use serde::{Deserialize, Serialize};
 
 use crate::selection::routes::Routes;
-use crate::selection::table_name::Name;
 use crate::settings::checked::Settings;
 
 /// The filter and the routes that the destination's tables follow.
@@ -14,7 +14,7 @@ pub(crate) struct Selection {
     tables: Vec<(String, String)>,
     ignored_databases: Vec<String>,
     ignored_tables: Vec<(String, String)>,
-    routes: Vec<(Name, Name)>,
+    routes: Vec<(QualifiedName, QualifiedName)>,
 }
 
 impl Selection {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use binlog_catalog::Value;
+use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Repair, RepairedRows, SavedRows, Side, TablePair};
 use binlog_types::CommitTs;
 use tokio::time::{Instant, timeout};
 
 use super::setback::Setback;
 use crate::pause::{Pause, PauseOutcome};
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::upkeep::access::Access;
 use crate::upkeep::position::{self, ExactPause};
@@ -34,7 +34,7 @@ pub(super) struct SavedTable {
 
 pub(super) struct Attempt<'a> {
     pub(super) access: &'a Access,
-    pub(super) name: &'a Name,
+    pub(super) name: &'a QualifiedName,
     pub(super) table: &'a TablePair,
     pub(super) defined_at: CommitTs,
     pub(super) keys: &'a [Vec<Value>],
@@ -115,7 +115,8 @@ impl Attempt<'_> {
         }
         if table.is_none() && repair.replaces_rows() {
             let created_at = Instant::now();
-            let name = saved::rows_name(&Name::of(&self.table.target), self.access.now().await?);
+            let name =
+                saved::rows_name(&QualifiedName::of(&self.table.target), self.access.now().await?);
             let schema = &self.access.context.settings.checkpoint_schema;
             let rows = repair.create_saved_rows(schema, &name).await?;
             tracing::info!(table = %self.name, saved_in = %rows.quoted_name(), "saving old rows");
@@ -155,7 +156,7 @@ impl Attempt<'_> {
 struct Commit {
     repair: Repair,
     pause: Pause,
-    table: Name,
+    table: QualifiedName,
     rows: RepairedRows,
     saved_in: Option<String>,
 }

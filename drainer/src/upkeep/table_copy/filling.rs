@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::is_being_imported;
 use binlog_snapshot::{
     Blueprint, Fill, SnapshotReader, SourceDefinitions, SwapPlanner, SwapSession,
@@ -10,7 +11,6 @@ use binlog_types::{ByteSize, CommitTs, DoubtCause, Ts};
 
 use super::attempts::{Attempts, Reached};
 use super::job::Job;
-use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::table_states::CopyOrder;
@@ -27,7 +27,7 @@ const LOOKS_BACK: [u64; 4] = [1, 200, 2000, 60_000];
 /// Takes the copy to the stage [`Stage::CatchingUp`]. The caller holds TiKV's GC.
 pub(super) async fn run(job: &mut Job<'_>, attempts: &mut Attempts) -> Result<(), Failure> {
     job.show(PREPARING)?;
-    let Name { database, table } = &job.copy.table;
+    let QualifiedName { database, table } = &job.copy.table;
     let mut reader = job.access.reader_at(job.copy.snapshot).await?;
     let size = reader.table_size(database, table).await?;
     let resumed = job.copy.stage == Stage::Filling;
@@ -90,7 +90,7 @@ async fn source_definitions(
     reader: &mut SnapshotReader,
 ) -> Result<SourceDefinitions, Failure> {
     use DoubtCause::{Definition, RenamedIntoFilter, SetAside};
-    let Name { database, table } = &job.copy.table;
+    let QualifiedName { database, table } = &job.copy.table;
     let mut doubts = job.access.doubts.about(&job.copy.target.database, &job.copy.target.table);
     doubts.retain(|doubt| matches!(doubt.cause, Definition | RenamedIntoFilter | SetAside));
     let mut earlier = Vec::new();
@@ -105,7 +105,7 @@ async fn source_definitions(
 }
 
 async fn definitions_before(job: &Job<'_>, moment: CommitTs) -> Result<Vec<String>, Failure> {
-    let Name { database, table } = &job.copy.table;
+    let QualifiedName { database, table } = &job.copy.table;
     let mut reader = job.access.reader().await?;
     let mut texts = Vec::new();
     for millis in LOOKS_BACK {

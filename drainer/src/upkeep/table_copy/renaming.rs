@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{DbKind, Destination};
 use binlog_snapshot::{SwapError, SwapOutcome, SwapSession};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use tokio::time::sleep;
 
 use crate::context::Context;
-use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::table_states::CopyOrder;
 use crate::upkeep::journal::{Journal, Stage, TableCopy};
@@ -83,7 +83,7 @@ async fn replace_doubts(
     new_doubts: &[Doubt],
 ) -> Result<(), Failure> {
     let doubts = context.doubts.get().cloned().unwrap_or_default();
-    let Name { database, table } = &copy.target;
+    let QualifiedName { database, table } = &copy.target;
     // An import may still be running. Only a later comparison ends its doubt.
     let is_resolved = |doubt: &Doubt| {
         copy.order == CopyOrder::Operator
