@@ -23,7 +23,9 @@ use crate::mysql_clients::Clients;
 use crate::pause::PauseRequest;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
+use crate::source::SourceOptions;
 use crate::table_states::TableStates;
+use crate::upkeep::context::FirstCopyStatus;
 
 /// Once the destination has been busy for this long, the status names it as the bottleneck.
 const BUSY_AFTER: Duration = Duration::from_secs(3);
@@ -60,16 +62,14 @@ pub(crate) struct Context {
     pub(crate) doubts: OnceLock<Doubts>,
     /// The pumps that the stream reads.
     pub(crate) members: Mutex<Vec<Member>>,
-    pub(crate) tables: TableStates,
+    pub(crate) tables: Arc<TableStates>,
     /// A doubt for each import seen in this run whose tables are unknown.
     pub(crate) imports: Mutex<Vec<Doubt>>,
     /// The durable end of MySQL's binlog files, if they are the destination.
     pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
-    pub(crate) mysql_clients: Clients,
+    pub(crate) mysql_clients: Arc<Clients>,
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
-    /// The snapshot of the first copy, from its last row until it has cleaned up.
-    pub(crate) first_copy: watch::Sender<Option<CommitTs>>,
-    pub(crate) first_copy_progress: Mutex<FirstCopyProgress>,
+    pub(crate) first_copy: Arc<FirstCopyStatus>,
     /// The positions after which running copies need the binlogs.
     pub(crate) kept_binlogs: Leases,
     /// The last saved checkpoint. 0: none yet.
@@ -114,14 +114,13 @@ impl Context {
             settings.event_filter.ignored_commits.iter().copied().chain(saved_skips),
         );
         let context = Context {
-            tables: TableStates::new(&settings.data_dir),
+            tables: Arc::new(TableStates::new(&settings.data_dir)),
             members: Mutex::default(),
             imports: Mutex::default(),
             binlog_tail: watch::Sender::default(),
-            mysql_clients: Clients::new(Arc::clone(&clock)),
+            mysql_clients: Arc::new(Clients::new(Arc::clone(&clock))),
             pauses,
-            first_copy: watch::Sender::default(),
-            first_copy_progress: Mutex::default(),
+            first_copy: Arc::default(),
             kept_binlogs: Leases::default(),
             settings,
             cluster,
@@ -162,9 +161,7 @@ impl Context {
 
     /// The progress of the first copy, until its snapshot is the checkpoint and it has cleaned up.
     pub(crate) fn running_first_copy(&self) -> Option<FirstCopyProgress> {
-        let is_unsaved = self.settings.copies_first() && self.checkpoint() == CommitTs::ZERO;
-        let is_running = is_unsaved || self.first_copy.borrow().is_some();
-        is_running.then(|| *self.first_copy_progress.lock())
+        self.first_copy.running(self.settings.copies_first(), self.checkpoint())
     }
 
     /// Pumps must keep the binlogs above this position, and must not go offline with them.
@@ -343,5 +340,17 @@ impl Context {
     /// registry.
     pub(crate) fn approximate_now(&self) -> Ts {
         Ts::compose(self.clock.unix_millis(), 0)
+    }
+
+    /// How to read snapshots of TiDB. `None`: there is no `-source`.
+    pub(crate) fn source_options(&self) -> Option<SourceOptions> {
+        Some(SourceOptions {
+            server: self.settings.source.as_ref()?.server.clone(),
+            pd: self.cluster.pd.clone()?,
+            registry: self.cluster.registry.clone(),
+            node: self.node.id().clone(),
+            table_filter: self.settings.event_filter.table_filter.clone(),
+            checkpoint_schema: self.settings.checkpoint_schema.clone(),
+        })
     }
 }

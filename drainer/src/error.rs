@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use binlog_types::{CommitTs, utc};
 
 use crate::relay::error::RelayError;
+use crate::selection::routes::RouteError;
+use crate::source::failure::Failure;
 
 /// An error that stops the drainer, or keeps it from starting.
 #[derive(Debug, thiserror::Error)]
@@ -158,6 +160,21 @@ impl Error {
     ) -> impl FnOnce(std::io::Error) -> Error {
         let path = path.to_owned();
         move |source| Error::File { action, path, source }
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Error::Upkeep {
+            is_transient: matches!(failure, Failure::Transient(_)),
+            why: failure.to_string(),
+        }
+    }
+}
+
+impl From<RouteError> for Error {
+    fn from(error: RouteError) -> Self {
+        Error::Config(error.to_string())
     }
 }
 

@@ -32,6 +32,7 @@ mod leases;
 mod membership;
 mod metrics;
 mod mysql_clients;
+mod mysql_port;
 mod mysql_server;
 mod open_text;
 mod pause;
@@ -46,13 +47,14 @@ mod settings;
 mod source;
 mod table_states;
 mod upkeep;
+mod upkeep_context;
 
 pub use error::Error;
 pub use process::main;
 pub use relay::RelayError;
 pub use run::{Drainer, run};
+pub use selection::config::{FilterRule, MigrateRule, Route, SourceName};
 pub use settings::config::{
-    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, Route, SourceConfig,
-    SourceName, Syncer, TableName,
+    CheckpointConfig, Config, Destination, Relay, SourceConfig, Syncer, TableName,
 };
 pub use settings::help::PROGRAM;

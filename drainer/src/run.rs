@@ -17,19 +17,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, SOURCE_TIMEOUT};
 use crate::context::{Context, Requests};
-use crate::membership::action_log;
-use crate::membership::pump_discovery;
-use crate::membership::registrar;
+use crate::membership::{action_log, pump_discovery, registrar};
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::replication::apply::Applier;
 use crate::replication::opening::{OpenSink, open_sink};
 use crate::replication::{fetch, halt};
-use crate::serving::listener;
-use crate::serving::report;
+use crate::serving::{listener, report};
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
-use crate::{Config, Error, mysql_server, relay, upkeep};
+use crate::{Config, Error, mysql_port, relay, upkeep_context};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget
 /// limits them, too.
@@ -174,10 +171,10 @@ impl Drainer {
         context.reader_state.start_trimming(context.approximate_now().into())?;
         let context = Arc::new(context);
         let mysql_server =
-            match context.settings.binlog.as_ref().and_then(|binlog| binlog.addr.as_ref()) {
-                Some(addr) => {
-                    let (listener, _) = listen(addr).await?;
-                    let server = Box::pin(mysql_server::open(&context)).await?;
+            match context.settings.binlog.as_ref().and_then(|binlog| binlog.port.as_ref()) {
+                Some(port) => {
+                    let (listener, _) = listen(&port.addr).await?;
+                    let server = Box::pin(mysql_port::open(&context, port)).await?;
                     Some((listener, server))
                 }
                 None => None,
@@ -208,7 +205,10 @@ impl Drainer {
         );
         if let Some((listener, server)) = mysql_server {
             tokio::spawn(
-                context.stop.clone().run_until_cancelled_owned(mysql_server::run(server, listener)),
+                context
+                    .stop
+                    .clone()
+                    .run_until_cancelled_owned(crate::mysql_server::run(server, listener)),
             );
         }
         let listener = listener::Listener { listener, handshake };
@@ -268,7 +268,7 @@ impl Drainer {
             )),
             applying: tokio::spawn(halt::after(Arc::clone(&context), applying, stream_halt)),
             upkeep: match upkeep {
-                Some(upkeep) => tokio::spawn(upkeep.run()),
+                Some(upkeep) => tokio::spawn(async { Ok(upkeep.run().await?) }),
                 None => tokio::spawn(std::future::pending()),
             },
             heartbeat: tokio::spawn(registrar::heartbeat(Arc::clone(&context))),
@@ -401,7 +401,7 @@ impl Drainer {
         let finish =
             self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
         // If PD does not answer, the hold expires by itself.
-        let release = timeout(CLOSE_TIMEOUT, Box::pin(upkeep::release_gc(&self.context)));
+        let release = timeout(CLOSE_TIMEOUT, Box::pin(upkeep_context::release_gc(&self.context)));
         let (finished, _) = tokio::join!(timeout(CLOSE_TIMEOUT, finish), release);
         if finished.is_err() {
             tracing::error!(

@@ -48,7 +48,7 @@ pub(super) fn list(server: &Server) -> SqlResult<Relation> {
     let row = |file: u64| {
         let name = file_name(file);
         // The retention may just have deleted the file.
-        let size = server.dir.join(&name).metadata().ok()?.len();
+        let size = server.context.files.dir.join(&name).metadata().ok()?.len();
         let size = if file == end.file { end.offset } else { size };
         Some(vec![name.into(), size.into(), "No".into()])
     };
@@ -58,15 +58,16 @@ pub(super) fn list(server: &Server) -> SqlResult<Relation> {
             number_column("File_size", tp::LONGLONG, 21),
             text_column("Encrypted", 3),
         ],
-        rows: files(&server.dir, end)?.into_iter().filter_map(row).collect(),
+        rows: files(&server.context.files.dir, end)?.into_iter().filter_map(row).collect(),
     })
 }
 
 /// The GTIDs of the deleted files.
 pub(super) fn purged_gtids(server: &Server) -> SqlResult<GtidSet> {
     let end = visible_end(server);
-    let oldest = files(&server.dir, end)?.first().copied().unwrap_or(end.file);
-    let (_, start) = FileReader::at_first_group(&server.dir, oldest, end).map_err(unreadable)?;
+    let oldest = files(&server.context.files.dir, end)?.first().copied().unwrap_or(end.file);
+    let (_, start) =
+        FileReader::at_first_group(&server.context.files.dir, oldest, end).map_err(unreadable)?;
     Ok(start.gtids)
 }
 
@@ -81,10 +82,11 @@ pub(super) async fn events(
 ) -> Result<(), CommandError> {
     let end = visible_end(server);
     let is_wanted = |number: &u64| file.is_none_or(|name| name == file_name(*number));
-    let file = files(&server.dir, end)?.into_iter().find(is_wanted);
+    let file = files(&server.context.files.dir, end)?.into_iter().find(is_wanted);
     let file = file.ok_or_else(|| unreadable("Could not find target log"))?;
     let mut listing = Listing {
-        reader: FileReader::open(&server.dir, Position::start_of(file), end).map_err(unreadable)?,
+        reader: FileReader::open(&server.context.files.dir, Position::start_of(file), end)
+            .map_err(unreadable)?,
         from: from.unwrap_or(0),
         to_skip: skip,
         to_list: count.unwrap_or(u64::MAX),

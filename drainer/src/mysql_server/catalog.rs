@@ -14,7 +14,7 @@ use binlog_sink::mysql_binlog::Definitions;
 use binlog_types::{TableId, Ts};
 use serde::Deserialize;
 
-use crate::context::Context;
+use crate::mysql_server::context::Context;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema as SourceSchema;
 
@@ -28,8 +28,8 @@ pub(super) struct Catalog {
 
 impl Catalog {
     pub(super) fn new(context: &Context, source: &SourceSchema) -> Result<Self, Failure> {
-        let routes = &context.settings.routes;
-        let definer = BinlogDefiner(Definitions::new(context.cluster.compares_bytes));
+        let routes = &context.files.routes;
+        let definer = BinlogDefiner(Definitions::new(context.files.compares_bytes));
         let mut schema = Schema::new(Arc::new(definer.clone()));
         for database in &source.databases {
             let name = routes.target(&QualifiedName::new(&database.name, "")).database;
@@ -41,7 +41,7 @@ impl Catalog {
         let mut sources = HashMap::new();
         for table in source.objects.values().filter(|object| object.table.kind == TableKind::Table)
         {
-            let pair = routes.pair(&context.settings.virtual_columns().apply(table))?;
+            let pair = routes.pair(&context.files.virtual_columns.apply(table))?;
             schema.add_table(&pair.target);
             sources.insert(table.table.id, pair.source);
         }

@@ -7,7 +7,7 @@ use binlog_sink::mysql_binlog::{Numbering, saved_numbering};
 use binlog_types::TlsConfig;
 use rcgen::{CertificateParams, DnType, KeyPair};
 
-use crate::error::Error;
+use crate::source::failure::Failure;
 
 const CERTIFICATE_FILE: &str = "mysql-cert.pem";
 const KEY_FILE: &str = "mysql-key.pem";
@@ -20,13 +20,13 @@ pub(super) fn is_offered_by_default(data_dir: &Path, binlog_dir: &Path) -> bool 
 }
 
 /// Uses the certificate in `dir`, and makes one if there is none.
-pub(super) fn open(dir: &Path) -> Result<Handshake, Error> {
+pub(super) fn open(dir: &Path) -> Result<Handshake, Failure> {
     let certificate = dir.join(CERTIFICATE_FILE);
     let key = dir.join(KEY_FILE);
     let name = certificate.display().to_string();
     if !certificate.exists() {
         create(&certificate, &key)
-            .map_err(|why| Error::Config(format!("cannot make {name}: {why}")))?;
+            .map_err(|why| Failure::Permanent(format!("cannot make {name}: {why}")))?;
         tracing::info!(certificate = name, "made a self-signed certificate for the MySQL port");
     }
     let files = TlsConfig {
@@ -36,7 +36,7 @@ pub(super) fn open(dir: &Path) -> Result<Handshake, Error> {
         cert_allowed_cn: Vec::new(),
     };
     Handshake::new(&files)
-        .map_err(|why| Error::Config(format!("{why}. Delete {name} to get a new certificate")))
+        .map_err(|why| Failure::Permanent(format!("{why}. Delete {name} to get a new certificate")))
 }
 
 fn create(certificate_file: &Path, key_file: &Path) -> Result<(), Box<dyn std::error::Error>> {

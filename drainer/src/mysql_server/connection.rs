@@ -95,7 +95,7 @@ impl<'a> Connection<'a> {
 
     fn refuse(&mut self, error: CommandError) -> io::Result<()> {
         let error = error.for_client()?;
-        self.server.context.mysql_clients.note_refusal(self.client, &error);
+        self.server.context.clients.note_refusal(self.client, &error);
         self.session.note_error(error.code, &error.message);
         let charset = self.results_charset().for_names();
         self.wire.out.error(&error, charset);
@@ -174,7 +174,7 @@ impl<'a> Connection<'a> {
     }
 
     fn begin_statement(&self, shown_text: String) {
-        self.server.context.mysql_clients.count_statement();
+        self.server.context.clients.count_statement();
         self.client.begin(Activity::Query(shown_text));
     }
 

@@ -258,9 +258,9 @@ pub(super) async fn run(
     if let Some(history) = &mut request.history {
         history.own_uuid = uuid.as_ref().and_then(|uuid| uuid.parse().ok());
     }
-    server.context.mysql_clients.begin_dump(client, request.server_id, uuid.as_deref());
+    server.context.clients.begin_dump(client, request.server_id, uuid.as_deref());
     let mut dump = Dump {
-        dir: server.dir.clone(),
+        dir: server.context.files.dir.clone(),
         request,
         reader: None,
         is_skipping: false,
@@ -271,7 +271,7 @@ pub(super) async fn run(
     let mut heartbeat_at = Instant::now() + heartbeat.unwrap_or_default();
     loop {
         let limit = served.borrow().end.position;
-        let mut tail = server.context.binlog_tail.borrow().clone();
+        let mut tail = server.context.files.tail.borrow().clone();
         let end = tail.end.position;
         let server_id = tail.server_id;
         let halt = tail.halt.take();

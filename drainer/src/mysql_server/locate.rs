@@ -1,19 +1,14 @@
 //! Converts between a commit_ts, a GTID and a position.
 
-use binlog_formats::mysql_binlog::{Gtid, Point, Position, find_last};
-use binlog_types::CommitTs;
+use std::path::Path;
 
-use crate::context::Context;
-use crate::settings::destination::Output;
+use binlog_formats::mysql_binlog::{Gtid, Point, Position, find_last};
+use binlog_sink::mysql_binlog::Tail;
+use binlog_types::CommitTs;
 
 /// Finds the last group at or before `place`, which is a commit_ts, a GTID or `FILE:POSITION`.
 /// Returns the end of that group in all three forms. May read one whole file.
-pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value, String> {
-    let (Output::Files(files), Some(_)) = (&context.settings.destination, &context.settings.binlog)
-    else {
-        return Err("this needs a drainer with -dest-db-type mysql-binlog".to_owned());
-    };
-    let tail = context.binlog_tail.borrow().clone();
+pub(crate) fn locate(dir: &Path, tail: &Tail, place: &str) -> Result<serde_json::Value, String> {
     let check_written = |is_written: bool| {
         if is_written {
             return Ok(());
@@ -24,7 +19,7 @@ pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value
         ))
     };
     let find = |is_at_or_before: &dyn Fn(&Point) -> bool| {
-        find_last(&files.dir, tail.end.position, is_at_or_before).map_err(|error| error.to_string())
+        find_last(dir, tail.end.position, is_at_or_before).map_err(|error| error.to_string())
     };
     let found = if let Ok(commit_ts) = place.parse().map(CommitTs::new) {
         check_written(tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= commit_ts))?;

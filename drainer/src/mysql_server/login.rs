@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use super::wire::{CommandError, Fields, Wire, malformed, status};
 use crate::mysql_clients::OLD_CLIENT_ADVICE;
-use crate::settings::mysql_binlog::BinlogSettings;
+use crate::mysql_server::context::PortSettings;
 
 const SHA2: &str = "caching_sha2_password";
 const NATIVE: &str = "mysql_native_password";
@@ -143,7 +143,7 @@ impl Greeted {
     /// Authenticates the client. The caller sends the final OK packet, or the error.
     pub(super) async fn log_in(
         &mut self,
-        account: &BinlogSettings,
+        account: &PortSettings,
         tls: &Tls,
     ) -> Result<Login, CommandError> {
         let packet = self.wire.exchange(MAX_PACKET_BYTES).await?;
@@ -171,7 +171,7 @@ impl Login {
         &mut self,
         wire: &mut Wire,
         mut fields: Fields<'_>,
-        account: &BinlogSettings,
+        account: &PortSettings,
     ) -> Result<(), CommandError> {
         let response = Response {
             flags: self.flags,
@@ -191,7 +191,7 @@ async fn authenticate(
     wire: &mut Wire,
     response: Response<'_>,
     salt: Salt,
-    account: &BinlogSettings,
+    account: &PortSettings,
 ) -> Result<Login, CommandError> {
     let plugin = if response.plugin == SHA2.as_bytes() { SHA2 } else { NATIVE };
     let mut given = response.scramble.to_vec();

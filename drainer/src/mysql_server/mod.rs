@@ -16,6 +16,7 @@ mod binary_values;
 mod catalog;
 mod certificate;
 mod connection;
+pub(crate) mod context;
 mod cursor;
 mod dump;
 #[cfg(test)]
@@ -51,10 +52,9 @@ pub(crate) use self::locate::locate;
 use self::login::Tls;
 use self::server::Server;
 use self::wire::{CommandError, Wire};
-use crate::context::Context;
-use crate::error::{Error, refuse};
 use crate::mysql_clients::Client;
-use crate::settings::destination::Output;
+use crate::mysql_server::context::Context;
+use crate::mysql_server::context::PortSettings;
 use crate::source::Source;
 use crate::source::failure::Failure;
 
@@ -71,20 +71,19 @@ pub(crate) struct Port {
 }
 
 /// Creates the server's shared state. Checks the TLS files and the source.
-pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Port>, Error> {
-    let (Output::Files(files), Some(settings)) =
-        (&context.settings.destination, context.settings.binlog.clone())
-    else {
-        return refuse("-mysql-addr needs -dest-db-type mysql-binlog");
-    };
-    let source = Source::of(context);
-    let configured = Handshake::new(&settings.tls)?;
+pub(crate) async fn open(
+    context: Context,
+    settings: PortSettings,
+    source: Option<Source>,
+) -> Result<Arc<Port>, Failure> {
+    let configured =
+        Handshake::new(&settings.tls).map_err(|error| Failure::Permanent(error.to_string()))?;
     let tls = if settings.tls.is_on() {
         Tls::Required(configured)
     } else if settings.offers_own_certificate.unwrap_or_else(|| {
-        certificate::is_offered_by_default(&context.settings.data_dir, &files.dir)
+        certificate::is_offered_by_default(&context.data_dir, &context.files.dir)
     }) {
-        Tls::Offered(certificate::open(&context.settings.data_dir)?)
+        Tls::Offered(certificate::open(&context.data_dir)?)
     } else {
         Tls::Off
     };
@@ -96,7 +95,7 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Port>, Error> {
             reader => reader?.close().await,
         }
     }
-    let server = Server::new(Arc::clone(context), settings, files.dir.clone(), source);
+    let server = Server::new(Arc::new(context), settings, source);
     Ok(Arc::new(Port { server: Arc::new(server), tls }))
 }
 
@@ -142,7 +141,7 @@ async fn serve(
     evicted: oneshot::Receiver<()>,
 ) -> io::Result<()> {
     let Port { server, tls } = port;
-    let clients = &server.context.mysql_clients;
+    let clients = &server.context.clients;
     stream.set_nodelay(true)?;
     let duplicate = || stream.as_fd().try_clone_to_owned().map(std::net::TcpStream::from);
     // Otherwise a host that has vanished keeps its place for as long as nothing is sent to it.

@@ -38,8 +38,8 @@ pub(super) fn process_list(server: &Server, is_full: bool) -> Relation {
         Column::new("Info", info_type),
     ];
     let context = &server.context;
-    let end = context.binlog_tail.borrow().end.position;
-    let rows = context.mysql_clients.connected().into_iter().map(|client| {
+    let end = context.files.tail.borrow().end.position;
+    let rows = context.clients.connected().into_iter().map(|client| {
         let facts = client.facts();
         let report = client.report(end);
         let command = match facts.activity {
@@ -100,9 +100,9 @@ pub(super) fn replicas(server: &Server, has_old_names: bool) -> Relation {
             Column::new("Last_Refusal", text(1024)),
         ]);
     }
-    let end = server.context.binlog_tail.borrow().end.position;
-    let source_id = server.context.binlog_tail.borrow().server_id;
-    let rows = server.context.mysql_clients.connected().into_iter().filter_map(|client| {
+    let end = server.context.files.tail.borrow().end.position;
+    let source_id = server.context.files.tail.borrow().server_id;
+    let rows = server.context.clients.connected().into_iter().filter_map(|client| {
         let facts = client.facts();
         let replica = facts.replica.filter(|_| matches!(facts.activity, Activity::Dump { .. }));
         let Registration { server_id, host, port } = facts.registration.or_else(|| {
@@ -137,7 +137,7 @@ pub(super) fn parse_registration(mut fields: Fields<'_>) -> Result<Registration,
 
 /// Answers KILL. All connections have the same account, so each may end any other.
 pub(super) fn kill(server: &Server, id: u64, only_query: bool) -> Result<(), SqlError> {
-    let clients = server.context.mysql_clients.connected();
+    let clients = server.context.clients.connected();
     let client = clients.iter().find(|client| u64::from(client.id) == id);
     let client = client.ok_or_else(|| SqlError::new(1094, format!("Unknown thread id: {id}")))?;
     client.kill(only_query);
@@ -146,7 +146,7 @@ pub(super) fn kill(server: &Server, id: u64, only_query: bool) -> Result<(), Sql
 
 /// Answers COM_STATISTICS. The port has neither a slow log nor a cache of open tables.
 pub(super) fn statistics(server: &Server) -> String {
-    let clients = &server.context.mysql_clients;
+    let clients = &server.context.clients;
     let uptime = clients.uptime().as_secs();
     let threads = clients.connected().len();
     let questions = clients.statements();

@@ -1,6 +1,5 @@
 //! The state that all sessions share, and the making of moments.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +14,7 @@ use super::moments::moment::Moment;
 use super::moments::positions::Positions;
 use super::moments::read_lock::ReadLock;
 use super::unsent_results::UnsentResults;
-use crate::context::Context;
-use crate::settings::mysql_binlog::BinlogSettings;
+use crate::mysql_server::context::{Context, PortSettings};
 use crate::source::Source;
 use crate::source::failure::Failure;
 
@@ -27,8 +25,8 @@ const PD_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Server {
     pub(super) context: Arc<Context>,
-    pub(super) settings: BinlogSettings,
-    pub(super) dir: PathBuf,
+    pub(super) settings: PortSettings,
+
     pub(super) source: Option<Source>,
     /// For the statements that need no table of the source.
     pub(super) system_catalog: Arc<Catalog>,
@@ -42,20 +40,19 @@ pub(crate) struct Server {
 impl Server {
     pub(super) fn new(
         context: Arc<Context>,
-        settings: BinlogSettings,
-        dir: PathBuf,
+        settings: PortSettings,
+
         source: Option<Source>,
     ) -> Self {
         Server {
             system_catalog: Arc::default(),
-            positions: Positions::new(Arc::clone(&context), dir.clone()),
-            read_lock: ReadLock::new(context.binlog_tail.subscribe()),
+            positions: Positions::new(Arc::clone(&context)),
+            read_lock: ReadLock::new(context.files.tail.subscribe()),
             evaluations: Arc::new(Semaphore::new(MAX_EVALUATIONS)),
             unsent_results: UnsentResults::new(MAX_UNSENT_MIB),
             last_catalog: Mutex::default(),
             context,
             settings,
-            dir,
             source,
         }
     }
@@ -83,13 +80,13 @@ impl Server {
 
     /// Why the binlog has ended, if it stands before a doubt or a gap.
     pub(super) fn halt(&self) -> Option<String> {
-        self.context.binlog_tail.borrow().halt.clone()
+        self.context.files.tail.borrow().halt.clone()
     }
 
     /// Returns a moment that has all commits so far. Needs PD, but not TiDB.
     pub(super) async fn present(&self) -> Result<Arc<Moment>, Failure> {
-        let earlier_point = self.context.binlog_tail.borrow().end.clone();
-        let now = timeout(PD_TIMEOUT, Box::pin(self.context.cluster.oracle.now())).await;
+        let earlier_point = self.context.files.tail.borrow().end.clone();
+        let now = timeout(PD_TIMEOUT, Box::pin(self.context.oracle.now())).await;
         let now = now.map_err(|_| Failure::Transient("PD does not tell the time".to_owned()))??;
         Ok(Arc::new(Moment::new(now.into(), earlier_point, self.new_deadline())))
     }
@@ -124,7 +121,7 @@ impl Server {
 
     /// Returns the last moment that the files have. `reason` says why the present is of no use.
     pub(super) fn end_of_files(&self, reason: String) -> Result<Arc<Moment>, Failure> {
-        let Some(point) = self.context.binlog_tail.borrow().moment.clone() else {
+        let Some(point) = self.context.files.tail.borrow().moment.clone() else {
             return Err(Failure::Transient(reason));
         };
         let at = point.commit_ts;

@@ -79,7 +79,7 @@ impl<'a> Tidb<'a> {
         let unique = self.server.context.clock.monotonic().as_nanos();
         Ok(WatchedQuery {
             tag: format!("/* drainer client {}, {}-{unique} */", self.client_id, moment.at),
-            server: Some(self.server.source()?.settings.server.clone()),
+            server: Some(self.server.source()?.server().clone()),
         })
     }
 }

@@ -18,7 +18,7 @@ use crate::context::{Context, NewMembers};
 use crate::reader_state::ReaderStateFile;
 use crate::replication::halt;
 use crate::settings::destination::Output;
-use crate::settings::source::SourceSettings;
+use crate::upkeep::settings::SourceSettings;
 
 /// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying
 /// task that there are no more batches. An error that halts MySQL's binlog goes to `halts`,
@@ -223,7 +223,7 @@ async fn start_position(
 }
 
 async fn wait_for_first_copy(context: &Context) -> Result<CommitTs, Error> {
-    let mut copy = context.first_copy.subscribe();
+    let mut copy = context.first_copy.snapshot.subscribe();
     let snapshot = copy.wait_for(Option::is_some).await;
     snapshot.ok().and_then(|snapshot| *snapshot).ok_or(Error::TaskPanicked("upkeep"))
 }

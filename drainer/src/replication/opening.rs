@@ -14,7 +14,8 @@ use crate::relay::{self, Blocking, run_blocking};
 use crate::replication::first_start;
 use crate::settings::destination::Output;
 use crate::settings::kafka;
-use crate::upkeep::{self, Upkeep};
+use crate::upkeep::{Upkeep, diagnose_open_failure};
+use crate::upkeep_context::upkeep_context;
 
 /// What [`open_sink`] returns.
 pub(crate) struct OpenSink {
@@ -41,11 +42,16 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
             Sink::open_topic(topic, &options).await
         }
     };
+    let upkeep_context = upkeep_context(context);
     let mut sink = match sink {
         Ok(sink) => sink,
         Err(error) => {
-            let diagnosis = Box::pin(upkeep::diagnose_open_failure(context)).await;
-            return Err(diagnosis.unwrap_or(Error::DestinationUnavailable(error)));
+            if let Some(upkeep_context) = &upkeep_context
+                && let Some(diagnosis) = Box::pin(diagnose_open_failure(upkeep_context)).await
+            {
+                return Err(diagnosis.into());
+            }
+            return Err(Error::DestinationUnavailable(error));
         }
     };
     context.doubts.get_or_init(|| sink.doubts().clone());
@@ -58,13 +64,14 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
             there is a checkpoint");
     }
     let mut upkeep = None;
-    if let Output::Database(database) = &settings.destination {
+    if let Some(upkeep_context) = &upkeep_context {
+        let database = &upkeep_context.settings.destination;
         let partly_applied = sink.partly_applied().map(|record| record.commit_ts);
         if context.reader_state.note_selection(&settings.selection_text, partly_applied)? {
             sink.distrust_row_progress();
         }
-        upkeep = Box::pin(Upkeep::open(context, database, checkpoint.map(|saved| saved.commit_ts)))
-            .await?;
+        upkeep =
+            Box::pin(Upkeep::open(upkeep_context, checkpoint.map(|saved| saved.commit_ts))).await?;
         if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first()
         {
             registrar::check_first_start(context).await?;

@@ -8,7 +8,7 @@ use binlog_catalog::{ChangeKind, Ddl, Event, SchemaChange, TableRef};
 use binlog_sink::ChangeFilter;
 use regex::{Regex, RegexBuilder};
 
-use crate::settings::config::{FilterRule, MigrateRule};
+use crate::selection::config::{FilterRule, MigrateRule};
 
 /// All rules. As in the original, the Go version of TiDB Binlog, the first matching entry decides.
 #[derive(Clone, Debug, Default)]
@@ -347,7 +347,7 @@ mod tests {
         let texts = |list: &[&str]| list.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>();
         let rule = MigrateRule {
             binlog_filter_rule: vec!["r".to_owned()],
-            source: crate::settings::config::SourceName {
+            source: crate::selection::config::SourceName {
                 schema: schema.to_owned(),
                 table: table.to_owned(),
             },

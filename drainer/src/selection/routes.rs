@@ -15,10 +15,18 @@ use binlog_catalog::{Database, Ddl, Event, Remarks, SchemaChange, Table, TableKi
 use binlog_snapshot::TablePair;
 use binlog_types::{Doubt, TableId};
 
-use crate::error::{Error, refuse};
-use crate::settings::config::Route;
+use crate::selection::config::Route;
 
 const MAX_NAME_CHARS: usize = 64;
+
+/// A route is invalid, or gives two tables one name.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct RouteError(String);
+
+fn refuse<T>(text: impl Into<String>) -> Result<T, RouteError> {
+    Err(RouteError(text.into()))
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Routes {
@@ -28,7 +36,7 @@ pub(crate) struct Routes {
 }
 
 impl Routes {
-    pub(crate) fn parse(routes: &[Route]) -> Result<Self, Error> {
+    pub(crate) fn parse(routes: &[Route]) -> Result<Self, RouteError> {
         let mut pairs = Vec::new();
         for Route { source, target } in routes {
             let names = [&source.schema, &source.table, &target.schema, &target.table];
@@ -58,7 +66,7 @@ impl Routes {
         Routes::new(pairs)
     }
 
-    pub(crate) fn new(pairs: Vec<(QualifiedName, QualifiedName)>) -> Result<Self, Error> {
+    pub(crate) fn new(pairs: Vec<(QualifiedName, QualifiedName)>) -> Result<Self, RouteError> {
         let mut routes = Routes::default();
         for (source, target) in pairs {
             if routes.targets.insert(source.folded(), target.clone()).is_some() {
@@ -84,7 +92,7 @@ impl Routes {
     }
 
     /// Returns the target of `source`. Fails if a route has reserved that name for another source.
-    fn checked_target(&self, source: &QualifiedName) -> Result<QualifiedName, Error> {
+    fn checked_target(&self, source: &QualifiedName) -> Result<QualifiedName, RouteError> {
         let target = self.target(source);
         let owner = self.source(&target);
         if owner.folded() == source.folded() {
@@ -94,13 +102,13 @@ impl Routes {
         }
     }
 
-    pub(crate) fn pair(&self, table: &TableRef) -> Result<TablePair, Error> {
+    pub(crate) fn pair(&self, table: &TableRef) -> Result<TablePair, RouteError> {
         let target = self.checked_target(&QualifiedName::of(table))?;
         Ok(TablePair::new(table, &target.database, &target.table))
     }
 
     /// Renames the databases and tables in `events`.
-    pub(crate) fn apply(&self, events: &mut [Event]) -> Result<(), Error> {
+    pub(crate) fn apply(&self, events: &mut [Event]) -> Result<(), RouteError> {
         if self.targets.is_empty() {
             return Ok(());
         }
@@ -132,7 +140,7 @@ impl Routes {
         Ok(())
     }
 
-    pub(crate) fn apply_to_remarks(&self, mut remarks: Remarks) -> Result<Remarks, Error> {
+    pub(crate) fn apply_to_remarks(&self, mut remarks: Remarks) -> Result<Remarks, RouteError> {
         for doubt in &mut remarks.doubts {
             let QualifiedName { database, table } =
                 self.target(&QualifiedName::new(&doubt.database, &doubt.table));
@@ -148,7 +156,7 @@ impl Routes {
         Ok(remarks)
     }
 
-    fn apply_to_ddl(&self, ddl: &mut Ddl) -> Result<(), Error> {
+    fn apply_to_ddl(&self, ddl: &mut Ddl) -> Result<(), RouteError> {
         use SchemaChange::{AlterDatabase, CreateDatabase, DropDatabase};
         let is_of_database = ddl.changes.iter().any(|change| {
             matches!(change, CreateDatabase(_) | AlterDatabase { .. } | DropDatabase { .. })
@@ -179,7 +187,7 @@ impl Routes {
 
     /// Renames the objects in a change. A DROP DATABASE may turn into several changes, if routes
     /// have moved tables into or out of the database.
-    fn route_change(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, Error> {
+    fn route_change(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, RouteError> {
         let (database, tables) = match &mut change {
             SchemaChange::CreateDatabase(database)
             | SchemaChange::AlterDatabase { after: database, .. } => (Some(database), Vec::new()),
@@ -255,8 +263,8 @@ fn look_up(map: &BTreeMap<QualifiedName, QualifiedName>, name: &QualifiedName) -
     map.get(&name.folded()).cloned().or_else(of_database).unwrap_or_else(|| name.clone())
 }
 
-fn target_conflict(a: &QualifiedName, b: &QualifiedName, target: &QualifiedName) -> Error {
-    Error::Config(format!(
+fn target_conflict(a: &QualifiedName, b: &QualifiedName, target: &QualifiedName) -> RouteError {
+    RouteError(format!(
         "{a} and {b} have one target, {target}. Give {a} another one in [[syncer.route]], or \
          filter it out"
     ))

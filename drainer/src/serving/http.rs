@@ -17,8 +17,10 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::open_text::{doubt_without_values, without_values};
 use crate::serving::report;
+use crate::source::failure::Failure;
 use crate::table_states::Detail;
 use crate::upkeep::orders;
+use crate::upkeep_context::upkeep_context;
 
 type ArcContext = Arc<Context>;
 
@@ -249,10 +251,16 @@ async fn tables(State(context): State<ArcContext>) -> Response {
 }
 
 async fn copy(State(context): State<ArcContext>, Path(table): Path<String>) -> Response {
+    let Some(context) = upkeep_context(&context) else {
+        return order_response("copy", Err(orders::needs_source()));
+    };
     order_response("copy", orders::copy(&context, &table).await)
 }
 
 async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
+    let Some(context) = upkeep_context(&context) else {
+        return order_response("comparison", Err(orders::needs_source()));
+    };
     order_response(
         "comparison",
         orders::compare(&context, table.as_ref().map(|table| table.as_str())).await,
@@ -261,12 +269,15 @@ async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>)
 
 async fn cancel(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
     let table = table.as_ref().map(|table| table.as_str());
+    let Some(context) = upkeep_context(&context) else {
+        return order_response("cancellation", Err(orders::needs_source()));
+    };
     order_response("cancellation", orders::cancel(&context, table))
 }
 
 async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) -> Response {
     let found =
-        tokio::task::spawn_blocking(move || crate::mysql_server::locate(&context, &place)).await;
+        tokio::task::spawn_blocking(move || crate::mysql_port::locate(&context, &place)).await;
     let reply = match found.unwrap_or_else(|panic| Err(panic.to_string())) {
         Ok(data) => Reply { message: "found".to_owned(), code: SUCCESS, data: Some(data) },
         Err(message) => Reply { message, code: FAILURE, data: None },
@@ -274,7 +285,7 @@ async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) ->
     json_response(serde_json::to_string_pretty(&reply))
 }
 
-fn order_response(work: &str, tables: Result<Vec<QualifiedName>, crate::Error>) -> Response {
+fn order_response(work: &str, tables: Result<Vec<QualifiedName>, Failure>) -> Response {
     let reply = match tables {
         Ok(tables) => Reply {
             message: format!("the {work} is ordered"),

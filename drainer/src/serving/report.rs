@@ -84,7 +84,7 @@ pub(crate) fn current(context: &Context) -> Report {
 
 /// The clients of the MySQL port. `None` without `-mysql-addr`.
 pub(crate) fn mysql_port(context: &Context) -> Option<MysqlPortReport> {
-    let listens = context.settings.binlog.as_ref().is_some_and(|binlog| binlog.addr.is_some());
+    let listens = context.settings.binlog.as_ref().is_some_and(|binlog| binlog.port.is_some());
     let end = context.binlog_tail.borrow().end.position;
     listens.then(|| context.mysql_clients.report(end))
 }

@@ -8,7 +8,6 @@ use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_database::MySqlDestination;
 use binlog_formats::files::WriterOptions;
-use binlog_sink::mysql_binlog::VirtualColumns;
 use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
 use binlog_types::{
     ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention,
@@ -22,7 +21,7 @@ use crate::selection::event_rules::EventRules;
 use crate::selection::routes::Routes;
 use crate::settings::destination::{self, Output};
 use crate::settings::mysql_binlog::{BinlogSettings, selection_text};
-use crate::settings::source::SourceSettings;
+use crate::upkeep::settings::SourceSettings;
 use crate::{Config, Error, Relay, Syncer, TableName};
 
 const DEFAULT_PORT: u16 = 8249;
@@ -107,10 +106,6 @@ impl Settings {
             expects_repairs: self.source.is_some(),
             sets_tables_aside: self.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
         }
-    }
-
-    pub(crate) fn virtual_columns(&self) -> VirtualColumns {
-        self.binlog.as_ref().map(|binlog| binlog.virtual_columns).unwrap_or_default()
     }
 
     pub(crate) fn copies_first(&self) -> bool {
@@ -211,7 +206,7 @@ impl Config {
             initial_commit_ts,
             follows_restore: self.initial_commit_ts.is_none(),
             selection_text: selection_text(syncer),
-            source: SourceSettings::parse(self, &env)?,
+            source: super::source::parse(self, &env)?,
             routes: Routes::parse(&syncer.route)?,
             binlog: BinlogSettings::parse(self, &env)?,
             synced_after: capped_seconds(

@@ -10,6 +10,7 @@ use binlog_cli::shared_flags::{
 use binlog_types::TlsConfig;
 use serde::Deserialize;
 
+use crate::selection::config::{FilterRule, MigrateRule, Route};
 use crate::settings::help_groups::{
     CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG,
     NODE, NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
@@ -364,48 +365,6 @@ pub struct TableName {
     pub db_name: String,
     /// The table.
     pub tbl_name: String,
-}
-
-/// A `[[syncer.table-migrate-rule]]` section.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct MigrateRule {
-    /// Names of event rules.
-    pub binlog_filter_rule: Vec<String>,
-    /// The tables to which the rules apply.
-    pub source: SourceName,
-    /// Has no effect, as in the original.
-    pub target: SourceName,
-}
-
-/// A `[[syncer.route]]` section. Its names have no wildcards.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Route {
-    /// A database or a table of the source.
-    pub source: SourceName,
-    /// Its name in the destination.
-    pub target: SourceName,
-}
-
-/// Selects tables by names with wildcards. If `table` is empty: all tables of the database.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct SourceName {
-    /// The database.
-    pub schema: String,
-    /// The table.
-    pub table: String,
-}
-
-/// A `[syncer.binlog-filter-rule.NAME]` section.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
-pub struct FilterRule {
-    /// Skip these kinds of events.
-    pub ignore_event: Vec<String>,
-    /// Skip DDLs that match one of these regular expressions.
-    pub ignore_sql: Vec<String>,
 }
 
 impl fmt::Debug for SourceConfig {

@@ -1,13 +1,13 @@
 //! Validates the settings of `-dest-db-type mysql-binlog`.
 
-use std::fmt;
 use std::time::Duration;
 
 use binlog_cli::HostPort;
 use binlog_sink::mysql_binlog::{Numbering, VirtualColumns};
-use binlog_types::{ByteSize, CommitTs, TlsConfig};
+use binlog_types::{ByteSize, CommitTs};
 
 use crate::error::{Error, refuse};
+use crate::mysql_server::context::PortSettings;
 use crate::settings::config::{Config, Syncer, TableName};
 use crate::settings::destination::decrypt;
 use crate::settings::source::parse_duration;
@@ -18,17 +18,10 @@ const FILE_SIZES: std::ops::RangeInclusive<u64> = 4096..=1 << 30;
 const SNAPSHOT_AGES: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(30 * 86_400);
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct BinlogSettings {
-    /// The address to listen on. `None`: the drainer only writes the files.
-    pub(crate) addr: Option<HostPort>,
-    pub(crate) user: String,
-    pub(crate) password: String,
-    pub(crate) tls: TlsConfig,
-    /// `None`: the operator has not said it.
-    pub(crate) offers_own_certificate: Option<bool>,
-    pub(crate) max_snapshot_age: Duration,
-    pub(crate) allows_stale_positions: bool,
+    /// `None`: the drainer only writes the files.
+    pub(crate) port: Option<PortSettings>,
     pub(crate) virtual_columns: VirtualColumns,
     pub(crate) full_images: bool,
     pub(crate) file_size: ByteSize,
@@ -40,12 +33,6 @@ pub(crate) struct BinlogSettings {
     pub(crate) is_strict_about_ddl: bool,
     /// Describes the settings that decide which transactions and DDLs the files contain.
     pub(crate) selection_text: String,
-}
-
-impl fmt::Debug for BinlogSettings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("BinlogSettings").field("addr", &self.addr).finish_non_exhaustive()
-    }
 }
 
 impl BinlogSettings {
@@ -101,7 +88,7 @@ impl BinlogSettings {
             virtual_columns = VirtualColumns::Hidden;
             selection_text.push_str(", without virtual columns");
         }
-        Ok(Some(BinlogSettings {
+        let port = addr.map(|addr| PortSettings {
             addr,
             user: to.user.clone(),
             password,
@@ -109,6 +96,9 @@ impl BinlogSettings {
             offers_own_certificate: config.mysql_own_certificate,
             max_snapshot_age,
             allows_stale_positions: config.mysql_stale_positions,
+        });
+        Ok(Some(BinlogSettings {
+            port,
             virtual_columns,
             full_images: config.mysql_full_images,
             file_size: config.mysql_file_size,

@@ -5,123 +5,99 @@ use std::time::Duration;
 
 use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::MySqlDestination;
-use binlog_types::{ByteSize, parse_retention};
+use binlog_types::parse_retention;
 
 use crate::error::{Error, refuse};
 use crate::settings::config::Config;
 use crate::settings::destination::decrypt;
+use crate::upkeep::settings::SourceSettings;
 
 const TIDB_PORT: u16 = 4000;
 
-/// See the fields of [`Config`].
-#[derive(Clone, Debug)]
-pub(crate) struct SourceSettings {
-    pub(crate) server: MySqlDestination,
-    pub(crate) copy: bool,
-    pub(crate) copy_anew: bool,
-    pub(crate) copy_hold: Duration,
-    pub(crate) copy_rate: Option<NonZeroU32>,
-    pub(crate) compare_every: Option<Duration>,
-    pub(crate) compare_rate: Option<NonZeroU32>,
-    pub(crate) repair: bool,
-    pub(crate) repair_keep: Duration,
-    pub(crate) repair_max_size: ByteSize,
-    pub(crate) repairs_per_day: u32,
-    /// Whether the operator defines the destination's tables.
-    pub(crate) has_own_definitions: bool,
-}
-
-impl SourceSettings {
-    /// Validates the settings. Returns `None` if there is no `-source`.
-    pub(crate) fn parse(
-        config: &Config,
-        env: &impl Fn(&str) -> Option<String>,
-    ) -> Result<Option<Self>, Error> {
-        let source = &config.source;
-        let syncer = &config.syncer;
-        if source.url.is_empty() {
-            let flags = [
-                ("copy", config.copy),
-                ("copy-anew", config.copy_anew),
-                ("compare-every", !config.compare_every.is_empty()),
-                ("repair", config.repair),
-            ];
-            return match flags.iter().find(|(_, is_set)| *is_set) {
-                Some((flag, _)) => refuse(format!(
-                    "-{flag} reads the tables of TiDB: add -source mysql://USER@HOST:PORT"
-                )),
-                None => Ok(None),
-            };
-        }
-        let conflicts = [
-            (config.copy_anew && !config.copy, "-copy-anew starts the first copy over: add -copy"),
-            (
-                matches!(syncer.db_type.as_str(), "file" | "pb" | "kafka"),
-                "-source needs a database as the destination",
-            ),
-            (
-                !config.cluster_dir.is_empty(),
-                "-source needs a cluster with PD: give -pd-urls, not -cluster-dir",
-            ),
-            (
-                syncer.loopback_control,
-                "-source does not work with -loopback-control: a copy would flow back",
-            ),
-            (
-                config.copy && config.initial_commit_ts > Some(-1),
-                "-copy chooses the start itself: remove -initial-commit-ts",
-            ),
+/// Validates the settings. Returns `None` if there is no `-source`.
+pub(crate) fn parse(
+    config: &Config,
+    env: &impl Fn(&str) -> Option<String>,
+) -> Result<Option<SourceSettings>, Error> {
+    let source = &config.source;
+    let syncer = &config.syncer;
+    if source.url.is_empty() {
+        let flags = [
+            ("copy", config.copy),
+            ("copy-anew", config.copy_anew),
+            ("compare-every", !config.compare_every.is_empty()),
+            ("repair", config.repair),
         ];
-        if let Some((_, text)) = conflicts.iter().find(|(is_set, _)| *is_set) {
-            return refuse(*text);
-        }
-        let (user, HostPort { host, port }) = match ServerUrl::parse(&source.url, TIDB_PORT) {
-            Ok(url) if !url.user.is_empty() => (url.user, url.address),
-            Err(ServerUrlError::Password) => {
-                return refuse(
-                    "-source must not contain a password, because others can see it. Set password \
+        return match flags.iter().find(|(_, is_set)| *is_set) {
+            Some((flag, _)) => refuse(format!(
+                "-{flag} reads the tables of TiDB: add -source mysql://USER@HOST:PORT"
+            )),
+            None => Ok(None),
+        };
+    }
+    let conflicts = [
+        (config.copy_anew && !config.copy, "-copy-anew starts the first copy over: add -copy"),
+        (
+            matches!(syncer.db_type.as_str(), "file" | "pb" | "kafka"),
+            "-source needs a database as the destination",
+        ),
+        (
+            !config.cluster_dir.is_empty(),
+            "-source needs a cluster with PD: give -pd-urls, not -cluster-dir",
+        ),
+        (
+            syncer.loopback_control,
+            "-source does not work with -loopback-control: a copy would flow back",
+        ),
+        (
+            config.copy && config.initial_commit_ts > Some(-1),
+            "-copy chooses the start itself: remove -initial-commit-ts",
+        ),
+    ];
+    if let Some((_, text)) = conflicts.iter().find(|(is_set, _)| *is_set) {
+        return refuse(*text);
+    }
+    let (user, HostPort { host, port }) = match ServerUrl::parse(&source.url, TIDB_PORT) {
+        Ok(url) if !url.user.is_empty() => (url.user, url.address),
+        Err(ServerUrlError::Password) => {
+            return refuse(
+                "-source must not contain a password, because others can see it. Set password \
                      in [source]",
-                );
-            }
-            _ => {
-                return refuse(
-                    "-source names an account and a server of TiDB: write mysql://USER@HOST:PORT",
-                );
-            }
-        };
-        let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
-            .unwrap_or_else(|| source.password.clone());
-        let compare_every = match config.compare_every.trim() {
-            "" => None,
-            every => Some(parse_duration("compare-every", every)?),
-        };
-        Ok(Some(SourceSettings {
-            server: MySqlDestination {
-                host,
-                port,
-                user,
-                password,
-                tls: source.security.clone(),
-                ..MySqlDestination::default()
-            },
-            copy: config.copy,
-            copy_anew: config.copy_anew,
-            copy_hold: parse_duration("copy-hold", &config.copy_hold)?,
-            copy_rate: NonZeroU32::new(config.copy_rate),
-            compare_every,
-            compare_rate: NonZeroU32::new(config.compare_rate),
-            repair: config.repair,
-            repair_keep: parse_duration("repair-keep", &config.repair_keep)?,
-            repair_max_size: config.repair_max_size,
-            repairs_per_day: config.repairs_per_day,
-            has_own_definitions: !syncer.sync_ddl || syncer.to.sync_mode == 2,
-        }))
-    }
-
-    /// Whether the replication may go on without a table, because a repair will copy it.
-    pub(crate) fn sets_tables_aside(&self) -> bool {
-        self.repair && self.repairs_per_day > 0 && !self.has_own_definitions
-    }
+            );
+        }
+        _ => {
+            return refuse(
+                "-source names an account and a server of TiDB: write mysql://USER@HOST:PORT",
+            );
+        }
+    };
+    let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
+        .unwrap_or_else(|| source.password.clone());
+    let compare_every = match config.compare_every.trim() {
+        "" => None,
+        every => Some(parse_duration("compare-every", every)?),
+    };
+    Ok(Some(SourceSettings {
+        server: MySqlDestination {
+            host,
+            port,
+            user,
+            password,
+            tls: source.security.clone(),
+            ..MySqlDestination::default()
+        },
+        copy: config.copy,
+        copy_anew: config.copy_anew,
+        copy_hold: parse_duration("copy-hold", &config.copy_hold)?,
+        copy_rate: NonZeroU32::new(config.copy_rate),
+        compare_every,
+        compare_rate: NonZeroU32::new(config.compare_rate),
+        repair: config.repair,
+        repair_keep: parse_duration("repair-keep", &config.repair_keep)?,
+        repair_max_size: config.repair_max_size,
+        repairs_per_day: config.repairs_per_day,
+        has_own_definitions: !syncer.sync_ddl || syncer.to.sync_mode == 2,
+    }))
 }
 
 /// Refuses zero, and a number without a unit, which `parse_retention` would read as days.
@@ -154,7 +130,7 @@ mod tests {
             let config: Config = crate::PROGRAM
                 .load(flags.split(' ').map(Into::into).collect::<Vec<_>>(), |_| None)
                 .unwrap();
-            let error = SourceSettings::parse(&config, &|_| None).unwrap_err().to_string();
+            let error = parse(&config, &|_| None).unwrap_err().to_string();
             assert!(error.contains(advice), "{flags}: {error}");
             assert!(!format!("{error} {config:?}").contains("secret"));
         }

@@ -2,7 +2,7 @@
 
 use binlog_database::error_class::{ErrorClass, classify, is_full};
 
-use crate::error::Error;
+use crate::selection::routes::RouteError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
@@ -84,17 +84,8 @@ impl From<binlog_cluster::Error> for Failure {
     }
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
+impl From<RouteError> for Failure {
+    fn from(error: RouteError) -> Self {
         Failure::Permanent(error.to_string())
-    }
-}
-
-impl From<Failure> for Error {
-    fn from(failure: Failure) -> Self {
-        Error::Upkeep {
-            is_transient: matches!(failure, Failure::Transient(_)),
-            why: failure.to_string(),
-        }
     }
 }

@@ -7,46 +7,64 @@ pub(crate) mod failure;
 pub(crate) mod gc;
 pub(crate) mod schema;
 
-use std::sync::Arc;
-
-use binlog_catalog::TableRef;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
-use binlog_cluster::{PdClient, TikvClient};
+use binlog_catalog::{TableFilter, TableRef};
+use binlog_cluster::{PdClient, Registry, TikvClient};
+use binlog_database::MySqlDestination;
 use binlog_snapshot::SnapshotReader;
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, NodeId, SchemaVersion};
 
 use self::failure::Failure;
 use self::gc::{GcHold, GcHolds};
 use self::schema::Schema;
-use crate::context::Context;
-use crate::settings::source::SourceSettings;
 
+/// How a drainer reaches its source, and which tables it reads there.
+#[derive(Clone, Debug)]
+pub(crate) struct SourceOptions {
+    /// The TiDB server and its account.
+    pub(crate) server: MySqlDestination,
+    /// The PD of the pumps' cluster.
+    pub(crate) pd: PdClient,
+    /// Lists the TiDB servers of that cluster.
+    pub(crate) registry: Registry,
+    /// The drainer, after which its hold on GC is named.
+    pub(crate) node: NodeId,
+    /// The replicated tables.
+    pub(crate) table_filter: TableFilter,
+    /// The database of the drainer's checkpoint, which is never copied.
+    pub(crate) checkpoint_schema: String,
+}
+
+/// The source cluster, for readers of snapshots.
 #[derive(Debug)]
 pub(crate) struct Source {
-    pub(crate) context: Arc<Context>,
-    pub(crate) settings: SourceSettings,
+    /// The holds of all readers on TiKV's GC.
     pub(crate) gc: GcHolds,
-    pd: PdClient,
+    options: SourceOptions,
     tikv: TikvClient,
 }
 
 impl Source {
-    /// Returns the drainer's source, or `None` if there is no `-source`.
-    pub(crate) fn of(context: &Arc<Context>) -> Option<Self> {
-        let settings = context.settings.source.clone()?;
-        let pd = context.cluster.pd.clone()?;
-        let gc = GcHolds::new(pd.clone(), format!("drainer-{}", context.node.id()));
-        let tikv = TikvClient::new(pd.clone());
-        Some(Source { context: Arc::clone(context), settings, gc, pd, tikv })
+    /// Opens no connection yet.
+    pub(crate) fn new(options: SourceOptions) -> Self {
+        let gc = GcHolds::new(options.pd.clone(), format!("drainer-{}", options.node));
+        let tikv = TikvClient::new(options.pd.clone());
+        Source { gc, options, tikv }
+    }
+
+    /// The TiDB server and its account.
+    pub(crate) fn server(&self) -> &MySqlDestination {
+        &self.options.server
     }
 
     pub(crate) async fn now(&self) -> Result<CommitTs, Failure> {
-        Ok(self.pd.ts().await?.into())
+        Ok(self.options.pd.ts().await?.into())
     }
 
     pub(crate) async fn schema(&self, at: CommitTs) -> Result<Schema, Failure> {
-        Box::pin(Schema::read(&self.tikv, &self.context.settings, at)).await
+        let SourceOptions { table_filter, checkpoint_schema, .. } = &self.options;
+        Box::pin(Schema::read(&self.tikv, table_filter, checkpoint_schema, at)).await
     }
 
     pub(crate) async fn schema_version(&self, at: CommitTs) -> Result<SchemaVersion, Failure> {
@@ -55,11 +73,10 @@ impl Source {
 
     /// Connects to the source, and checks that it is the pumps' cluster.
     pub(crate) async fn reader(&self) -> Result<SnapshotReader, Failure> {
-        let server = &self.settings.server;
-        let cluster = &self.context.cluster;
+        let SourceOptions { server, pd, registry, .. } = &self.options;
         let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
         let is_ours = match reader.cluster_id().await {
-            Some(id) => id == cluster.id.0,
+            Some(id) => id == pd.cluster_id().0,
             None if !reader.is_tidb() => false,
             None => {
                 let ids = reader.server_ids().await;
@@ -68,14 +85,14 @@ impl Source {
                         "-source {server} does not say to which cluster it belongs"
                     )));
                 }
-                cluster.registry.tidb_servers().await?.iter().any(|ours| ids.contains(&ours.ddl_id))
+                registry.tidb_servers().await?.iter().any(|ours| ids.contains(&ours.ddl_id))
             }
         };
         if !is_ours {
             return Err(Failure::Permanent(format!(
                 "-source {server} is no TiDB of cluster {}, whose binlogs the pumps have. Check \
                  -source and -pd-urls",
-                cluster.id
+                pd.cluster_id()
             )));
         }
         Ok(reader)
@@ -90,7 +107,7 @@ impl Source {
     }
 
     pub(crate) fn pd(&self) -> &PdClient {
-        &self.pd
+        &self.options.pd
     }
 
     /// Holds TiKV's GC at a snapshot, until the result is dropped.

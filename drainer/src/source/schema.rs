@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_catalog::{Database, TableKind, TableRef, meta};
+use binlog_catalog::{Database, TableFilter, TableKind, TableRef, meta};
 use binlog_cluster::{SchemaSnapshot, TikvClient};
 use binlog_proto::store::ObjectKind;
 use binlog_types::{CommitTs, SchemaVersion};
 
 use super::failure::Failure;
-use crate::settings::checked::Settings;
 
 #[derive(Debug, Default)]
 pub(crate) struct Schema {
@@ -28,15 +27,14 @@ pub(crate) fn stores_rows(object: &&TableRef) -> bool {
 impl Schema {
     pub(crate) async fn read(
         tikv: &TikvClient,
-        settings: &Settings,
+        filter: &TableFilter,
+        checkpoint_schema: &str,
         at: CommitTs,
     ) -> Result<Self, Failure> {
-        let filter = &settings.event_filter.table_filter;
         // A source that is itself a replica has a checkpoint schema. A copy of that schema would
         // overwrite this drainer's checkpoint.
-        let is_wanted = |name: &str| {
-            filter.needs_database(name) && !name.is_same_name(&settings.checkpoint_schema)
-        };
+        let is_wanted =
+            |name: &str| filter.needs_database(name) && !name.is_same_name(checkpoint_schema);
         let snapshot = SchemaSnapshot::read_databases(tikv, at.ts(), is_wanted).await;
         let snapshot = snapshot.map_err(unavailable)?;
         let unreadable =

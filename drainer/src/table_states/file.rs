@@ -6,7 +6,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_types::CommitTs;
@@ -14,7 +14,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::state::TableState;
-use crate::error::Error;
+use crate::source::failure::Failure;
 
 pub(super) const VERSION: u32 = 2;
 /// Even a small file may grow by this many bytes before it is written anew.
@@ -91,13 +91,13 @@ impl StateFile {
         StateFile { path, room: 0 }
     }
 
-    pub(super) fn read(&self) -> Result<Vec<Record>, Error> {
+    pub(super) fn read(&self) -> Result<Vec<Record>, Failure> {
         let bytes = match fs::read(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            bytes => bytes.map_err(Error::file("read", &self.path))?,
+            bytes => bytes.map_err(file_error("read", &self.path))?,
         };
         parse(&String::from_utf8_lossy(&bytes)).map_err(|why| {
-            Error::Config(format!(
+            Failure::Permanent(format!(
                 "cannot read {}: {why}. Delete it, and compare the tables again",
                 self.path.display()
             ))
@@ -108,7 +108,7 @@ impl StateFile {
         self.room > 0 && self.path.exists()
     }
 
-    pub(super) fn append(&mut self, changes: &Record) -> Result<(), Error> {
+    pub(super) fn append(&mut self, changes: &Record) -> Result<(), Failure> {
         let room = std::mem::take(&mut self.room);
         let line = self.line_of(changes)?;
         let write = || {
@@ -116,23 +116,27 @@ impl StateFile {
             file.write_all(&line)?;
             file.sync_data()
         };
-        write().map_err(Error::file("write", &self.path))?;
+        write().map_err(file_error("write", &self.path))?;
         self.room = room.saturating_sub(line.len());
         Ok(())
     }
 
-    pub(super) fn replace(&mut self, all: &Record) -> Result<(), Error> {
+    pub(super) fn replace(&mut self, all: &Record) -> Result<(), Failure> {
         self.room = 0;
         let line = self.line_of(all)?;
-        binlog_disk::replace_file(&self.path, &line).map_err(Error::file("write", &self.path))?;
+        binlog_disk::replace_file(&self.path, &line).map_err(file_error("write", &self.path))?;
         self.room = line.len().max(MIN_ROOM);
         Ok(())
     }
 
-    fn line_of(&self, record: &Record) -> Result<Vec<u8>, Error> {
+    fn line_of(&self, record: &Record) -> Result<Vec<u8>, Failure> {
         let json = serde_json::to_vec(record).map_err(io::Error::from);
-        let mut line = json.map_err(Error::file("write", &self.path))?;
+        let mut line = json.map_err(file_error("write", &self.path))?;
         line.push(b'\n');
         Ok(line)
     }
+}
+
+fn file_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Failure {
+    move |error| Failure::Permanent(format!("cannot {action} {}: {error}", path.display()))
 }

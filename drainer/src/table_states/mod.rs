@@ -19,7 +19,7 @@ use binlog_monitor::TableReport;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::file::StateFile;
-use crate::error::Error;
+use crate::source::failure::Failure;
 
 pub(crate) use self::file::parse_versioned;
 pub(crate) use self::state::{Advice, CompareOrder, CopyOrder, Detail, RepairedRows, TableState};
@@ -40,7 +40,7 @@ impl TableStates {
         TableStates { file: Mutex::new(file), states: Mutex::default() }
     }
 
-    pub(crate) fn load(&self) -> Result<(), Error> {
+    pub(crate) fn load(&self) -> Result<(), Failure> {
         let mut states = States::default();
         for record in self.file.lock().read()? {
             states.replay(record);
@@ -50,7 +50,7 @@ impl TableStates {
     }
 
     /// Makes the changes of the states durable.
-    pub(crate) fn save(&self) -> Result<(), Error> {
+    pub(crate) fn save(&self) -> Result<(), Failure> {
         let mut file = self.file.lock();
         let appends = file.can_append();
         let mut states = self.lock();
@@ -81,7 +81,7 @@ impl TableStates {
     }
 
     /// Notes a DDL, before the sink gets it.
-    pub(crate) fn follow(&self, ddl: &Ddl) -> Result<(), Error> {
+    pub(crate) fn follow(&self, ddl: &Ddl) -> Result<(), Failure> {
         let needs_save = self.lock().follow(ddl);
         if needs_save { self.save() } else { Ok(()) }
     }

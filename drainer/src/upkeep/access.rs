@@ -11,12 +11,12 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 use tokio::time::{Instant, sleep};
 
 use super::schema_cache::SchemaCache;
-use crate::context::Context;
+use super::settings::SourceSettings;
 use crate::pause::{Pause, Sharing};
-use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
+use crate::upkeep::context::Context;
 
 /// How long to wait while the replication makes no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
@@ -37,6 +37,8 @@ pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
 #[derive(Debug)]
 pub(super) struct Access {
     source: Source,
+    pub(super) context: Arc<Context>,
+    pub(super) settings: SourceSettings,
     pub(super) destination: Destination,
     pub(super) doubts: Doubts,
     /// PD's timestamp at the start of this run. No earlier run has applied a change above it.
@@ -55,33 +57,35 @@ impl std::ops::Deref for Access {
 }
 
 impl Access {
-    /// Creates the access. Returns `None` without `-source`, or if the destination is no database.
+    /// Creates the access. Returns `None` without `-source`.
     pub(super) async fn open(context: &Arc<Context>) -> Result<Option<Self>, Failure> {
-        let Output::Database(destination) = &context.settings.destination else { return Ok(None) };
-        let Some(source) = Source::of(context) else { return Ok(None) };
+        let Some(settings) = context.settings.source.clone() else { return Ok(None) };
+        let Some(source) = context.open_source() else { return Ok(None) };
         let started_at = source.now().await?;
-        context.request_advance(started_at);
+        context.replication.request_advance(started_at);
         let is_lagging = lag_detector(Arc::clone(context), started_at);
-        let compare_pace = Pace::new(source.settings.compare_rate).giving_way(is_lagging);
+        let compare_pace = Pace::new(settings.compare_rate).giving_way(is_lagging);
         Ok(Some(Access {
-            destination: Destination::clone(destination),
-            doubts: context.doubts.get().cloned().unwrap_or_default(),
+            context: Arc::clone(context),
+            destination: context.settings.destination.clone(),
+            doubts: context.replication.doubts(),
             started_at,
             schemas: SchemaCache::default(),
-            copy_pace: compare_pace.with_rate(source.settings.copy_rate),
+            copy_pace: compare_pace.with_rate(settings.copy_rate),
             compare_pace,
             source,
+            settings,
         }))
     }
 
     /// The earliest position at which new work can be exact.
     pub(super) fn position(&self) -> CommitTs {
-        self.context.applied_through().max(self.started_at)
+        self.context.replication.applied_through().max(self.started_at)
     }
 
     /// The schema at `position`. Its field `at` may be earlier, if no DDL lies in between.
     pub(super) async fn schema_at(&self, position: CommitTs) -> Result<Arc<Schema>, Failure> {
-        self.schemas.get(&self.source, position).await
+        self.schemas.get(&self.context, &self.source, position).await
     }
 
     /// The pace that all comparisons share.
@@ -101,14 +105,13 @@ impl Access {
     /// Returns the options for a second sink, which leaves the checkpoint to the replication's
     /// sink.
     pub(super) fn sink_options(&self) -> SinkOptions {
-        let Context { settings, cluster, .. } = &*self.context;
         SinkOptions {
             workers: SIDE_WRITERS,
             keep_checkpoint: false,
             checkpoint_destination: None,
             recycle_bin: RecycleBin::Off,
             change_filter: None,
-            ..settings.sink_options(cluster.id, cluster.compares_bytes)
+            ..self.context.settings.sink.clone()
         }
     }
 
@@ -120,10 +123,10 @@ impl Access {
             snapshot,
             id: snapshot,
             destination: self.destination.clone(),
-            own_schema: settings.checkpoint_schema.clone(),
-            writers: settings.workers,
+            own_schema: settings.sink.checkpoint_schema.clone(),
+            writers: settings.sink.workers,
             shares_destination: false,
-            skip_missing_columns: settings.skip_missing_columns,
+            skip_missing_columns: settings.sink.skip_missing_columns,
             rows: Arc::default(),
             pace: self.copy_pace(),
             max_bytes: None,
@@ -132,18 +135,18 @@ impl Access {
 
     /// Waits until the destination has everything through `position`.
     pub(super) async fn wait_until_applied(&self, position: CommitTs) -> Result<(), Failure> {
-        self.context.request_advance(position);
-        let mut last = self.context.applied_through();
+        self.context.replication.request_advance(position);
+        let mut last = self.context.replication.applied_through();
         let mut moved_at = Instant::now();
         while last < position {
             sleep(POLL_INTERVAL).await;
-            if self.context.applied_through() > last {
-                last = self.context.applied_through();
+            if self.context.replication.applied_through() > last {
+                last = self.context.replication.applied_through();
                 moved_at = Instant::now();
             } else if moved_at.elapsed() > STALL_TIMEOUT {
                 return Err(Failure::Transient(format!(
                     "the replication waits for {}",
-                    self.context.waits_for()
+                    self.context.replication.waits_for()
                 )));
             }
         }
@@ -188,7 +191,7 @@ impl Access {
         if doubts.iter().all(|doubt| doubt.cause != DoubtCause::Import) {
             return false;
         }
-        match self.context.cluster.registry.import_last_seen().await {
+        match self.context.registry.import_last_seen().await {
             Ok(seen_at) => seen_at.is_some_and(|at| time_between(at, position) < IMPORT_SILENCE),
             Err(error) => {
                 tracing::warn!(%error, "cannot tell whether an import has ended");
@@ -211,7 +214,7 @@ fn lag_detector(context: Arc<Context>, now: CommitTs) -> impl Fn() -> bool {
     let skew = now.ts().physical().cast_signed() - context.clock.unix_millis().cast_signed();
     move || {
         let present = context.clock.unix_millis().saturating_add_signed(skew);
-        let applied = context.applied_through().ts().physical();
+        let applied = context.replication.applied_through().ts().physical();
         Duration::from_millis(present.saturating_sub(applied)) > MAX_LAG
     }
 }

@@ -18,7 +18,7 @@ pub(super) fn advise(
     policy: &Policy,
 ) -> Option<Advice> {
     let command = |name: &str| {
-        let node = shell_word(access.context.node.id().as_str());
+        let node = shell_word(access.context.node.as_str());
         let table = shell_word(&state.name.to_string());
         format!("`binlogctl {name} -node-id {node} -table {table}`")
     };

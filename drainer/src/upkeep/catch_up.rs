@@ -10,7 +10,7 @@ use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, FilterLists, Start};
 use binlog_database::Session;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
-use binlog_pull::{ConnectOptions, EventBatch, EventFilter, EventStream, Member, StreamOptions};
+use binlog_pull::{EventBatch, EventFilter, EventStream, Member, StreamOptions};
 use binlog_sink::{Checkpoint, Sink, SinkOptions, TemporaryCheckpoint};
 use binlog_types::{CommitTs, Doubt};
 use tokio::time::{Instant, timeout};
@@ -76,7 +76,7 @@ impl<'a> CatchUp<'a> {
             access,
             route: Routes::new(vec![(course.table.clone(), course.target)])?,
             table: course.table,
-            checkpoint: checkpoint_of(&access.context.settings.checkpoint_schema, course.id),
+            checkpoint: checkpoint_of(&access.context.settings.sink.checkpoint_schema, course.id),
             saved_at: Instant::now(),
             sink: None,
             feed: None,
@@ -123,7 +123,7 @@ impl<'a> CatchUp<'a> {
         if through <= self.position {
             return Ok(());
         }
-        let members = self.access.context.members.lock().clone();
+        let members = self.access.context.replication.members();
         // A stream that has read ahead may have passed the first binlogs of a new pump.
         let feed = self.feed.take().filter(|feed| feed.members == members);
         let mut feed = feed.unwrap_or_else(|| Feed {
@@ -176,8 +176,6 @@ impl<'a> CatchUp<'a> {
 
     /// Opens a stream of the table's row changes and DDLs.
     fn stream(&self, members: Vec<Member>) -> EventStream {
-        let context = &self.access.context;
-        let settings = &self.access.context.settings;
         let exact_pattern = |name: &str| format!("~^{}$", regex::escape(name));
         let table = TablePattern {
             database: exact_pattern(&self.table.database),
@@ -190,17 +188,12 @@ impl<'a> CatchUp<'a> {
         let do_tables = vec![(plain(&self.table.database), plain(&self.table.table))];
         let needed_tables = FilterLists { do_tables, ..FilterLists::default() };
         let options = StreamOptions {
-            connect: ConnectOptions { tls: settings.security.clone(), gzip: settings.gzip },
-            schema_source: context.cluster.schema_source.clone(),
-            cluster: context.cluster.id,
             after: self.position,
             selection: Some(Selection { tables, ..Selection::default() }),
             needed_tables: Some(needed_tables),
-            trims_after: context.reader_state.trims_after(),
+
             memory_budget: MEMORY_BUDGET,
-            unknown_ddl: settings.unknown_ddl,
-            spool_dir: Some(settings.data_dir.clone()),
-            ..StreamOptions::default()
+            ..self.access.context.replication.stream_options()
         };
         let key = self.table.folded();
         let is_ours =
@@ -249,11 +242,11 @@ impl Feed {
             };
             // The table may have moved to a new pump.
             if error.as_ref().is_some_and(binlog_pull::Error::is_lack_of_records)
-                && let Some(Err(why)) = access.context.discover_pumps().await
+                && let Some(Err(why)) = access.context.replication.discover_pumps().await
             {
                 return Err(Failure::Transient(why));
             }
-            if *access.context.members.lock() != self.members {
+            if access.context.replication.members() != self.members {
                 return Err(Failure::Transient("the pumps have changed".to_owned()));
             }
             if let Some(error) = error {

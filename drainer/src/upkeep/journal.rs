@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 
 use self::first::FirstCopy;
 use self::format::Contents;
-use crate::context::Context;
 use crate::leases::Lease;
 use crate::source::failure::Failure;
+use crate::upkeep::context::Context;
 
 pub(super) use self::entry::{Stage, TableCopy};
 pub(super) use self::selection::Selection;
@@ -52,11 +52,11 @@ impl Journal {
         destination: &Destination,
     ) -> Result<Self, Failure> {
         let table = QualifiedName::new(
-            &context.settings.checkpoint_schema,
-            &format!("{}_copy", context.settings.checkpoint_table),
+            &context.settings.sink.checkpoint_schema,
+            &format!("{}_copy", context.settings.sink.checkpoint_table),
         );
         let mut session = Session::open(destination).await?;
-        let of_cluster = format!("WHERE clusterID = '{}'", context.cluster.id);
+        let of_cluster = format!("WHERE clusterID = '{}'", context.settings.sink.cluster_id);
         let text =
             own_table(&table).select_column(&mut session, "journal", &of_cluster).await?.pop();
         let contents = text
@@ -87,7 +87,8 @@ impl Journal {
         let mut contents = self.contents.lock().clone();
         edit(&mut contents);
         let text = contents.to_text().map_err(|error| Failure::Permanent(error.to_string()))?;
-        let values = format!("'{}', {}", self.context.cluster.id, session.text_literal(&text));
+        let values =
+            format!("'{}', {}", self.context.settings.sink.cluster_id, session.text_literal(&text));
         let table = own_table(&self.table);
         Box::pin(table.create(&mut session)).await?;
         Box::pin(table.replace(&mut session, &values)).await?;

@@ -20,6 +20,7 @@ mod access;
 mod advice;
 mod catch_up;
 mod comparing;
+pub(crate) mod context;
 mod definitions;
 mod first_copy;
 mod journal;
@@ -36,6 +37,7 @@ mod row_repair;
 mod saved;
 mod scheduler;
 mod schema_cache;
+pub(crate) mod settings;
 mod sweep;
 mod table_copy;
 mod views;
@@ -51,11 +53,9 @@ use binlog_types::CommitTs;
 use self::access::Access;
 use self::journal::{Journal, Selection};
 use self::scheduler::Scheduler;
-use crate::context::Context;
-use crate::error::Error;
-use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
+use crate::upkeep::context::Context;
 
 /// How often the drainer looks for saved rows and tables whose time is over.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
@@ -69,10 +69,10 @@ pub(crate) struct Upkeep {
 
 /// Looks for a more helpful error after the destination has failed to open, such as a list of
 /// missing privileges. Does so only with `-copy`.
-pub(crate) async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Error> {
+pub(crate) async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Failure> {
     let access = Access::open(context).await.ok()?.filter(|access| access.settings.copy)?;
     match first_copy::check_access(&access).await {
-        Err(failure @ Failure::Permanent(_)) => Some(failure.into()),
+        Err(failure @ Failure::Permanent(_)) => Some(failure),
         _ => None,
     }
 }
@@ -80,12 +80,12 @@ pub(crate) async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Erro
 /// Removes the hold on TiKV's GC after the upkeep was aborted, unless the next run needs it to
 /// resume a copy.
 pub(crate) async fn release_gc(context: &Arc<Context>) {
-    let is_copying = context.running_first_copy().is_some()
-        || context.tables.lock().all().any(|state| state.copy.is_some());
-    if !is_copying
-        && matches!(context.settings.destination, Output::Database(_))
-        && let Some(source) = Source::of(context)
-    {
+    let first_copy = context
+        .first_copy
+        .running(context.settings.copies_first(), context.replication.checkpoint());
+    let is_copying =
+        first_copy.is_some() || context.tables.lock().all().any(|state| state.copy.is_some());
+    if !is_copying && let Some(source) = context.open_source() {
         source.gc.release_now().await;
     }
 }
@@ -95,9 +95,9 @@ impl Upkeep {
     /// there is no `-source`.
     pub(crate) async fn open(
         context: &Arc<Context>,
-        destination: &Destination,
         checkpoint: Option<CommitTs>,
-    ) -> Result<Option<Self>, Error> {
+    ) -> Result<Option<Self>, Failure> {
+        let destination = &context.settings.destination;
         let access = Access::open(context).await?.map(Arc::new);
         let needs_first_copy =
             checkpoint.is_none() && access.as_ref().is_some_and(|access| access.settings.copy);
@@ -126,7 +126,7 @@ impl Upkeep {
     }
 
     /// Runs until the drainer aborts it. Only a failure of the first copy ends it.
-    pub(crate) async fn run(self) -> Result<(), Error> {
+    pub(crate) async fn run(self) -> Result<(), Failure> {
         let Upkeep { access, journal, needs_first_copy } = self;
         if needs_first_copy {
             Box::pin(first_copy::run(&access, &journal)).await?;

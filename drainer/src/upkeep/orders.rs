@@ -1,7 +1,5 @@
 //! Takes the orders of `binlogctl copy-table`, `compare` and `cancel`. They survive a restart.
 
-use std::sync::Arc;
-
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Destination;
@@ -9,34 +7,36 @@ use binlog_sink::ChangeFilter as _;
 use binlog_types::CommitTs;
 
 use super::permission::skips_in;
-use crate::context::Context;
-use crate::error::{Error, refuse};
-use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
 use crate::table_states::{CompareOrder, CopyOrder, States, TableState};
+use crate::upkeep::context::Context;
 
 const CANCELLED: &str = "an operator has cancelled the order";
 
-fn source_of(context: &Arc<Context>) -> Result<Source, Error> {
-    match (&context.settings.destination, Source::of(context)) {
-        (Output::Database(_), Some(source)) => Ok(source),
-        _ => refuse("this needs a drainer into a database, with -source mysql://USER@HOST:PORT"),
-    }
+/// The answer of a drainer that cannot copy or compare.
+pub(crate) fn needs_source() -> Failure {
+    let text = "this needs a drainer into a database, with -source mysql://USER@HOST:PORT";
+    Failure::Permanent(text.to_owned())
 }
 
-async fn current_schema(context: &Arc<Context>) -> Result<Schema, Error> {
+fn refuse<T>(text: String) -> Result<T, Failure> {
+    Err(Failure::Permanent(text))
+}
+
+fn source_of(context: &Context) -> Result<Source, Failure> {
+    context.open_source().ok_or_else(needs_source)
+}
+
+async fn current_schema(context: &Context) -> Result<Schema, Failure> {
     let source = source_of(context)?;
-    Ok(source.schema(source.now().await?).await?)
+    source.schema(source.now().await?).await
 }
 
 /// The tables, and the views if the destination can have any.
 fn objects<'a>(context: &Context, schema: &'a Schema) -> Vec<&'a TableRef> {
-    let is_sqlite = match &context.settings.destination {
-        Output::Database(database) => matches!(**database, Destination::Sqlite(_)),
-        _ => false,
-    };
+    let is_sqlite = matches!(context.settings.destination, Destination::Sqlite(_));
     let mut objects = schema.tables();
     if !is_sqlite {
         objects.extend(schema.views());
@@ -62,7 +62,7 @@ fn state_of<'a>(states: &'a mut States, object: &TableRef) -> &'a mut TableState
 }
 
 /// Orders a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
-pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<QualifiedName>, Error> {
+pub(crate) async fn copy(context: &Context, table: &str) -> Result<Vec<QualifiedName>, Failure> {
     let schema = current_schema(context).await?;
     let object = find(&objects(context, &schema), table)?;
     let name = QualifiedName::of(object);
@@ -85,19 +85,19 @@ pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Qual
 /// The skips that have concerned the table, and all that the drainer has been told to make.
 fn known_skips(context: &Context, name: &QualifiedName) -> Vec<CommitTs> {
     let target = context.settings.routes.target(name);
-    let mut doubts = context.tables_in_doubt();
+    let mut doubts = context.replication.doubts().list();
     doubts.retain(|doubt| target.is_affected_by(doubt));
-    skips_in(&doubts).chain(context.skipped_commits.list()).collect()
+    skips_in(&doubts).chain(context.replication.skipped_commits()).collect()
 }
 
 /// Orders a comparison of one table or view. Without `table`, selects all whose row changes no
 /// event rule skips. Returns the selected names.
 pub(crate) async fn compare(
-    context: &Arc<Context>,
+    context: &Context,
     table: Option<&str>,
-) -> Result<Vec<QualifiedName>, Error> {
+) -> Result<Vec<QualifiedName>, Failure> {
     let schema = current_schema(context).await?;
-    let rules = &context.settings.event_filter.event_rules;
+    let rules = &context.settings.event_rules;
     let mut objects = objects(context, &schema);
     match table {
         Some(table) => objects = vec![find(&objects, table)?],
@@ -132,9 +132,9 @@ fn is_cancellable(state: &TableState) -> bool {
 /// Ends the orders of one table, or of all. Returns the tables that had one. Their work stops a
 /// moment later, when their `activity` ends. Needs neither the source nor the destination.
 pub(crate) fn cancel(
-    context: &Arc<Context>,
+    context: &Context,
     table: Option<&str>,
-) -> Result<Vec<QualifiedName>, Error> {
+) -> Result<Vec<QualifiedName>, Failure> {
     source_of(context)?;
     let wanted = table.map(str::folded);
     let is_wanted =
@@ -156,7 +156,7 @@ pub(crate) fn cancel(
             state.fail_copy(CANCELLED);
         }
         state.progress = None;
-        state.postpone_repairs(context.applied_through());
+        state.postpone_repairs(context.replication.applied_through());
     }
     drop(states);
     context.tables.save()?;

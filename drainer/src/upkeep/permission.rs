@@ -97,7 +97,7 @@ impl Access {
         name: &QualifiedName,
         doubts: &[Doubt],
     ) -> Option<&'static str> {
-        let rules = &self.context.settings.event_filter.event_rules;
+        let rules = &self.context.settings.event_rules;
         if self.settings.has_own_definitions {
             Some("sync-ddl or sync-mode leaves its definition to you")
         } else if rules.may_skip_events_of(&name.database, &name.table) {
@@ -113,7 +113,7 @@ impl Access {
         if state.copy != Some(CopyOrder::Operator) {
             return;
         }
-        let skipped = self.context.skipped_commits.list();
+        let skipped = self.context.replication.skipped_commits();
         if let Some(skip) = later_skip(&state.overridden_skips, doubts, &skipped) {
             state.suspend_copy(&format!("an operator has since skipped commit_ts {skip}"));
         }

@@ -43,7 +43,7 @@ pub(super) async fn run(access: &Access) -> Infallible {
 async fn plan_with_schema(access: &Access, is_importing: bool) -> Result<(), Failure> {
     let scheduled = compare_on_schedule(access).await;
     // TiKV may no longer have the schema of a position before this run.
-    if access.context.applied_through() < access.started_at {
+    if access.context.replication.applied_through() < access.started_at {
         return scheduled;
     }
     let swept = sweep::advance(access, is_importing).await;
@@ -53,7 +53,7 @@ async fn plan_with_schema(access: &Access, is_importing: bool) -> Result<(), Fai
 
 async fn compare_on_schedule(access: &Access) -> Result<(), Failure> {
     let context = &access.context;
-    let now = context.applied_through();
+    let now = context.replication.applied_through();
     let is_due = |every| {
         let states = context.tables.lock();
         // Wait until the last round has finished. Otherwise, its last tables might never get their
@@ -74,7 +74,7 @@ async fn compare_on_schedule(access: &Access) -> Result<(), Failure> {
 /// A difference may also come from rows that somebody has written to the destination. So the table
 /// is repaired only with `-repair`.
 fn compare_new_tables(access: &Access) {
-    let now = access.context.applied_through();
+    let now = access.context.replication.applied_through();
     let mut states = access.context.tables.lock();
     for name in states.take_created(|created_at| time_between(created_at, now) >= IMPORT_TIME) {
         let state = states.entry(&name);
@@ -125,7 +125,7 @@ fn source_name(access: &Access, doubt: &Doubt) -> Option<QualifiedName> {
     let name = settings.routes.source(&QualifiedName::new(&doubt.database, &doubt.table));
     let is_replicated = doubt.cause != DoubtCause::LeftBehind
         && settings.routes.target(&name).is_affected_by(doubt)
-        && settings.event_filter.table_filter.allows(&name.database, &name.table);
+        && settings.table_filter.allows(&name.database, &name.table);
     is_replicated.then_some(name)
 }
 
@@ -136,7 +136,7 @@ fn review_all(access: &Access, is_importing: bool) {
     // States follow a DDL before it is applied, and doubts afterwards. In between, a doubt may have
     // a name that is gone, or is another table's.
     let last_ddl = states.last_ddl;
-    let applied = context.applied_through();
+    let applied = context.replication.applied_through();
     let are_names_settled = last_ddl <= applied;
     let (named, unnamed): (Vec<_>, Vec<_>) =
         access.doubts.list().into_iter().partition(names_a_table);
@@ -218,7 +218,7 @@ async fn leave_unselected_behind(access: &Access) -> Result<(), Failure> {
     if !access.doubts.has_tables_aside() {
         return Ok(());
     }
-    let position = access.context.applied_through();
+    let position = access.context.replication.applied_through();
     let schema = access.schema_at(position).await?;
     let mut gone = access.doubts.list();
     gone.retain(|doubt| {

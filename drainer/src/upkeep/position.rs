@@ -9,11 +9,11 @@ use binlog_types::CommitTs;
 use tokio::time::timeout;
 
 use super::access::Access;
-use crate::context::Context;
 use crate::pause::Pause;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::source::gc::GcHold;
+use crate::upkeep::context::Context;
 
 /// How long TiKV's GC stays held while a blocked replication grants no pause.
 const MAX_BLOCKED_HOLD: Duration = Duration::from_secs(60);
@@ -28,7 +28,7 @@ pub(super) struct ExactPause {
 /// Waits until the replication has reached `earliest`, the start of this run, and versions that
 /// the source still has. Returns a hold at a position that the replication has reached.
 pub(super) async fn reach(access: &Access, earliest: CommitTs) -> Result<GcHold, Failure> {
-    let wanted = earliest.max(access.started_at).max(access.context.applied_through());
+    let wanted = earliest.max(access.started_at).max(access.context.replication.applied_through());
     let versions = access.keep_versions(wanted).await?;
     access.wait_until_applied(versions.at()).await?;
     Ok(versions)

@@ -21,7 +21,7 @@ pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), 
     for table in ["tidb", "tidb_ddl_job"] {
         source.require(&["SELECT"], "mysql", Some(table));
     }
-    destination.require(&BASIC_PRIVILEGES, &settings.checkpoint_schema, None);
+    destination.require(&BASIC_PRIVILEGES, &settings.sink.checkpoint_schema, None);
     for object in objects {
         let name = QualifiedName::of(object);
         let target = settings.routes.pair(object)?.target;

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use super::access::POLL_INTERVAL;
 use super::position::expect_unchanged;
-use crate::context::Context;
 use crate::source::failure::Failure;
+use crate::upkeep::context::Context;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 

@@ -197,7 +197,7 @@ impl RowRepair {
         let mut session = self.access.session().await?;
         let mut grants = Grants::of(&mut session).await?;
         session.close().await;
-        let own_schema = &self.access.context.settings.checkpoint_schema;
+        let own_schema = &self.access.context.settings.sink.checkpoint_schema;
         grants.require(&ROW_PRIVILEGES, &table.target.schema, Some(&table.target.table.name));
         grants.require(&ROW_PRIVILEGES, own_schema, None);
         grants.require(&["CREATE", "DROP"], own_schema, None);

@@ -46,7 +46,7 @@ fn has_expired(name: &str, now: CommitTs, keep: Duration) -> bool {
 
 /// Drops the saved tables whose time is over. One that cannot be dropped waits for the next call.
 pub(super) async fn expire(access: &Access) -> Result<(), Failure> {
-    let schema = &access.context.settings.checkpoint_schema;
+    let schema = &access.context.settings.sink.checkpoint_schema;
     let now = access.now().await?;
     let mut session = access.session().await?;
     if !session.is_sqlite() {

@@ -7,6 +7,7 @@ use binlog_types::CommitTs;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::context::Context;
 use crate::source::Source;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
@@ -27,12 +28,12 @@ pub(super) struct SchemaCache(Mutex<Option<Cached>>);
 impl SchemaCache {
     pub(super) async fn get(
         &self,
+        context: &Context,
         source: &Source,
         position: CommitTs,
     ) -> Result<Arc<Schema>, Failure> {
-        let context = &source.context;
         // The DDLs above the applied position are not known yet.
-        if position > context.applied_through() {
+        if position > context.replication.applied_through() {
             return Ok(Arc::new(source.schema(position).await?));
         }
         let mut cached = self.0.lock().await;

@@ -18,7 +18,7 @@ const MAX_HEIRS: usize = 2000;
 
 /// Begins a sweep if one is due, or ends the running one if its tables are done.
 pub(super) async fn advance(access: &Access, is_importing: bool) -> Result<(), Failure> {
-    let now = access.context.applied_through();
+    let now = access.context.replication.applied_through();
     let rounds = access.context.tables.lock().rounds;
     let mut doubts = access.doubts.list();
     doubts.retain(|doubt| {
@@ -128,7 +128,7 @@ async fn finish(
             && !(has_imported && doubt.cause == DoubtCause::Import)
     });
     for doubt in &doubts {
-        let position = access.context.applied_through();
+        let position = access.context.replication.applied_through();
         let mut heirs = covered_tables(access, doubt, position).await?;
         // The names are valid unless a DDL has followed `position`. The lock keeps further DDLs
         // from reaching the sink meanwhile.

@@ -105,7 +105,8 @@ impl<'a> Copier<'a> {
         let earliest = ordered_at.max(changed_at).max(access.started_at);
         self.while_ordered(access.wait_until_applied(earliest)).await??;
         // Until the journal has the copy, this keeps the binlogs after its snapshot.
-        let kept_binlogs = access.context.kept_binlogs.take(access.context.applied_through());
+        let kept_binlogs =
+            access.context.kept_binlogs.take(access.context.replication.applied_through());
         let mut job = match Box::pin(self.resume(earlier)).await? {
             Some(job) => job,
             None => Box::pin(self.begin()).await?,
@@ -135,7 +136,7 @@ impl<'a> Copier<'a> {
         } else {
             tracing::info!(table = %name, "a filled copy goes on catching up");
             // GC may have passed the snapshot. If a DDL has followed it, the catch-up fails.
-            self.table_at(access.context.applied_through()).await?
+            self.table_at(access.context.replication.applied_through()).await?
         };
         Ok(Some(Job::new(access, journal, copy, table)))
     }
@@ -153,7 +154,7 @@ impl<'a> Copier<'a> {
         let Copier { access, journal, name, .. } = *self;
         journal.discard(name).await?;
         // If GC has passed that position, the snapshot is a later one.
-        let snapshot = self.keep_versions(access.context.applied_through()).await?;
+        let snapshot = self.keep_versions(access.context.replication.applied_through()).await?;
         self.while_ordered(access.wait_until_applied(snapshot)).await??;
         let table = self.table_at(snapshot).await?;
         let copy = TableCopy {

@@ -1,7 +1,7 @@
 //! Finds the place of a commit_ts in the files, once they have reached it.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use binlog_types::CommitTs;
 use tokio::time::{Instant, timeout_at};
 
 use super::moment::Moment;
-use crate::context::Context;
+use crate::mysql_server::context::Context;
 use crate::source::failure::Failure;
 
 /// A client waits for a position as long as the files advance, and this long if they do not.
@@ -19,12 +19,11 @@ const MAX_STANDSTILL: Duration = Duration::from_secs(60);
 
 pub(crate) struct Positions {
     context: Arc<Context>,
-    dir: PathBuf,
 }
 
 impl Positions {
-    pub(crate) fn new(context: Arc<Context>, dir: PathBuf) -> Self {
-        Positions { context, dir }
+    pub(crate) fn new(context: Arc<Context>) -> Self {
+        Positions { context }
     }
 
     /// Returns the point before which are exactly the transactions that `moment` sees.
@@ -33,12 +32,13 @@ impl Positions {
     }
 
     async fn find(&self, moment: &Moment) -> Result<Point, Failure> {
-        self.context.request_advance(moment.at);
+        self.context.writer.request_advance(moment.at);
         let end = self.end_after(moment).await?;
         if end.commit_ts <= moment.at {
             return Ok(end);
         }
-        let (dir, from, at) = (self.dir.clone(), moment.earlier_point.clone(), moment.at);
+        let (dir, from, at) =
+            (self.context.files.dir.clone(), moment.earlier_point.clone(), moment.at);
         let found = tokio::task::spawn_blocking(move || search(&dir, from, &end, at)).await;
         found
             .unwrap_or_else(|error| Err(error.into()))
@@ -48,7 +48,7 @@ impl Positions {
     /// Waits until the files have all transactions of `moment`, and returns their end.
     async fn end_after(&self, moment: &Moment) -> Result<Point, Failure> {
         let complete_through = |tail: &Tail| tail.moment.as_ref().map(|point| point.commit_ts);
-        let mut tails = self.context.binlog_tail.subscribe();
+        let mut tails = self.context.files.tail.subscribe();
         loop {
             let tail = tails.borrow().clone();
             if complete_through(&tail) >= Some(moment.at) {
@@ -72,7 +72,7 @@ impl Positions {
     pub(crate) fn lag(&self) -> Failure {
         Failure::Transient(format!(
             "the binlog has not reached the present; the drainer waits for {}",
-            self.context.waits_for()
+            self.context.writer.waits_for()
         ))
     }
 }

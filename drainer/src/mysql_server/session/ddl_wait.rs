@@ -69,7 +69,7 @@ impl Concern<'_> {
             };
             jobs.iter().any(|job| job.as_ref().is_none_or(shows))
         });
-        let routes = &server.context.settings.routes;
+        let routes = &server.context.files.routes;
         Ok(changing
             .map(|table| format!("a DDL is changing {}", routes.target(&QualifiedName::of(table)))))
     }

@@ -19,7 +19,6 @@ use crate::mysql_server::catalog::Catalog;
 use crate::mysql_server::server::Server;
 use crate::mysql_server::wire::{CommandError, Wire};
 use crate::mysql_server::{binary_logs, dump};
-use crate::settings::destination::Output;
 use crate::source::failure::Failure;
 
 pub(super) const GTID_EXECUTED: &str = "gtid_executed";
@@ -44,13 +43,11 @@ impl<'a> Session<'a> {
         let mut variables = Variables::new(collation);
         variables.put("pseudo_thread_id", client.id);
         variables.put("hostname", binlog_cli::hostname().unwrap_or_default());
-        variables.put("port", settings.addr.as_ref().map(|address| address.port));
-        variables.put("max_binlog_size", settings.file_size.0);
+        variables.put("port", settings.addr.port);
+        variables.put("max_binlog_size", server.context.files.file_size.0);
         variables.put("require_secure_transport", settings.tls.is_on());
-        if let Output::Files(files) = &server.context.settings.destination {
-            let retention = files.retention.unwrap_or_default();
-            variables.put("binlog_expire_logs_seconds", retention.as_secs());
-        }
+        let retention = server.context.files.retention.unwrap_or_default();
+        variables.put("binlog_expire_logs_seconds", retention.as_secs());
         Session {
             server,
             holdings: Holdings::new(server, Arc::clone(&client)),
@@ -144,7 +141,7 @@ impl<'a> Session<'a> {
     pub(super) fn evaluation(&self, catalog: Arc<Catalog>, needs: Needs) -> Evaluation {
         let Server { context, settings, evaluations, .. } = self.server;
         let mut variables = self.variables.clone();
-        let tail = context.binlog_tail.borrow();
+        let tail = context.files.tail.borrow();
         variables.put("server_uuid", tail.uuid.to_string());
         variables.put("server_id", tail.server_id);
         let millis = context.clock.unix_millis().cast_signed();

@@ -26,7 +26,7 @@ pub(super) fn of_binlog(Point { position, gtids, .. }: &Point) -> Relation {
 
 /// SHOW STATUS, with those of MySQL's values that the port has.
 pub(super) fn of_server(server: &Server, client: &Client) -> Relation {
-    let clients = &server.context.mysql_clients;
+    let clients = &server.context.clients;
     let connected = clients.connected();
     let running =
         connected.iter().filter(|other| !matches!(other.facts().activity, Activity::Idle));

@@ -213,7 +213,7 @@ fn is_copy_promising(Subject { access, name, .. }: &Subject<'_>) -> bool {
 /// Whether the replication has reached a doubt about the table that began after `as_of`. If the
 /// cause of an older one recurs, the comparison goes on, but its result does not end that doubt.
 fn has_doubt_after(Subject { access, name, .. }: &Subject<'_>, as_of: CommitTs) -> bool {
-    let applied = access.context.applied_through();
+    let applied = access.context.replication.applied_through();
     access.doubts_about(name).iter().any(|doubt| as_of < doubt.since && doubt.since <= applied)
 }
 

@@ -64,8 +64,8 @@ async fn fill_tables(
     let holding = hold::renew_with_progress(access, fill.snapshot, &fill.rows, earlier_rows);
     let progress = Progress { title: "the first copy".to_owned(), rows: &fill.rows, expected_rows };
     let show = |text| {
-        access.context.set_startup_wait(text);
-        *access.context.first_copy_progress.lock() = FirstCopyProgress {
+        access.context.replication.set_startup_wait(text);
+        *access.context.first_copy.progress.lock() = FirstCopyProgress {
             snapshot: Some(fill.snapshot),
             rows: kept_rows + fill.rows.load(Ordering::Relaxed),
             expected_rows: kept_rows + expected_rows,

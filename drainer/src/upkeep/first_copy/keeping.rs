@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use binlog_database::names::mysql_table;
 use binlog_types::CommitTs;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{hold, leftovers, survey};
-use crate::context::Context;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 use crate::upkeep::access::Access;
 use crate::upkeep::catch_up::{self, CatchUp, Course};
+use crate::upkeep::context::Context;
 use crate::upkeep::journal::Journal;
 use crate::upkeep::journal::first::{Claim, Content, Finished, FirstCopy};
 
@@ -102,16 +101,15 @@ pub(super) async fn advance_all(
 async fn forget_ended(access: &Access, copy: &mut FirstCopy) -> Result<(), Failure> {
     let Some(id) = copy.ended_catch_up.take() else { return Ok(()) };
     let mut session = access.session().await?;
-    catch_up::forget(&mut session, &access.context.settings.checkpoint_schema, id).await?;
+    catch_up::forget(&mut session, &access.context.settings.sink.checkpoint_schema, id).await?;
     session.close().await;
     Ok(())
 }
 
 /// Afterwards, the drainer knows every pump that can have a binlog from before the call.
 async fn look_for_pumps(context: &Context) -> Result<(), Failure> {
-    let (request, reply) = oneshot::channel();
-    drop(context.discovery_requests.send(request).await);
-    let found = reply.await.unwrap_or_else(|_| Err("the drainer is stopping".to_owned()));
+    let reply = context.replication.discover_pumps().await;
+    let found = reply.unwrap_or_else(|| Err("the drainer is stopping".to_owned()));
     found.map_err(Failure::Transient)
 }
 
@@ -128,7 +126,8 @@ async fn advance(
 ) -> Result<Outcome, Failure> {
     access
         .context
-        .set_startup_wait(format!("the first copy: it brings {} up to date", claim.table));
+        .replication
+        .set_startup_wait(&format!("the first copy: it brings {} up to date", claim.table));
     match apply_changes(access, course, snapshot).await {
         Ok(()) => compare_counts(access, claim, snapshot).await,
         Err(Failure::Outdated(why) | Failure::Permanent(why)) => Ok(Outcome::Lost(why)),

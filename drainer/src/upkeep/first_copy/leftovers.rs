@@ -60,8 +60,11 @@ pub(super) async fn take_stock(
     journal: &Journal,
     copy: &mut FirstCopy,
 ) -> Result<(), Failure> {
-    access.context.set_startup_wait("the first copy: it counts the rows that it has written");
-    let own_schema = &access.context.settings.checkpoint_schema;
+    access
+        .context
+        .replication
+        .set_startup_wait("the first copy: it counts the rows that it has written".to_owned());
+    let own_schema = &access.context.settings.sink.checkpoint_schema;
     let mut session = access.session().await?;
     // Count before reading the progress, so that a late commit of a killed run is not foreign.
     let mut counts = Vec::new();

@@ -25,10 +25,10 @@ use super::access::{Access, POLL_INTERVAL};
 use super::journal::first::{Content, FirstCopy};
 use super::journal::{Journal, Selection};
 use super::{definitions, privileges};
-use crate::context::Context;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
+use crate::upkeep::context::Context;
 
 /// How many snapshots one run may use.
 const MAX_SNAPSHOTS: u32 = 3;
@@ -56,15 +56,15 @@ pub(super) async fn prepare(access: &Access, journal: &Journal) -> Result<(), Fa
 /// Runs or resumes the first copy, and lets the replication begin at its snapshot.
 pub(super) async fn run(access: &Access, journal: &Journal) -> Result<(), Failure> {
     let context = &access.context;
-    while context.members.lock().is_empty() {
-        context.set_startup_wait("no pump is registered");
+    while context.replication.members().is_empty() {
+        context.replication.set_startup_wait("no pump is registered");
         sleep(POLL_INTERVAL).await;
     }
     let snapshot = copy_patiently(access, journal).await?;
     // The time of the copy was no time without transactions.
-    context.note_applied();
-    context.first_copy.send_replace(Some(snapshot));
-    while context.checkpoint() < snapshot {
+    context.replication.note_applied();
+    context.first_copy.snapshot.send_replace(Some(snapshot));
+    while context.replication.checkpoint() < snapshot {
         sleep(POLL_INTERVAL).await;
     }
     end(context, journal, &access.destination, snapshot).await
@@ -79,7 +79,7 @@ pub(super) async fn finish_earlier_run(
 ) -> Result<(), Failure> {
     match journal.first_copy() {
         Some(copy) if checkpoint.is_some() => {
-            context.first_copy.send_replace(Some(copy.snapshot));
+            context.first_copy.snapshot.send_replace(Some(copy.snapshot));
             end(context, journal, destination, copy.snapshot).await
         }
         Some(_) => Err(Failure::Permanent(
@@ -114,10 +114,10 @@ async fn end(
 ) -> Result<(), Failure> {
     hold::release(context).await;
     let mut session = Box::pin(Session::open_with_retry(destination)).await?;
-    Fill::forget(&mut session, &context.settings.checkpoint_schema, snapshot).await?;
+    Fill::forget(&mut session, &context.settings.sink.checkpoint_schema, snapshot).await?;
     session.close().await;
     journal.save_first_copy(None).await?;
-    context.first_copy.send_replace(None);
+    context.first_copy.snapshot.send_replace(None);
     Ok(())
 }
 
@@ -132,7 +132,7 @@ async fn copy_patiently(access: &Access, journal: &Journal) -> Result<CommitTs, 
             Ok(snapshot) => return Ok(snapshot),
             Err(Failure::Transient(why) | Failure::Full(why)) => {
                 tracing::warn!(why, "the first copy waits");
-                access.context.set_startup_wait(format!("the first copy: {why}"));
+                access.context.replication.set_startup_wait(&format!("the first copy: {why}"));
                 sleep(backoff.next_pause()).await;
             }
             Err(Failure::Outdated(why)) if snapshots < MAX_SNAPSHOTS => {
@@ -197,7 +197,7 @@ async fn begin(
     journal.save_first_copy(Some(copy.clone())).await?;
     journal.save_selection(Selection::of(&access.context.settings)).await?;
     tracing::info!(%snapshot, tables = missing.len(), "the first copy creates the tables");
-    access.context.set_startup_wait("the first copy: it creates the tables");
+    access.context.replication.set_startup_wait("the first copy: it creates the tables");
     let missing = creation_order(&missing);
     let mut groups = Vec::from_iter(missing.chunks(OBJECTS_PER_RENEWAL));
     if groups.is_empty() {

@@ -84,7 +84,7 @@ fn content_of(access: &Access, object: &TableRef) -> Content {
 
 /// Whether the first copy writes rows into this object.
 pub(super) fn gets_rows(access: &Access, object: &TableRef) -> bool {
-    let rules = &access.context.settings.event_filter.event_rules;
+    let rules = &access.context.settings.event_rules;
     stores_rows(&object) && !rules.keeps_rows_out_of(&object.schema, &object.table.name)
 }
 

@@ -9,10 +9,10 @@ use binlog_types::{Backoff, Doubt, DoubtCause};
 use tokio::time::sleep;
 
 use super::entry::{Stage, TableCopy};
-use crate::context::Context;
 use crate::source::failure::Failure;
 use crate::table_states::CompareOrder;
 use crate::upkeep::catch_up;
+use crate::upkeep::context::Context;
 
 /// Returns what does not work as before the swap. May be repeated.
 pub(super) async fn run(
@@ -37,7 +37,7 @@ pub(super) async fn run(
         publish(context, copy, &report).await?;
         if !is_confirmed {
             // A TiDB server that learned of the rename late may have written to the old table.
-            let order = CompareOrder { at: context.applied_through(), repairs: true };
+            let order = CompareOrder { at: context.replication.applied_through(), repairs: true };
             context.tables.with(&copy.table, |state| state.order_comparison(order));
             context.tables.save()?;
         }
@@ -81,10 +81,10 @@ async fn publish(context: &Context, copy: &TableCopy, report: &SwapReport) -> Re
     }
     context.tables.with(&copy.table, |state| state.notes.clone_from(&report.notes));
     if !report.problems.is_empty() {
-        let doubts = context.doubts.get().cloned().unwrap_or_default();
+        let doubts = context.replication.doubts();
         let QualifiedName { database, table } = &copy.target;
         let reason = format!("its copy lacks a key or a trigger: {}", report.problems.join("; "));
-        let since = context.applied_through();
+        let since = context.replication.applied_through();
         doubts.add(Doubt::new((database, table), since, DoubtCause::Other, reason));
         doubts.save().await?;
     }
@@ -97,7 +97,7 @@ async fn drop_tables(
     destination: &Destination,
     copy: &TableCopy,
 ) -> Result<(), Failure> {
-    let own_schema = &context.settings.checkpoint_schema;
+    let own_schema = &context.settings.sink.checkpoint_schema;
     let mut session = Session::open(destination).await?;
     let QualifiedName { database, table } = copy.temporary_name();
     if session.has_table(&database, &table).await? {

@@ -5,7 +5,7 @@ use binlog_catalog::{FilterLists, TableFilter};
 use serde::{Deserialize, Serialize};
 
 use crate::selection::routes::Routes;
-use crate::settings::checked::Settings;
+use crate::upkeep::settings::Settings;
 
 /// The filter and the routes that the destination's tables follow.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub(crate) struct Selection {
 impl Selection {
     pub(crate) fn of(settings: &Settings) -> Self {
         let FilterLists { do_dbs, do_tables, ignore_dbs, ignore_tables } =
-            settings.event_filter.table_filter.lists().clone();
+            settings.table_filter.lists().clone();
         Selection {
             databases: do_dbs,
             tables: do_tables,

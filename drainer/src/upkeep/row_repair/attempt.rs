@@ -117,7 +117,7 @@ impl Attempt<'_> {
             let created_at = Instant::now();
             let name =
                 saved::rows_name(&QualifiedName::of(&self.table.target), self.access.now().await?);
-            let schema = &self.access.context.settings.checkpoint_schema;
+            let schema = &self.access.context.settings.sink.checkpoint_schema;
             let rows = repair.create_saved_rows(schema, &name).await?;
             tracing::info!(table = %self.name, saved_in = %rows.quoted_name(), "saving old rows");
             *table = Some(SavedTable { rows, created_at });

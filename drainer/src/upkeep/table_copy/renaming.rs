@@ -8,9 +8,9 @@ use binlog_snapshot::{SwapError, SwapOutcome, SwapSession};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use tokio::time::sleep;
 
-use crate::context::Context;
 use crate::source::failure::Failure;
 use crate::table_states::CopyOrder;
+use crate::upkeep::context::Context;
 use crate::upkeep::journal::{Journal, Stage, TableCopy};
 
 /// A RENAME of a killed run may still wait for its lock. It gives up after one second.
@@ -82,7 +82,7 @@ async fn replace_doubts(
     position: CommitTs,
     new_doubts: &[Doubt],
 ) -> Result<(), Failure> {
-    let doubts = context.doubts.get().cloned().unwrap_or_default();
+    let doubts = context.replication.doubts();
     let QualifiedName { database, table } = &copy.target;
     // An import may still be running. Only a later comparison ends its doubt.
     let is_resolved = |doubt: &Doubt| {

@@ -141,7 +141,9 @@ impl Swapper<'_> {
     async fn catch_up(&mut self) -> Result<(), Failure> {
         for _ in 0..MAX_ROUNDS {
             let started_at = Instant::now();
-            let round = Box::pin(self.catch_up.advance(self.job.access.context.applied_through()));
+            let round = Box::pin(
+                self.catch_up.advance(self.job.access.context.replication.applied_through()),
+            );
             let result = self.job.watch(CATCHING_UP, round).await?;
             self.attempts.note(Reached::Position(self.catch_up.position()));
             result?;
@@ -173,7 +175,7 @@ impl Swapper<'_> {
     async fn keep(&mut self) -> Result<Keep, Failure> {
         let Job { access, copy, .. } = self.job;
         Ok(Keep {
-            database: access.context.settings.checkpoint_schema.clone(),
+            database: access.context.settings.sink.checkpoint_schema.clone(),
             name: saved::table_name(&copy.target, access.now().await?),
             for_its_rows: copy.order == CopyOrder::Repair,
         })
