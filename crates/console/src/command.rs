@@ -55,14 +55,14 @@ impl<'a> Command<'a> {
 
     /// Runs `reparo activity`.
     pub(crate) async fn activity(&self, histogram: Histogram) -> anyhow::Result<Activity> {
-        let settings = histogram.settings(self.range()?);
+        let settings = binlog_recovery::activity_settings(histogram, self.range()?);
         let context = self.context();
         Ok(Box::pin(binlog_recovery::activity(&settings, &context)).await?)
     }
 
     /// Runs `reparo look`, and calls `each` for the events until it returns false.
     pub(crate) async fn look(&self, each: impl FnMut(&Event) -> bool) -> anyhow::Result<Summary> {
-        let settings = self.request.look_settings(self.range()?)?;
+        let settings = binlog_recovery::look_settings(&self.request, self.range()?)?;
         let context = self.context();
         Ok(Box::pin(binlog_recovery::find_changes(&settings, &context, each)).await?)
     }
@@ -78,7 +78,7 @@ impl<'a> Command<'a> {
         if let Request { condition: None, changed: None, key: None, .. } = self.request {
             range.tables = range.tables.with_undo_marks();
         }
-        let settings = self.request.look_settings(range)?;
+        let settings = binlog_recovery::look_settings(&self.request, range)?;
         let context = self.context();
         let classify = |event: &Event| undos.classify(event).is_none_or(|seen| each(&seen));
         Ok(Box::pin(binlog_recovery::find_changes(&settings, &context, classify)).await?)
@@ -103,8 +103,11 @@ impl<'a> Command<'a> {
 
     /// Plans `reparo undo`.
     pub(crate) async fn plan_undo(&self) -> anyhow::Result<UndoPlan> {
-        let settings =
-            self.request.undo_settings(self.range()?, self.console.settings.memory.clone());
+        let settings = binlog_recovery::undo_settings(
+            &self.request,
+            self.range()?,
+            self.console.settings.memory.clone(),
+        );
         require_keys(&settings.range, "undo")?;
         let context = self.context();
         Ok(Box::pin(binlog_recovery::plan_undo(&settings, &context)).await?)

@@ -332,7 +332,7 @@ mod tests {
         let Settings { source, memory, .. } = console_settings();
         let request = scope.undo_request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
-        let run = Task::Undo(Box::new(request.undo_settings(range, memory)));
+        let run = Task::Undo(Box::new(binlog_recovery::undo_settings(&request, range, memory)));
         let shown = pasted(&Subcommand::Undo(Target::Stdout), &scope);
         assert_eq!(format!("{run:?}"), format!("{shown:?}"));
 
@@ -343,7 +343,7 @@ mod tests {
         };
         let request = row.look_request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
-        let run = Task::Look(request.look_settings(range).unwrap());
+        let run = Task::Look(binlog_recovery::look_settings(&request, range).unwrap());
         let shown = pasted(&Subcommand::Look, &row);
         assert_eq!(format!("{run:?}"), format!("{shown:?}"));
     }

@@ -62,11 +62,9 @@ impl Context {
         binlog_cli::stop_on(shutdown, &self.stop, Box::pin(task))
     }
 
-    #[cfg(test)]
-    pub(crate) fn stopped_at_once() -> Self {
-        let context = Context::default();
-        context.stop.cancel();
-        context
+    /// Lets the task stop at the next safe place.
+    pub fn stop(&self) {
+        self.stop.cancel();
     }
 
     /// Resolves when the task should stop.

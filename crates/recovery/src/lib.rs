@@ -60,12 +60,14 @@ pub use commands::drill::{DrillReport, DrillSettings, drill};
 pub use commands::look::bytes_text;
 pub use commands::look::{FollowedKey, LookSettings, LookSummary, find_changes, look};
 pub use commands::prove::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
+pub use commands::requests::{activity_settings, look_settings};
 pub use commands::restore::load::{plan_with_backup, restore_with_backup};
 pub use commands::restore::plan::{Plan, TableChanges, plan};
 pub use commands::restore::run::restore;
 pub use commands::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 pub use commands::restore::without_stop::allow_if_harmless;
 pub use commands::table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
+pub use commands::undo::undo_settings;
 pub use commands::undo::{
     Conflict, UndoBuilder, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
     write_undo_script,

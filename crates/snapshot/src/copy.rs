@@ -12,7 +12,7 @@ use binlog_catalog::{
 use binlog_changes::codec::row_size;
 use binlog_cli::time_left;
 use binlog_database::{Destination, Session, StatementOutcome};
-use binlog_sink::{GuardedChange, Sink, SinkOptions, SinkQueue, execute_fitted_ddl};
+use binlog_sink::{Sink, SinkOptions, SinkQueue, execute_fitted_ddl};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -37,6 +37,19 @@ struct TableCopy {
     complete: TableRef,
     /// The number of rows that the copy should have.
     rows: u64,
+}
+
+/// A row that has changed between the wanted moment and the snapshot.
+#[derive(Debug)]
+pub struct RevertedRow {
+    /// Its table in the source.
+    pub table: TableRef,
+    /// The row in the snapshot. `None`: it was deleted.
+    pub present: Option<Row>,
+    /// The row at the wanted moment. `None`: it did not exist.
+    pub earlier: Option<Row>,
+    /// The number of identical rows in a keyless table. Otherwise 1.
+    pub copies: u64,
 }
 
 /// Where the copies go.
@@ -208,7 +221,7 @@ impl CopyWriter {
 
     /// Reverts changes of one table in its copy. Call [`CopyWriter::finish_rows`] before the first
     /// call, and pass all deletes before the other changes.
-    pub async fn take_back(&mut self, changes: Vec<GuardedChange>) -> Result<(), Error> {
+    pub async fn take_back(&mut self, changes: Vec<RevertedRow>) -> Result<(), Error> {
         let Some(definition) = changes.first().map(|change| change.table.clone()) else {
             return Ok(());
         };
@@ -218,15 +231,15 @@ impl CopyWriter {
             Table { name: copy.incomplete.table.name.clone(), ..(*definition.table).clone() };
         let table = TableRef { schema: copy.incomplete.schema.clone(), table: Arc::new(table) };
         for change in &changes {
-            match (&change.expected, &change.wanted) {
+            match (&change.present, &change.earlier) {
                 (None, Some(_)) => copy.rows += change.copies,
                 (Some(_), None) => copy.rows = copy.rows.saturating_sub(change.copies),
                 _ => {}
             }
         }
-        for GuardedChange { expected, wanted, copies, .. } in changes {
-            let bytes = expected.iter().chain(&wanted).map(row_size).sum::<usize>();
-            let Some(kind) = change_kind(expected, wanted) else { continue };
+        for RevertedRow { present, earlier, copies, .. } in changes {
+            let bytes = present.iter().chain(&earlier).map(row_size).sum::<usize>();
+            let Some(kind) = change_kind(present, earlier) else { continue };
             let is_delete = |kind: &ChangeKind| matches!(kind, ChangeKind::Delete(_));
             // Submit the deletes first, because they free unique values that the following changes
             // need.

@@ -37,7 +37,7 @@ pub use compare::{
     CompareProgress, ComparedRange, Comparison, Findings, HalfReadRange, RangeComparison, Sides,
     SumComparison,
 };
-pub use copy::{CopyTarget, CopyWriter, copy_names};
+pub use copy::{CopyTarget, CopyWriter, RevertedRow, copy_names};
 pub use definition::{
     copy_statement, ddl_of, dead_foreign_key_note, next_auto_increment, remove_dead_foreign_keys,
     with_own_check_names,

@@ -23,7 +23,7 @@ pub(super) fn look(invocation: &Invocation, env: Env) -> Result<LookSettings, Er
         format,
         output_path: output.path.clone(),
         limit,
-        ..request.look_settings(range)?
+        ..binlog_recovery::look_settings(&request, range)?
     })
 }
 
@@ -35,7 +35,7 @@ pub(super) fn activity(invocation: &Invocation) -> Result<ActivitySettings, Erro
     Ok(ActivitySettings {
         csv_path: flags.csv.clone(),
         svg_path: flags.svg.clone(),
-        ..histogram.settings(range)
+        ..binlog_recovery::activity_settings(histogram, range)
     })
 }
 

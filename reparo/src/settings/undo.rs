@@ -62,7 +62,7 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
         script_path: output.path.clone(),
         dry_run: flags.dry_run,
         restart: flags.restart,
-        ..request.undo_settings(range, invocation.memory()?)
+        ..binlog_recovery::undo_settings(&request, range, invocation.memory()?)
     };
     let selects_all = settings.transactions.is_empty() && settings.condition.is_none();
     if settings.database.is_some() && !invocation.bounds.has_start() && selects_all {

@@ -5,13 +5,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
 use binlog_catalog::accidents::{Accident, AccidentKind};
-use binlog_database::Destination;
 use binlog_types::CommitTs;
 
 use crate::advice::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
 use crate::advice::shell::{Subcommand, Target, shell_command};
-use crate::commands::undo::UndoSettings;
-use crate::context::Context;
 use crate::request::{Request, UndoRequest};
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::transaction_id::TransactionId;
@@ -100,49 +97,6 @@ pub(crate) fn undo_ddl(common: &CommonFlags, commit_ts: CommitTs) -> String {
     shell_command(&Subcommand::Undo(common.database_target()), &request, common)
 }
 
-/// Returns the command of the running undo, which also selects the tables with the full names
-/// `more_tables`.
-pub(crate) fn undo_with_tables(
-    common: &CommonFlags,
-    settings: &UndoSettings,
-    context: &Context,
-    more_tables: &[String],
-) -> String {
-    let common = &common.with_tables(more_tables);
-    let mut request = Request {
-        allow_gaps: settings.range.allow_gaps,
-        transactions: settings.transactions.clone(),
-        condition: settings.condition.clone(),
-        changed: context.changed.clone(),
-        undo: UndoRequest {
-            options: context.undo,
-            overwrite_conflicts: settings.overwrite_conflicts,
-            skip_conflicts: settings.skip_conflicts,
-            // The new undo must see what this one has changed.
-            conflicts_through: None,
-            batch_rows: settings.batch_rows,
-            undo_id: settings.undo_id.clone(),
-        },
-        ..of_selection(common)
-    };
-    let bounds = &settings.range.bounds;
-    let start = bounds.after.ts().next();
-    if bounds.after != CommitTs::ZERO {
-        request.bounds.start_datetime = start.to_string();
-    }
-    if let Some(stop) = bounds.through {
-        request.bounds.stop_datetime = stop.to_string();
-    }
-    let target = match &settings.database {
-        Some(Destination::MySql(server)) => Target::Database(format!("mysql://{server}")),
-        _ if settings.dry_run => Target::DryRun,
-        _ => Target::Redirect(format!("undo-{start}-all.sql")),
-    };
-    let command = shell_command(&Subcommand::Undo(target), &request, common);
-    let is_dry_run_in_database = settings.dry_run && settings.database.is_some();
-    if is_dry_run_in_database { format!("{command} -dry-run") } else { command }
-}
-
 /// Returns the command that brings back what `accident` has taken.
 pub(crate) fn for_accident(common: &CommonFlags, accident: &Accident) -> Option<String> {
     let commit_ts = accident.record.commit_ts;
@@ -172,7 +126,7 @@ pub(crate) fn take_undo_back(
     shell_command(&Subcommand::Undo(target), &request, common)
 }
 
-fn of_selection(common: &CommonFlags) -> Request {
+pub(crate) fn of_selection(common: &CommonFlags) -> Request {
     Request { tables: common.selection.clone(), ..Request::default() }
 }
 
@@ -207,6 +161,7 @@ mod tests {
     use binlog_types::{RecordId, StartTs};
 
     use super::*;
+    use crate::context::Context;
 
     #[test]
     fn commands_name_the_same_source() {

@@ -10,6 +10,7 @@ pub(crate) mod diff;
 pub(crate) mod drill;
 pub(crate) mod look;
 pub(crate) mod prove;
+pub(crate) mod requests;
 pub(crate) mod restore;
 pub(crate) mod table_copy;
 pub(crate) mod undo;

@@ -1,20 +1,11 @@
-//! Turns a request into the settings of a task.
-//!
-//! Call [`Request::range_settings`] first, and pass its result to the method for the task. The
-//! returned settings write to stdout. For another destination, the caller overrides their fields.
+//! Turns a request into the range that a task reads. Each task's crate makes its own settings from
+//! the request and this range.
 
-use std::path::PathBuf;
-
-use binlog_changes::MemoryLimits;
 use binlog_range::{Bounds, BoundsSettings, RangeSettings, Renames};
 use jiff::tz::TimeZone;
 
-use super::{Histogram, Request};
-use crate::commands::activity::ActivitySettings;
-use crate::commands::look::{FollowedKey, LookSettings};
-use crate::commands::undo::UndoSettings;
+use super::Request;
 use crate::error::Error;
-use crate::output::change_output::ChangeFormat;
 use crate::selection::transaction_id::TransactionId;
 
 /// The settings that all requests of a program share, such as the source of binlogs.
@@ -53,57 +44,9 @@ impl Request {
         })
     }
 
-    /// Returns the settings that show all selected changes of `range`.
-    ///
-    /// # Errors
-    /// [`Error::Config`] if the key is not enough to find a row.
-    pub fn look_settings(&self, range: RangeSettings) -> Result<LookSettings, Error> {
-        let key = self.key.as_deref().map(FollowedKey::parse);
-        if let Some(key) = &key {
-            if !self.tables.names_tables() {
-                let text = "-key needs -table=DB.TABLE, the table of the row";
-                return Err(Error::Config(text.to_owned()));
-            }
-            if range.source.is_files() && !key.has_names() {
-                let text = "binlog files do not tell which columns are a table's key: name them, \
-                            for example -key=id=5 or -key=a=1,b=x";
-                return Err(Error::Config(text.to_owned()));
-            }
-        }
-        Ok(LookSettings {
-            range,
-            format: ChangeFormat::Description,
-            output_path: PathBuf::new(),
-            transactions: self.sorted_transactions(),
-            condition: self.condition.clone(),
-            key,
-            limit: u64::MAX,
-        })
-    }
-
-    /// Returns the settings that write the undo as a script. `range` must pass [`require_keys`].
-    pub fn undo_settings(&self, range: RangeSettings, memory: MemoryLimits) -> UndoSettings {
-        UndoSettings {
-            selection_text: self.describe_undo(&range.bounds),
-            range,
-            transactions: self.sorted_transactions(),
-            condition: self.condition.clone(),
-            database: None,
-            script_path: PathBuf::new(),
-            dry_run: false,
-            overwrite_conflicts: self.undo.overwrite_conflicts,
-            skip_conflicts: self.undo.skip_conflicts,
-            conflicts_through: self.undo.conflicts_through,
-            batch_rows: self.undo.batch_rows,
-            restart: false,
-            undo_id: self.undo.undo_id.clone(),
-            memory,
-        }
-    }
-
     /// Describes the selected changes. The database stores this text to recognise an interrupted
     /// undo, so its format must not change.
-    fn describe_undo(&self, bounds: &Bounds) -> String {
+    pub(crate) fn describe_undo(&self, bounds: &Bounds) -> String {
         let mut text = format!("after {}", bounds.after);
         if let Some(through) = bounds.through {
             text += &format!(", through {through}");
@@ -127,24 +70,12 @@ impl Request {
         text
     }
 
-    fn sorted_transactions(&self) -> Vec<TransactionId> {
+    /// The selected transactions, sorted and without duplicates.
+    pub(crate) fn sorted_transactions(&self) -> Vec<TransactionId> {
         let mut ids = self.transactions.clone();
         ids.sort_unstable();
         ids.dedup();
         ids
-    }
-}
-
-impl Histogram {
-    /// Returns the settings that count the changes of `range`, and write no files.
-    pub fn settings(self, range: RangeSettings) -> ActivitySettings {
-        ActivitySettings {
-            range,
-            interval: self.interval,
-            top: self.top,
-            csv_path: PathBuf::new(),
-            svg_path: PathBuf::new(),
-        }
     }
 }
 

@@ -2,8 +2,6 @@
 
 use std::num::NonZeroU32;
 
-use binlog_sink::WriteZone;
-
 /// Additional options for an undo. By default, an undo takes back whole rows, and only the selected
 /// changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,13 +37,6 @@ impl AppZone {
         match self {
             Self::Server => "server",
             Self::Utc => "utc",
-        }
-    }
-
-    pub(crate) fn write_zone(self) -> WriteZone {
-        match self {
-            Self::Server => WriteZone::Server,
-            Self::Utc => WriteZone::Utc,
         }
     }
 }

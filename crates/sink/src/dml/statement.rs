@@ -111,6 +111,16 @@ pub(crate) fn insert_row(verb: &str, layout: &Layout, row: &Row) -> String {
     sql
 }
 
+/// Returns a time as the server prints it in this column, which may have got more digits since the
+/// value was written.
+pub(crate) fn time_text(value: &Value, column: &Column) -> String {
+    let mut value = value.clone();
+    if let Value::Time { fsp, .. } | Value::Duration { fsp, .. } = &mut value {
+        *fsp = column.ty.fsp();
+    }
+    String::from_utf8_lossy(&value.to_text(column).unwrap_or_default()).into_owned()
+}
+
 /// Writes a DELETE of at most `copies` rows.
 pub(crate) fn delete_where(layout: &Layout, condition: &str, copies: u64) -> String {
     format!("DELETE FROM {} WHERE {condition} LIMIT {copies}", quoted_table(layout))

@@ -14,9 +14,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::json;
 use super::layout::Layout;
-use super::row_values::time_text;
 use crate::dml::key_list::is_storable;
-use crate::dml::statement;
+use crate::dml::statement::{self, time_text};
 
 /// For fewer rows, a search for each one is cheaper than a hash of every row in the table.
 const MIN_ROWS: usize = 4;
@@ -48,7 +47,7 @@ impl Fingerprints {
 
     /// Computes the fingerprints of `rows`. Returns `None` for SQLite, for too few rows, or if no
     /// row has a usable fingerprint.
-    pub(crate) fn new(layout: &Layout, rows: &[&Row]) -> Option<Self> {
+    pub fn new(layout: &Layout, rows: &[&Row]) -> Option<Self> {
         if layout.kind == DbKind::Sqlite || rows.len() < MIN_ROWS {
             return None;
         }

@@ -129,13 +129,13 @@ impl GuardedGroups {
         let (layout, _) = self.run.get_or_insert_with(|| {
             let mut layout = Layout::for_server(&change.table, self.server);
             layout.writes_instants = zoned_columns(&change.table.table).next().is_some();
-            layout.chosen_zone = self.chosen_zone;
+
             (Arc::new(layout), kind)
         });
         let Some(shape) = Shape::of(layout, &change) else { return complete };
         if bytes >= MAX_BYTES || !can_share(layout, &shape, &change) {
             let members = Members { changes: vec![change], positions: vec![position], bytes };
-            complete.push(GuardedGroup::new(layout, shape, members));
+            complete.push(GuardedGroup::new(layout, self.chosen_zone, shape, members));
             return complete;
         }
         let members = self.open.entry(shape.clone()).or_default();
@@ -149,7 +149,7 @@ impl GuardedGroups {
         };
         if is_full && let Some(members) = self.open.remove(&shape) {
             self.open_bytes -= members.bytes;
-            complete.push(GuardedGroup::new(layout, shape, members));
+            complete.push(GuardedGroup::new(layout, self.chosen_zone, shape, members));
         }
         complete
     }
@@ -159,7 +159,8 @@ impl GuardedGroups {
         let Some((layout, _)) = self.run.take() else { return Vec::new() };
         self.open_bytes = 0;
         let open = std::mem::take(&mut self.open).into_iter();
-        open.map(|(shape, members)| GuardedGroup::new(&layout, shape, members)).collect()
+        open.map(|(shape, members)| GuardedGroup::new(&layout, self.chosen_zone, shape, members))
+            .collect()
     }
 }
 
@@ -227,6 +228,7 @@ pub enum ChosenSql {
 #[derive(Debug)]
 pub struct GuardedGroup {
     pub(super) layout: Arc<Layout>,
+    chosen_zone: Option<WriteZone>,
     shape: Shape,
     /// Never empty.
     changes: Vec<GuardedChange>,
@@ -237,9 +239,15 @@ pub struct GuardedGroup {
 }
 
 impl GuardedGroup {
-    fn new(layout: &Arc<Layout>, shape: Shape, members: Members) -> Self {
+    fn new(
+        layout: &Arc<Layout>,
+        chosen_zone: Option<WriteZone>,
+        shape: Shape,
+        members: Members,
+    ) -> Self {
         GuardedGroup {
             layout: Arc::clone(layout),
+            chosen_zone,
             shape,
             changes: members.changes,
             positions: members.positions,
@@ -279,7 +287,12 @@ impl GuardedGroup {
     pub fn subset(&self, indexes: &[usize]) -> Self {
         let changes = indexes.iter().map(|index| self.changes[*index].clone()).collect();
         let positions = indexes.iter().map(|index| self.positions[*index]).collect();
-        Self::new(&self.layout, self.shape.clone(), Members { changes, positions, bytes: 0 })
+        Self::new(
+            &self.layout,
+            self.chosen_zone,
+            self.shape.clone(),
+            Members { changes, positions, bytes: 0 },
+        )
     }
 
     /// How many rows change if all are as expected.
@@ -328,7 +341,7 @@ impl GuardedGroup {
     /// Writes the statements that set each [`WriteZone::variable`]. A
     /// change whose bit is in none of them must not happen.
     pub fn zone_choice(&self) -> Vec<String> {
-        server_zone::choice(&self.layout, &self.changes)
+        server_zone::choice(&self.layout, self.chosen_zone, &self.changes)
     }
 
     /// Like [`GuardedGroup::statement`], but change n happens only if bit n is set in the value of

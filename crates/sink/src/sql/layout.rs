@@ -5,7 +5,6 @@ use binlog_database::DbKind;
 use binlog_database::literal::is_latin1;
 use binlog_types::{CommitTs, hides_values};
 
-use super::write_zone::WriteZone;
 use crate::dml::conflict::UniqueKeys;
 use crate::dml::own_index::UniqueIndex;
 use crate::{Error, ErrorLocation};
@@ -41,8 +40,7 @@ pub(crate) struct Layout {
     pub(crate) is_portable: bool,
     /// A TIMESTAMP is written so that it means the same instant in any time zone.
     pub(crate) writes_instants: bool,
-    /// The zone for rows whose values do not show in which one they were written.
-    pub(crate) chosen_zone: Option<WriteZone>,
+
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
     pub(crate) key_offsets: Option<Vec<usize>>,
     pub(crate) unique_keys: UniqueKeys,
@@ -88,7 +86,7 @@ impl Layout {
             kind: DbKind::MariaDb,
             is_portable: false,
             writes_instants: false,
-            chosen_zone: None,
+
             key_offsets,
             unique_keys,
             own_indexes: destination.own_indexes.clone(),

@@ -1,14 +1,14 @@
 //! Writes expressions with a different value for each row:
 //! `CASE id WHEN 1 THEN 10 WHEN 2 THEN 20 END`.
 
-use binlog_catalog::{Column, Row, Value, tp};
+use binlog_catalog::{Row, Value, tp};
 use binlog_database::literal;
 
 use super::json;
 use super::layout::Layout;
 use super::pattern::{any_condition, key_of};
 use crate::dml::key_list::{KeyList, is_storable};
-use crate::dml::statement::{self, quoted_column};
+use crate::dml::statement::{self, quoted_column, time_text};
 
 /// Builds CASE expressions over a fixed list of rows, which it tells apart by their keys.
 pub(super) struct RowValues<'a> {
@@ -155,14 +155,4 @@ pub(super) fn fit_case(layout: &Layout, offset: usize, row: &Row) -> bool {
         Value::Json(value) => json::is_plain(layout, value),
         _ => true,
     }
-}
-
-/// Returns a time as the server prints it in this column, which may have got more digits since the
-/// value was written.
-pub(super) fn time_text(value: &Value, column: &Column) -> String {
-    let mut value = value.clone();
-    if let Value::Time { fsp, .. } | Value::Duration { fsp, .. } = &mut value {
-        *fsp = column.ty.fsp();
-    }
-    String::from_utf8_lossy(&value.to_text(column).unwrap_or_default()).into_owned()
 }

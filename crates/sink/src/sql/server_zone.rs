@@ -36,7 +36,11 @@ pub(super) fn needs_zone(layout: &Layout, change: &GuardedChange) -> bool {
 }
 
 /// Writes the statements that set each [`WriteZone::variable`]. They begin and end in UTC.
-pub(super) fn choice(layout: &Layout, changes: &[GuardedChange]) -> Vec<String> {
+pub(super) fn choice(
+    layout: &Layout,
+    chosen_zone: Option<WriteZone>,
+    changes: &[GuardedChange],
+) -> Vec<String> {
     let rows: Vec<Evidence> = changes.iter().map(|change| Evidence::of(layout, change)).collect();
     let values = rows
         .iter()
@@ -53,7 +57,7 @@ pub(super) fn choice(layout: &Layout, changes: &[GuardedChange]) -> Vec<String> 
     // The rows about which the stored values do not decide.
     let open = "@undo_open";
     let [chosen_local, chosen_utc] =
-        WriteZone::ALL.map(|zone| if layout.chosen_zone == Some(zone) { open } else { "0" });
+        WriteZone::ALL.map(|zone| if chosen_zone == Some(zone) { open } else { "0" });
     vec![
         format!("SET {utc} = {right}, {}", values.join(", ")),
         WriteZone::Server.statement().to_owned(),

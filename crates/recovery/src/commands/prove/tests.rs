@@ -12,8 +12,7 @@ use binlog_testkit::SqlServer;
 use binlog_types::{ClusterId, CommitTs, JobId, Range, SchemaVersion, StartTs, TableId, Zone};
 
 use super::*;
-use crate::commands::undo::tests::sql_of;
-use crate::commands::undo::{UndoBuilder, UndoScope};
+use crate::commands::undo::{UndoBuilder, UndoScope, write_undo_script};
 use crate::output::masks::Masks;
 
 fn ddl(at: u64, query: &str, zone: Option<Zone>, changes: Vec<SchemaChange>) -> Event {
@@ -255,7 +254,9 @@ async fn undone_timestamps_use_the_time_zone_of_the_ddl_session() {
         let report = plan.report().to_string();
         assert!(report.contains("d.bare has no key, and its columns changed"), "{report}");
         // Each statement finds the row that it expects, or the script fails.
-        let changed_rows = server.sql(&sql_of(&mut plan)).unwrap();
+        let mut script = Vec::new();
+        write_undo_script(&mut plan, &mut script, "memory").unwrap();
+        let changed_rows = server.sql(&String::from_utf8(script).unwrap()).unwrap();
         assert_eq!(changed_rows.trim(), "2");
         assert_eq!(server.sql("SELECT id FROM d.keyed").unwrap().trim(), "3");
     }

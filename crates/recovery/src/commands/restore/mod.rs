@@ -33,4 +33,6 @@ pub(crate) mod settings;
 mod sink_queue;
 pub(crate) mod state;
 pub(crate) mod table;
+#[cfg(test)]
+mod text_tests;
 pub(crate) mod without_stop;

@@ -18,10 +18,11 @@ mod report;
 mod settings;
 
 use binlog_snapshot::{
-    CopyTarget, CopyWriter, KeptVersions, SnapshotReader, SourceTable, TableSize, copy_names,
-    read_before_drops,
+    CopyTarget, CopyWriter, KeptVersions, RevertedRow, SnapshotReader, SourceTable, TableSize,
+    copy_names, read_before_drops,
 };
 use binlog_types::{ByteSize, CommitTs, Range, local_time};
+use changes::LaterChanges;
 use tokio::time::Instant;
 
 use crate::bookkeeping::action_log::ActionLog;
@@ -29,7 +30,6 @@ use crate::commands::restore::table::RestoreTable;
 use crate::context::Context;
 use crate::error::Error;
 use crate::output::masks::Masks;
-use changes::LaterChanges;
 
 pub use report::{CopiedTable, TableCopyReport};
 pub use settings::TableCopySettings;
@@ -162,7 +162,13 @@ async fn write_copies(
         }
         let mut chunks = changes.into_chunks();
         while let Some(chunk) = chunks.next().await {
-            writer.take_back(chunk).await?;
+            let rows = chunk.into_iter().map(|change| RevertedRow {
+                table: change.table,
+                present: change.expected,
+                earlier: change.wanted,
+                copies: change.copies,
+            });
+            writer.take_back(rows.collect()).await?;
         }
         chunks.finish().await?;
     }

@@ -9,6 +9,7 @@
 //! writes the plan as SQL, and `database` runs it.
 
 mod database;
+mod next_command;
 mod planning;
 mod reading;
 mod report;
@@ -32,7 +33,7 @@ pub use planning::selector::UndoScope;
 pub(crate) use planning::tables::FollowedTables;
 pub use report::{Conflict, UndoReport};
 pub use script::write as write_undo_script;
-pub use settings::UndoSettings;
+pub use settings::{UndoSettings, undo_settings};
 
 /// Reads the selected changes and all later ones, and plans the undo. Uses no database.
 ///

@@ -203,6 +203,7 @@ fn cascade_advice(
         }
         None => "ALL changes of these tables in the range",
     };
-    let command = suggestions::undo_with_tables(&report.common_flags, &whole, &options, &tables);
+    let command =
+        super::next_command::undo_with_tables(&report.common_flags, &whole, &options, &tables);
     Some(format!("to undo {what}, with the cascades: {command}"))
 }

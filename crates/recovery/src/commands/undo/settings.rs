@@ -7,6 +7,7 @@ use binlog_database::Destination;
 use binlog_range::RangeSettings;
 use binlog_types::CommitTs;
 
+use crate::request::Request;
 use crate::selection::condition::Condition;
 use crate::selection::transaction_id::TransactionId;
 
@@ -42,4 +43,28 @@ pub struct UndoSettings {
     pub selection_text: String,
     /// Memory for rows.
     pub memory: MemoryLimits,
+}
+
+/// Returns the settings that write the undo as a script. `range` must pass `require_keys`.
+pub fn undo_settings(
+    request: &Request,
+    range: RangeSettings,
+    memory: MemoryLimits,
+) -> UndoSettings {
+    UndoSettings {
+        selection_text: request.describe_undo(&range.bounds),
+        range,
+        transactions: request.sorted_transactions(),
+        condition: request.condition.clone(),
+        database: None,
+        script_path: PathBuf::new(),
+        dry_run: false,
+        overwrite_conflicts: request.undo.overwrite_conflicts,
+        skip_conflicts: request.undo.skip_conflicts,
+        conflicts_through: request.undo.conflicts_through,
+        batch_rows: request.undo.batch_rows,
+        restart: false,
+        undo_id: request.undo.undo_id.clone(),
+        memory,
+    }
 }

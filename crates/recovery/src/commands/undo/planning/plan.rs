@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::{Row, TableRef};
 use binlog_changes::{MemoryLimits, NetChange};
-use binlog_sink::{GuardedChange, Phase, zoned_columns};
+use binlog_sink::{GuardedChange, Phase, WriteZone, zoned_columns};
 use binlog_types::TableId;
 
 use super::changed_rows::{ChangedRows, DecidedRow};
@@ -77,7 +77,10 @@ impl UndoPlan {
         report.overwrites = rules.overwrite_conflicts;
         let mut ties = Ties::find(&mut rows, limits)?;
         let mut schedule = Schedule::new(rules.planner, limits);
-        schedule.chosen_zone = rules.options.app_zone.map(AppZone::write_zone);
+        schedule.chosen_zone = rules
+            .options
+            .app_zone
+            .map(|zone| if zone == AppZone::Server { WriteZone::Server } else { WriteZone::Utc });
         let mut digest = PlanDigest::new(rules.planner);
         let mut size = PlanSize::default();
         let mut keyless = KeylessRows::default();

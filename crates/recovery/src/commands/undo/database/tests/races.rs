@@ -112,7 +112,8 @@ async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
     let id = server.sql(&format!("SELECT id FROM {SCHEMA}.undo")).unwrap().trim().to_owned();
     let mut back = settings.clone();
     (back.undo_id, back.selection_text, back.skip_conflicts) = (Some(id), "back".to_owned(), true);
-    let stopped_at_once = &Context::stopped_at_once();
+    let stopped_at_once = &Context::default();
+    stopped_at_once.stop();
     let result = open(&back).await.unwrap().run(deleted_log(), &back, stopped_at_once).await;
     assert!(matches!(stopped(&result), (0, UndoError::Signal)), "{result:?}");
 
