@@ -8,18 +8,19 @@ use std::sync::Arc;
 
 use binlog_types::Zone;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
-use sqlx::{AssertSqlSafe, Connection as _};
+use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use tokio::time::Instant;
 
+use crate::definitions::Query;
 use crate::error::Error;
 use crate::error_class::{ErrorClass, classify, is_refused_value};
-use crate::opening;
 use crate::process_list::{self, SessionId};
 use crate::server_identity::ServerInstance;
 use crate::time_limit::with_timeout;
-use crate::views;
 use crate::writer::Writer;
-use crate::{MySqlDestination, NotApplied, StatementKind, StatementObserver, literal};
+use crate::{
+    MySqlDestination, NotApplied, StatementKind, StatementObserver, literal, opening, views,
+};
 
 pub use self::retries::Retries;
 
@@ -344,6 +345,21 @@ impl Connection {
             Err(error) => Err(error),
         };
         self.drop_session_if_lost(result)
+    }
+
+    /// Like [`Connection::fetch`], for a query of [`definitions`](crate::definitions). Bytes that are
+    /// not valid text become U+FFFD.
+    pub async fn read<T>(&mut self, query: Query<T>) -> sqlx::Result<T> {
+        let mut rows = Vec::new();
+        for row in self.fetch(query.sql()).await? {
+            let mut texts = Vec::new();
+            for position in 0..row.len() {
+                let bytes: Option<&[u8]> = row.try_get_unchecked(position)?;
+                texts.push(bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
+            }
+            rows.push(texts);
+        }
+        Ok(query.parse(rows))
     }
 
     /// Runs a query. Repeats it while the server is busy or unavailable.

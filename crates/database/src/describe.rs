@@ -1,4 +1,4 @@
-//! Reads the definition of a table from the server's information_schema.
+//! Turns what a server says about a table into a definition of the catalog.
 
 use std::collections::HashMap;
 
@@ -7,63 +7,26 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
 use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 
-use crate::literal;
+use crate::definitions::{ColumnInfo, IndexPartInfo};
 
-/// The columns that [`columns_query`] selects. [`parse_column`] reads them in this order.
-const COLUMNS: &str =
-    "column_name, data_type, column_type, is_nullable, extra, character_set_name, collation_name";
-
-/// Rows of a query's result, with all values as text. `None` is NULL.
-type TextRows = Vec<Vec<Option<String>>>;
-
-/// The invisible primary key that MySQL or the sink adds to a table without one.
-pub const HIDDEN_KEY: &str = "my_row_id";
-
-/// Whether a column of the destination is the hidden key.
-pub fn is_hidden_key(name: &str, extra: &str) -> bool {
-    name.eq_ignore_ascii_case(HIDDEN_KEY) && extra.to_ascii_uppercase().contains("INVISIBLE")
-}
-
-/// The query for the columns of a table.
-pub fn columns_query(schema: &str, name: &str) -> String {
-    format!(
-        "SELECT {COLUMNS} FROM information_schema.columns WHERE {} ORDER BY ordinal_position",
-        condition(schema, name)
-    )
-}
-
-/// The query for the indexes of a table.
-pub fn indexes_query(schema: &str, name: &str) -> String {
-    format!(
-        "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics \
-         WHERE {} ORDER BY index_name, seq_in_index",
-        condition(schema, name)
-    )
-}
-
-/// The condition that finds a table in the views of information_schema.
-pub fn condition(schema: &str, name: &str) -> String {
-    format!("table_schema = {} AND table_name = {}", literal::text(schema), literal::text(name))
-}
-
-/// Builds a table definition from the results of `columns_query` and `indexes_query`. `None`: the
-/// server has no such table.
-pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Option<Table> {
-    let is_hidden =
-        |row: &[String]| matches!(row, [name, _, _, _, extra, ..] if is_hidden_key(name, extra));
+/// Builds a table definition. `None`: the server has no such table.
+pub fn table_definition(
+    name: &str,
+    columns: Vec<ColumnInfo>,
+    indexes: Vec<IndexPartInfo>,
+) -> Option<Table> {
     let columns: Vec<Column> = columns
         .into_iter()
-        .map(|row| row.into_iter().map(Option::unwrap_or_default).collect::<Vec<String>>())
-        .filter(|row| !is_hidden(row))
+        .filter(|column| !column.is_hidden_key())
         .enumerate()
-        .map(|(offset, row)| parse_column(offset, row))
+        .map(|(offset, column)| parse_column(offset, column))
         .collect();
     if columns.is_empty() {
         return None;
     }
     let mut found_indexes: Vec<Index> = Vec::new();
-    for row in indexes {
-        let [Some(index), Some(non_unique), part, prefix] = row.as_slice() else { continue };
+    for info in indexes {
+        let IndexPartInfo { index, column: part, .. } = &info;
         let offset =
             part.as_ref().and_then(|part| columns.iter().position(|c| c.name.is_same_name(part)));
         if part.is_some() && offset.is_none() {
@@ -75,7 +38,7 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
             // An index over an expression has no column. An invalid offset prevents its use as a
             // key.
             offset: offset.unwrap_or(usize::MAX),
-            prefix: prefix.as_ref().and_then(|prefix| prefix.parse().ok()),
+            prefix: info.prefix,
         };
         match found_indexes.last_mut().filter(|last| last.name == *index) {
             Some(last) => last.columns.push(column),
@@ -83,8 +46,8 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
                 id: found_indexes.len() as i64 + 1,
                 name: index.clone(),
                 columns: vec![column],
-                unique: non_unique == "0",
-                primary: index == "PRIMARY",
+                unique: info.is_unique,
+                primary: info.is_primary(),
                 public: true,
                 invisible: false,
                 comment: String::new(),
@@ -94,30 +57,22 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
     Some(Table { name: name.to_owned(), columns, indexes: found_indexes, ..Table::default() })
 }
 
-fn parse_column(offset: usize, row: Vec<String>) -> Column {
-    let mut row = row.into_iter();
-    let mut next = || row.next().unwrap_or_default();
-    let name = next();
-    let data_type = next();
-    let column_type = next();
-    let nullable = next();
-    let extra = next();
-    let charset = next();
-    let collate = next();
+fn parse_column(offset: usize, info: ColumnInfo) -> Column {
+    let generated = info.is_generated();
+    let ColumnInfo { name, data_type, column_type, extra, charset, collation: collate, .. } = info;
     let (numbers, elems) = type_arguments(&column_type);
     let column_type = column_type.to_ascii_lowercase();
     let mut flags = 0;
-    if nullable.eq_ignore_ascii_case("no") {
+    if info.is_not_null {
         flags |= flag::NOT_NULL;
     }
     if column_type.contains(" unsigned") {
         flags |= flag::UNSIGNED;
     }
-    if extra.to_ascii_uppercase().contains("ON UPDATE") {
+    if extra.contains("ON UPDATE") {
         flags |= flag::ON_UPDATE_NOW;
     }
-    let generated =
-        extra.to_ascii_uppercase().contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");
+
     let tp = type_code(&data_type.to_ascii_lowercase());
     let first = numbers.first().copied().unwrap_or(-1);
     let second = numbers.get(1).copied().unwrap_or(-1);
@@ -142,7 +97,7 @@ fn parse_column(offset: usize, row: Vec<String>) -> Column {
         ty,
         public: true,
         generated_expr: if generated { extra.clone() } else { String::new() },
-        generated_stored: generated && extra.to_ascii_uppercase().contains("STORED"),
+        generated_stored: generated && extra.contains("STORED"),
         ..Column::default()
     }
 }
@@ -224,7 +179,12 @@ mod tests {
 
     #[test]
     fn a_vector_is_no_binary_string() {
-        let column = parse_column(0, ["v", "vector", "vector(2)"].map(str::to_owned).into());
+        let info = ColumnInfo {
+            data_type: "vector".to_owned(),
+            column_type: "vector(2)".to_owned(),
+            ..ColumnInfo::default()
+        };
+        let column = parse_column(0, info);
         assert!(!column.ty.is_bytes());
         let value = binlog_catalog::Value::from_text(b"[1,2]", &column).unwrap();
         assert_eq!(value, binlog_catalog::Value::Text("[1,2]".into()));

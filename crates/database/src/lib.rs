@@ -4,6 +4,7 @@
 //!
 //! - [`Session`] runs queries and single statements in a [`Destination`], and takes locks there.
 //!   Start here.
+//! - [`definitions`] has the typed queries about databases and tables.
 //! - [`OwnTable`] is a table in which a program keeps its progress.
 //! - [`connection`] is the lower level for servers. It reconnects and retries, and notices lost
 //!   commits.
@@ -12,6 +13,7 @@
 
 mod changed_values;
 pub mod connection;
+pub mod definitions;
 pub mod describe;
 mod destination;
 mod error;

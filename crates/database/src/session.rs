@@ -11,6 +11,7 @@ use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
 use crate::connection::{Connection, Retries, TimeLimit};
+use crate::definitions::{self, Query};
 use crate::error::Error;
 use crate::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
@@ -313,10 +314,16 @@ impl Session {
         }
     }
 
+    /// Runs a query of [`definitions`].
+    pub async fn read<T>(&mut self, query: Query<T>) -> Result<T, Error> {
+        let rows = self.fetch_texts(query.sql()).await?;
+        Ok(query.parse(rows))
+    }
+
     /// Reads a table's columns and indexes. `None`: there is no such table. Not for SQLite.
     pub async fn describe(&mut self, schema: &str, table: &str) -> Result<Option<Table>, Error> {
-        let columns = self.fetch_texts(&describe::columns_query(schema, table)).await?;
-        let indexes = self.fetch_texts(&describe::indexes_query(schema, table)).await?;
+        let columns = self.read(definitions::columns(schema, table)).await?;
+        let indexes = self.read(definitions::index_parts(schema, table)).await?;
         Ok(describe::table_definition(table, columns, indexes))
     }
 

@@ -8,7 +8,7 @@ mod schema;
 use binlog_catalog::{Row, TableRef};
 use binlog_database::error_class::server_code;
 use binlog_database::names::mysql_table;
-use binlog_database::{DbKind, MySqlDestination, SessionId, Watchdog, opening};
+use binlog_database::{DbKind, MySqlDestination, SessionId, Watchdog, definitions, opening};
 use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
@@ -264,10 +264,7 @@ impl SnapshotReader {
     /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does
     /// not report them.
     pub async fn pd_addresses(&mut self) -> Vec<String> {
-        self.fetch_cluster_info(
-            "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'",
-        )
-        .await
+        self.fetch_cluster_info(definitions::pd_addresses().sql()).await
     }
 
     /// Returns the id of the cluster. `None`: the server is not TiDB, or does not report it.

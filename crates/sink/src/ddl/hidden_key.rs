@@ -5,7 +5,7 @@
 //! MySQL fills the column by AUTO_INCREMENT.
 
 use binlog_catalog::{Index, Table};
-use binlog_database::describe::HIDDEN_KEY;
+use binlog_database::definitions::HIDDEN_KEY;
 use binlog_database::names::backtick;
 
 use super::dialect::Dialect;

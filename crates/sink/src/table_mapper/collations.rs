@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::Verb;
 use binlog_catalog::sql::tokens;
-use binlog_database::Session;
+use binlog_database::{Session, definitions};
 
 use crate::Error as SinkError;
 
@@ -31,11 +31,9 @@ impl Collations {
         let is_tidb = session.is_tidb();
         let mut byte_collations = HashSet::new();
         if compares_bytes && !is_tidb && !session.is_sqlite() {
-            let sql = "SELECT collation_name FROM information_schema.collations WHERE \
-                       collation_name LIKE '%\\_nopad\\_bin' OR collation_name = \
-                       'utf8mb4_0900_bin'";
-            byte_collations =
-                session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect();
+            byte_collations.extend(session.read(definitions::collations()).await?);
+            byte_collations
+                .retain(|name: &String| name.ends_with("_nopad_bin") || name == "utf8mb4_0900_bin");
         }
         Ok(Collations { is_tidb, compares_bytes, byte_collations })
     }

@@ -5,7 +5,7 @@ use binlog_catalog::ddl::{Statement, Subject, rename_databases};
 use binlog_catalog::internals::{SqlName as _, Verb};
 use binlog_catalog::sql::tokens;
 use binlog_database::names::backtick;
-use binlog_database::{Session, literal};
+use binlog_database::{Session, definitions};
 
 use crate::Error;
 
@@ -15,8 +15,7 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     if session.is_tidb() || session.is_sqlite() {
         return Ok(query.to_owned());
     }
-    let databases =
-        fetch_names(session, "SELECT schema_name FROM information_schema.schemata").await?;
+    let databases = session.read(definitions::databases()).await?;
     let mut text = rename_databases(query, |name| other_spelling(&databases, name));
     let statement = Statement::parse(&text);
     let is_creation = Verb::of(statement.text) == Some(Verb::Create);
@@ -25,29 +24,20 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     let mut seen = Vec::new();
     for (database, table) in tables.into_iter().skip(usize::from(is_creation)) {
         let name = (database.unwrap_or_default(), table.folded());
-        let sql = format!(
-            "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND \
-             LOWER(table_name) = {}",
-            literal::text(&name.0),
-            literal::text(&name.1)
-        );
+        let spellings = definitions::spellings(&name.0, &table);
         let found =
             tokens(&text).find(|word| word.start >= start && word.name().as_ref() == Some(&table));
         let Some(place) = found.map(|word| word.start..word.end()) else { continue };
         start = place.start + 1;
         // A second mention is the new name in a rename.
         if !seen.contains(&name)
-            && let Some(spelling) = other_spelling(&fetch_names(session, &sql).await?, &table)
+            && let Some(spelling) = other_spelling(&session.read(spellings).await?, &table)
         {
             text.replace_range(place, &backtick(&spelling));
         }
         seen.push(name);
     }
     Ok(text)
-}
-
-async fn fetch_names(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
-    Ok(session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect())
 }
 
 /// Returns the known name that differs from `name` only in case, unless `name` itself is known.

@@ -1,9 +1,10 @@
 //! The replica's own definition of a table. A user may have created or changed it.
 
 use binlog_catalog::{Column, Index, Table, TableRef};
+use binlog_database::definitions::sqlite;
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
-use binlog_database::names::{backtick, mysql_table, sqlite_table, sqlite_table_name};
-use binlog_database::{Session, describe, literal};
+use binlog_database::names::{backtick, mysql_table, sqlite_table};
+use binlog_database::{Session, describe};
 use binlog_sink::bulk::replicated_columns;
 
 use super::canonical::has_members;
@@ -150,21 +151,7 @@ async fn describe_in_file(
     session: &mut Session,
     target: &TableRef,
 ) -> Result<Option<Table>, binlog_database::Error> {
-    let name = literal::sqlite_text(&sqlite_table_name(&target.schema, &target.table.name));
-    let columns = format!(
-        "SELECT name, '', '', IIF(\"notnull\", 'NO', 'YES'), IIF(hidden > 1, 'GENERATED', '') \
-         FROM pragma_table_xinfo({name})"
-    );
-    // An INTEGER PRIMARY KEY has no entry in the list of indexes.
-    let indexes = format!(
-        "SELECT index_name, '0', column_name, NULL FROM (\
-         SELECT 'PRIMARY' index_name, pk place, name column_name FROM pragma_table_xinfo({name}) \
-         WHERE pk > 0 UNION ALL \
-         SELECT list.name, part.seqno, part.name FROM pragma_index_list({name}) list, \
-         pragma_index_info(list.name) part WHERE list.\"unique\" AND NOT list.partial\
-         ) ORDER BY index_name, place"
-    );
-    let columns = session.fetch_texts(&columns).await?;
-    let indexes = session.fetch_texts(&indexes).await?;
+    let columns = session.read(sqlite::columns(&target.schema, &target.table.name)).await?;
+    let indexes = session.read(sqlite::key_parts(&target.schema, &target.table.name)).await?;
     Ok(describe::table_definition(&target.table.name, columns, indexes))
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::{Destination, OwnTable, Session};
+use binlog_database::{Destination, OwnTable, Session, definitions};
 use binlog_formats::backup::TableName;
 
 use crate::error::Error;
@@ -152,23 +152,15 @@ impl LoadTable {
     ) -> Result<BTreeSet<String>, Error> {
         let databases: BTreeSet<String> =
             databases.iter().map(|database| database.folded()).collect();
-        let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE \
-                   table_schema NOT IN ('information_schema', 'performance_schema')";
-        let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
-        let name = |row: Vec<Option<String>>| match row.as_slice() {
-            [Some(schema), Some(table)] if databases.contains(&schema.folded()) => {
-                Some(format!("{schema}.{table}").folded())
-            }
-            _ => None,
-        };
-        Ok(rows.into_iter().filter_map(name).collect())
+        let mut tables = self.session.read(definitions::all_tables()).await.map_err(table_error)?;
+        tables.retain(|name| databases.contains(&name.database.folded()));
+        Ok(tables.iter().map(|name| name.folded().to_string()).collect())
     }
 
     /// Returns the databases of the destination, in lower case.
     pub(super) async fn databases(&mut self) -> Result<BTreeSet<String>, Error> {
-        let sql = "SELECT schema_name FROM information_schema.schemata";
-        let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
-        Ok(rows.into_iter().flatten().flatten().map(|name| name.folded()).collect())
+        let names = self.session.read(definitions::databases()).await.map_err(table_error)?;
+        Ok(names.iter().map(|name| name.folded()).collect())
     }
 
     /// Returns the columns of a table.

@@ -2,7 +2,7 @@
 
 use binlog_catalog::{Index, Table, TableRef};
 use binlog_database::names::backtick;
-use binlog_database::{DbKind, literal};
+use binlog_database::{DbKind, definitions};
 
 use super::bound::Bound;
 use super::key::Key;
@@ -101,13 +101,9 @@ impl Scan {
         if kind != DbKind::TiDb {
             return Ok(vec![scan]);
         }
-        let sql = format!(
-            "SELECT partition_name FROM information_schema.partitions WHERE table_schema = {} AND \
-             table_name = {} ORDER BY partition_ordinal_position",
-            literal::text(&table.schema),
-            literal::text(&table.table.name)
-        );
-        let names = reader.fetch(&sql).await?.into_iter().flatten().flatten();
+        let partitions =
+            reader.read(definitions::partitions(&table.schema, &table.table.name)).await?;
+        let names = partitions.into_iter().map(|partition| partition.name);
         let scans: Vec<Scan> = names.map(|name| scan.in_partition(name)).collect();
         Ok(if scans.is_empty() { vec![scan] } else { scans })
     }

@@ -1,20 +1,29 @@
 //! Reads the names, sizes and definitions of the databases and tables in a snapshot.
 
 use binlog_catalog::TableRef;
-use binlog_database::names::{backtick, mysql_table};
-use binlog_database::{describe, literal};
+use binlog_database::definitions::{self, Query, TableType};
+use binlog_database::describe;
+use binlog_database::names::backtick;
 
 use super::{SnapshotReader, TableSize, with_statement};
 use crate::error::Error;
 
 impl SnapshotReader {
+    /// Runs a query of [`definitions`].
+    ///
+    /// # Errors
+    /// If the server cannot be read.
+    pub async fn read<T>(&mut self, query: Query<T>) -> Result<T, Error> {
+        let rows = self.fetch(query.sql()).await?;
+        Ok(query.parse(rows))
+    }
+
     /// Returns the names of all databases.
     ///
     /// # Errors
     /// If the server cannot be read.
     pub async fn database_names(&mut self) -> Result<Vec<String>, Error> {
-        let sql = "SELECT schema_name FROM information_schema.schemata ORDER BY schema_name";
-        Ok(self.fetch(sql).await?.into_iter().flatten().flatten().collect())
+        self.read(definitions::databases()).await
     }
 
     /// Returns the names of all tables with their databases, without views.
@@ -22,7 +31,7 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be read.
     pub async fn table_names(&mut self) -> Result<Vec<(String, String)>, Error> {
-        self.names_of_type("BASE TABLE").await
+        self.names_of_type(TableType::Table).await
     }
 
     /// Returns the names of all views with their databases.
@@ -30,7 +39,7 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be read.
     pub async fn view_names(&mut self) -> Result<Vec<(String, String)>, Error> {
-        self.names_of_type("VIEW").await
+        self.names_of_type(TableType::View).await
     }
 
     /// Returns the names of all sequences with their databases.
@@ -38,19 +47,15 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be read.
     pub async fn sequence_names(&mut self) -> Result<Vec<(String, String)>, Error> {
-        self.names_of_type("SEQUENCE").await
+        self.names_of_type(TableType::Sequence).await
     }
 
-    async fn names_of_type(&mut self, table_type: &str) -> Result<Vec<(String, String)>, Error> {
-        let sql = format!(
-            "SELECT table_schema, table_name FROM information_schema.tables \
-             WHERE table_type = '{table_type}' ORDER BY table_schema, table_name"
-        );
-        let names = self.fetch(&sql).await?.into_iter().filter_map(|row| match row.as_slice() {
-            [Some(schema), Some(table)] => Some((schema.clone(), table.clone())),
-            _ => None,
-        });
-        Ok(names.collect())
+    async fn names_of_type(
+        &mut self,
+        table_type: TableType,
+    ) -> Result<Vec<(String, String)>, Error> {
+        let names = self.read(definitions::tables_of_type(table_type)).await?;
+        Ok(names.into_iter().map(|name| (name.database, name.table)).collect())
     }
 
     /// Returns the size of a table, as the server estimates it.
@@ -58,16 +63,8 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be read.
     pub async fn table_size(&mut self, schema: &str, table: &str) -> Result<TableSize, Error> {
-        let sql = format!(
-            "SELECT CAST(COALESCE(table_rows, 0) AS UNSIGNED), CAST(COALESCE(data_length, 0) + \
-             COALESCE(index_length, 0) AS UNSIGNED) FROM information_schema.tables WHERE \
-             table_schema = {} AND table_name = {}",
-            literal::text(schema),
-            literal::text(table)
-        );
-        let rows = self.fetch(&sql).await?;
-        let number = |column: usize| rows.first()?.get(column)?.as_ref()?.parse().ok();
-        Ok(TableSize { rows: number(0).unwrap_or(0), bytes: number(1).unwrap_or(0) })
+        let size = self.read(definitions::table_statistics(schema, table)).await?;
+        Ok(TableSize { rows: size.rows, bytes: size.data_bytes + size.index_bytes })
     }
 
     /// Returns the columns and indexes of a table. `None`: there is no such table.
@@ -75,8 +72,8 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be read.
     pub async fn describe(&mut self, schema: &str, table: &str) -> Result<Option<TableRef>, Error> {
-        let columns = self.fetch(&describe::columns_query(schema, table)).await?;
-        let indexes = self.fetch(&describe::indexes_query(schema, table)).await?;
+        let columns = self.read(definitions::columns(schema, table)).await?;
+        let indexes = self.read(definitions::index_parts(schema, table)).await?;
         let definition = describe::table_definition(table, columns, indexes);
         Ok(definition
             .map(|definition| TableRef { schema: schema.into(), table: definition.into() }))
@@ -91,7 +88,7 @@ impl SnapshotReader {
         schema: &str,
         table: &str,
     ) -> Result<String, Error> {
-        self.fetch_definition(&format!("SHOW CREATE TABLE {}", mysql_table(schema, table))).await
+        self.fetch_definition(definitions::create_table(schema, table).sql()).await
     }
 
     /// Returns the statement that creates a database.

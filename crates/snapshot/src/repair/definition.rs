@@ -3,8 +3,8 @@
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{TokenKind, tokens};
-use binlog_database::names::sqlite_table_name;
-use binlog_database::{Error, Session, describe, literal};
+use binlog_database::definitions::{self, ColumnInfo, IndexPartInfo, sqlite};
+use binlog_database::{Error, Session};
 
 /// The table as the destination has it, with the user's own columns and indexes.
 #[derive(Debug)]
@@ -41,18 +41,25 @@ pub(super) struct IndexPart {
 
 impl Definition {
     pub(super) async fn read(session: &mut Session, table: &TableRef) -> Result<Self, Error> {
-        let queries =
-            if session.is_sqlite() { Queries::for_file(table) } else { Queries::for_server(table) };
-        let columns = fetch(session, &queries.columns).await?;
-        let index_parts = fetch(session, &queries.index_parts).await?;
-        let storage = fetch(session, &queries.storage).await?.concat().concat();
-        let hazard = if session.is_sqlite() {
-            has_conflict_clause(&storage).then_some("it has an ON CONFLICT clause")
+        let schema = &*table.schema;
+        let name = &table.table.name;
+        let columns;
+        let index_parts;
+        let hazard;
+        if session.is_sqlite() {
+            columns = session.read(sqlite::columns(schema, name)).await?;
+            index_parts = session.read(sqlite::index_parts(schema, name)).await?;
+            let statement = session.read(sqlite::create_table(schema, name)).await?;
+            hazard = has_conflict_clause(&statement).then_some("it has an ON CONFLICT clause");
         } else {
-            (storage != "YES").then_some("its storage engine has no transactions")
-        };
+            columns = session.read(definitions::columns(schema, name)).await?;
+            index_parts = session.read(definitions::index_parts(schema, name)).await?;
+            let has_transactions =
+                session.read(definitions::has_transactions(schema, name)).await?;
+            hazard = (!has_transactions).then_some("its storage engine has no transactions");
+        }
         Ok(Definition {
-            columns: columns.into_iter().filter_map(ReplicaColumn::parse).collect(),
+            columns: columns.into_iter().map(ReplicaColumn::new).collect(),
             unique_indexes: unique_indexes(index_parts),
             hazard,
         })
@@ -83,9 +90,13 @@ impl Definition {
 }
 
 impl ReplicaColumn {
-    fn parse(row: Vec<String>) -> Option<Self> {
-        let [name, sql_type, collation, is_generated] = row.try_into().ok()?;
-        Some(ReplicaColumn { name, sql_type, collation, is_generated: is_generated == "1" })
+    fn new(column: ColumnInfo) -> Self {
+        ReplicaColumn {
+            is_generated: column.is_generated(),
+            name: column.name,
+            sql_type: column.column_type,
+            collation: column.collation,
+        }
     }
 
     pub(super) fn is_named(&self, name: &str) -> bool {
@@ -98,61 +109,16 @@ impl ReplicaColumn {
     }
 }
 
-struct Queries {
-    /// Gives the fields of a [`ReplicaColumn`].
-    columns: String,
-    /// Gives rows like [`describe::indexes_query`].
-    index_parts: String,
-    /// Gives whether a server's table has transactions, or SQLite's CREATE TABLE.
-    storage: String,
-}
-
-impl Queries {
-    fn for_server(TableRef { schema, table }: &TableRef) -> Self {
-        let is_table = describe::condition(schema, &table.name);
-        Queries {
-            columns: format!(
-                "SELECT column_name, column_type, collation_name, generation_expression <> '' \
-                 FROM information_schema.columns WHERE {is_table} ORDER BY ordinal_position"
-            ),
-            index_parts: describe::indexes_query(schema, &table.name),
-            storage: format!(
-                "SELECT transactions FROM information_schema.engines \
-                 WHERE engine IN (SELECT engine FROM information_schema.tables WHERE {is_table})"
-            ),
-        }
-    }
-
-    /// See <https://www.sqlite.org/pragma.html#pragma_table_xinfo> and `index_xinfo` there.
-    fn for_file(TableRef { schema, table }: &TableRef) -> Self {
-        let name = literal::sqlite_text(&sqlite_table_name(schema, &table.name));
-        Queries {
-            columns: format!("SELECT name, '', '', hidden > 1 FROM pragma_table_xinfo({name})"),
-            index_parts: format!(
-                "SELECT list.name, NOT list.`unique`, \
-                 IIF(part.coll = 'BINARY' AND NOT list.partial, part.name, ''), '' \
-                 FROM pragma_index_list({name}) list, pragma_index_xinfo(list.name) part \
-                 WHERE part.key ORDER BY list.name, part.seqno"
-            ),
-            storage: format!("SELECT sql FROM sqlite_master WHERE name = {name} COLLATE NOCASE"),
-        }
-    }
-}
-
-/// Runs a query. NULL becomes the empty text.
-async fn fetch(session: &mut Session, sql: &str) -> Result<Vec<Vec<String>>, Error> {
-    let rows = session.fetch_texts(sql).await?;
-    let texts = |row: Vec<Option<String>>| row.into_iter().map(Option::unwrap_or_default).collect();
-    Ok(rows.into_iter().map(texts).collect())
-}
-
-fn unique_indexes(parts: Vec<Vec<String>>) -> Vec<UniqueIndex> {
+fn unique_indexes(parts: Vec<IndexPartInfo>) -> Vec<UniqueIndex> {
     let mut indexes: Vec<UniqueIndex> = Vec::new();
-    for [name, non_unique, column, prefix] in parts.into_iter().flat_map(<[String; 4]>::try_from) {
-        if non_unique != "0" {
+    for IndexPartInfo { index: name, is_unique, column, prefix } in parts {
+        if !is_unique {
             continue;
         }
-        let part = IndexPart { column, prefix: prefix.parse().ok() };
+        let part = IndexPart {
+            column: column.unwrap_or_default(),
+            prefix: prefix.map(|length| length as usize),
+        };
         match indexes.last_mut().filter(|index| index.name == name) {
             Some(index) => index.parts.push(part),
             None => indexes.push(UniqueIndex { name, parts: vec![part] }),

@@ -6,7 +6,7 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, Index, Table, TableRef};
 use binlog_database::names::{backtick, sqlite_table_name};
-use binlog_database::{DbKind, describe};
+use binlog_database::{DbKind, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::checks::{Check, free_names};
@@ -278,12 +278,8 @@ impl<'a> Tailor<'a> {
     }
 
     async fn add_tiflash_replicas(&mut self) -> Result<(), SwapError> {
-        let TableName { database, name } = &self.replica.name;
-        let sql = format!(
-            "SELECT replica_count FROM information_schema.tiflash_replica WHERE {}",
-            describe::condition(database, name)
-        );
-        let Some(count) = self.session.rows(&sql).await?.concat().pop() else { return Ok(()) };
+        let replicas = self.session.read(definitions::tiflash_replicas, &self.replica.name).await?;
+        let Some(count) = replicas else { return Ok(()) };
         self.alter(&format!("SET TIFLASH REPLICA {count}"), "its TiFlash replicas").await
     }
 

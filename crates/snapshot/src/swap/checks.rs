@@ -4,7 +4,7 @@
 //! names until the old table has given up its own.
 
 use binlog_catalog::sql::backtick;
-use binlog_database::DbKind;
+use binlog_database::{DbKind, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::error::SwapError;
@@ -74,7 +74,7 @@ impl Check {
 }
 
 async fn is_large(session: &mut SwapSession, table: &TableName) -> Result<bool, SwapError> {
-    let bytes: u64 = session.property(table, "data_length").await?.parse().unwrap_or(0);
+    let bytes = session.read(definitions::table_statistics, table).await?.data_bytes;
     let further_row = format!("SELECT 1 FROM {table} LIMIT {MAX_REWRITTEN_ROWS}, 1");
     Ok(bytes > MAX_REWRITTEN_BYTES || !session.rows(&further_row).await?.is_empty())
 }

@@ -1,9 +1,11 @@
 //! Finds the foreign keys from and to a table, and moves them to its copy.
 
+use std::collections::BTreeSet;
+
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_catalog::{Index, Table, flag};
-use binlog_database::{DbKind, Error, Grants, literal};
+use binlog_database::{DbKind, Error, Grants, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::error::SwapError;
@@ -112,16 +114,11 @@ pub(super) async fn children(
     session: &mut SwapSession,
     table: &TableName,
 ) -> Result<Vec<TableName>, Error> {
-    let sql = format!(
-        "SELECT DISTINCT table_schema, table_name FROM information_schema.key_column_usage \
-         WHERE LOWER(referenced_table_schema) = {} AND LOWER(referenced_table_name) = {}",
-        literal::text(&table.database.folded()),
-        literal::text(&table.name.folded())
-    );
+    let keys = session.read(definitions::foreign_keys_to, table).await?;
+    let names: BTreeSet<_> = keys.into_iter().map(|key| key.child).collect();
     let mut children = Vec::new();
-    for row in session.rows(&sql).await? {
-        let [database, name] = row.as_slice() else { continue };
-        let child = TableName::new(database, name);
+    for name in names {
+        let child = TableName::new(&name.database, &name.table);
         if !child.matches(table) && missing_grant(session, "ALTER", &child).await?.is_none() {
             children.push(child);
         }
@@ -161,26 +158,15 @@ pub(super) async fn count_in_innodb(
     session: &mut SwapSession,
     table: &TableName,
 ) -> Result<usize, SwapError> {
-    let is_mariadb = session.kind() == DbKind::MariaDb;
-    let list = if is_mariadb { "innodb_sys_foreign" } else { "innodb_foreign" };
-    let [database, name] = [&table.database, &table.name].map(|name| {
-        let name = literal::text(name);
-        let name = format!("IF(@@lower_case_table_names, LOWER({name}), {name})");
-        // MariaDB lists the names of the files.
-        if is_mariadb { format!("CONVERT({name} USING filename)") } else { name }
-    });
-    let sql = format!(
-        "SELECT 1 FROM information_schema.{list} WHERE \
-         CONCAT(CAST({database} AS BINARY), '/', CAST({name} AS BINARY)) IN (for_name, ref_name)"
-    );
-    match session.rows(&sql).await.map_err(SwapError::from) {
+    let query = definitions::innodb_foreign_key_count(session.kind(), &table.database, &table.name);
+    match Box::pin(session.sql.read(query)).await.map_err(SwapError::from) {
         Err(error) if error.code() == Some(NEEDS_PRIVILEGE) => Err(SwapError::CannotKeep(
             "a copy would lose the foreign key of any table that the drainer's account may not \
              see, because the source has other columns or indexes. Grant it PROCESS ON *.* in the \
              destination, so that it can look for such keys"
                 .to_owned(),
         )),
-        keys => Ok(keys?.len()),
+        count => count,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::TableRef;
 use binlog_database::names::{double_quote, sqlite_table_name};
-use binlog_database::{DbKind, literal};
+use binlog_database::{DbKind, definitions, literal};
+use binlog_types::TableId;
 
 use super::blueprint::Blueprint;
 use super::error::SwapError;
@@ -200,11 +201,13 @@ impl<'a> SwapPlanner<'a> {
 
     async fn wait_for_tidb(&mut self) -> Result<(), SwapError> {
         for table in [&self.name].into_iter().chain(&self.children) {
-            let id = literal::text(&self.session.property(table, "tidb_table_id").await?);
+            let Some(TableId(id)) = self.session.read(definitions::table_id, table).await? else {
+                continue;
+            };
             // This shows the transactions of other accounts only with the PROCESS privilege, and
             // fails in a TiDB without metadata locks. The rename copes with both.
             let old_readers = format!(
-                "SELECT 1 FROM information_schema.cluster_tidb_trx WHERE FIND_IN_SET({id}, \
+                "SELECT 1 FROM information_schema.cluster_tidb_trx WHERE FIND_IN_SET('{id}', \
                  related_table_ids) AND TIDB_PARSE_TSO(id) < NOW(3) - INTERVAL 0.5 SECOND"
             );
             let found = Box::pin(self.session.sql.fetch_in_transaction(&old_readers)).await;
@@ -214,7 +217,7 @@ impl<'a> SwapPlanner<'a> {
         }
         // A DDL that changes nothing waits here, before the pause, if TiDB's queue is blocked.
         let copy = TableName::of(self.copy);
-        let comment = literal::text(&self.session.property(&copy, "table_comment").await?);
+        let comment = literal::text(&self.session.read(definitions::table_comment, &copy).await?);
         self.session.run(&format!("ALTER TABLE {copy} COMMENT = {comment}")).await
     }
 

@@ -5,8 +5,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use binlog_catalog::Table;
+use binlog_database::definitions::{self, Query};
 use binlog_database::error_class::server_code;
-use binlog_database::{DbKind, Destination, Error, Session, literal};
+use binlog_database::{DbKind, Destination, Error, Session};
 use tokio::time::sleep;
 
 use super::error::SwapError;
@@ -87,19 +88,13 @@ impl SwapSession {
         self.sql.quoted_table_name(&table.database, &table.name)
     }
 
-    /// Reads one column of `information_schema.tables`.
-    pub(super) async fn property(
+    /// Runs a query of [`definitions`] about `table`.
+    pub(super) async fn read<T>(
         &mut self,
+        query: fn(&str, &str) -> Query<T>,
         table: &TableName,
-        column: &str,
-    ) -> Result<String, Error> {
-        let sql = format!(
-            "SELECT {column} FROM information_schema.tables WHERE table_schema = {} \
-             AND table_name = {}",
-            literal::text(&table.database),
-            literal::text(&table.name)
-        );
-        Ok(self.rows(&sql).await?.concat().pop().unwrap_or_default())
+    ) -> Result<T, Error> {
+        Box::pin(self.sql.read(query(&table.database, &table.name))).await
     }
 
     /// A missing table has no columns.
@@ -116,8 +111,8 @@ impl SwapSession {
             return Ok(None);
         }
         self.reset().await?;
-        let row = self.rows(&format!("SHOW CREATE TABLE {table}")).await?.concat();
-        let shown = row.get(1).and_then(|text| ShownTable::parse(text));
+        let statement = self.read(definitions::create_table, table).await?;
+        let shown = statement.as_deref().and_then(ShownTable::parse);
         let refusal = || format!("{table} is not a table in the destination. Rename it there");
         shown.map(Some).ok_or_else(|| SwapError::CannotKeep(refusal()))
     }

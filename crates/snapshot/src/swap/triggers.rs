@@ -1,7 +1,7 @@
 //! Reads the triggers of a table in MySQL or MariaDB, and creates them again.
 
 use binlog_catalog::sql::{backtick, tokens};
-use binlog_database::{Error, literal};
+use binlog_database::{Error, definitions, literal};
 
 use super::error::SwapError;
 use super::names::TableName;
@@ -20,14 +20,8 @@ impl Trigger {
         session: &mut SwapSession,
         table: &TableName,
     ) -> Result<Vec<Self>, Error> {
-        let sql = format!(
-            "SELECT trigger_name FROM information_schema.triggers \
-             WHERE event_object_schema = {} AND event_object_table = {} ORDER BY action_order",
-            literal::text(&table.database),
-            literal::text(&table.name)
-        );
         let mut triggers = Vec::new();
-        for name in session.rows(&sql).await?.concat() {
+        for name in session.read(definitions::triggers, table).await? {
             triggers.push(Trigger::read(session, TableName::new(&table.database, &name)).await?);
         }
         Ok(triggers)

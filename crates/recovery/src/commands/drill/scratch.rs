@@ -5,7 +5,7 @@
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_database::names::backtick;
-use binlog_database::{Destination, MAX_IDLE_SECONDS, Session};
+use binlog_database::{Destination, MAX_IDLE_SECONDS, Session, definitions};
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 
 use crate::bookkeeping::own_tables::{DRILL, DRILL_LOCK};
@@ -43,12 +43,9 @@ impl Scratch {
                  that restore"
             )));
         }
-        let existing = scratch
-            .session
-            .fetch_texts("SELECT schema_name FROM information_schema.schemata")
-            .await;
+        let existing = scratch.session.read(definitions::databases()).await;
         let existing = existing.map_err(Error::own_table)?;
-        let mut existing = existing.into_iter().flatten().flatten();
+        let mut existing = existing.into_iter();
         if let Some(name) = existing.find(|found| names.iter().any(|name| name.is_same_name(found)))
         {
             return Err(Error::Config(format!(

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, Transaction};
-use binlog_database::{Destination, Session};
+use binlog_database::{Destination, Session, definitions};
 use binlog_snapshot::SCHEMA;
 use binlog_types::CommitTs;
 
@@ -98,13 +98,13 @@ impl DestinationRequirements {
             });
         }
         let mut session = Session::open(destination).await.map_err(Error::own_table)?;
-        let sql = if session.is_sqlite() {
-            "SELECT name FROM sqlite_master WHERE type = 'table'"
+        let names = if session.is_sqlite() {
+            session.read(definitions::sqlite::all_tables()).await.map_err(Error::own_table)?
         } else {
-            "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables"
+            let tables = session.read(definitions::all_tables()).await.map_err(Error::own_table)?;
+            tables.iter().map(ToString::to_string).collect()
         };
-        let rows = session.fetch_texts(sql).await.map_err(Error::own_table)?;
-        let existing = rows.into_iter().flatten().flatten().map(|name| name.folded()).collect();
+        let existing = names.iter().map(|name| name.folded()).collect();
         let mut notes = Vec::new();
         if !session.is_sqlite() {
             let rows = session.fetch_texts("SHOW GRANTS").await.map_err(Error::own_table)?;

@@ -220,19 +220,7 @@ impl RestoreTable {
 
     /// Drops the tables in which a restore and its sink save their state, except those in `kept`.
     async fn drop_tables_except(&mut self, kept: &[&str]) -> Result<(), Error> {
-        let sql = if self.session.is_sqlite() {
-            format!(
-                "SELECT substr(name, {}) FROM sqlite_master WHERE type = 'table' AND name LIKE \
-                 '{SCHEMA}.%'",
-                SCHEMA.len() + 2
-            )
-        } else {
-            format!(
-                "SELECT table_name FROM information_schema.tables WHERE table_schema = '{SCHEMA}'"
-            )
-        };
-        let rows = self.session.fetch_texts(&sql).await.map_err(Error::own_table)?;
-        for name in rows.into_iter().filter_map(|row| row.into_iter().next().flatten()) {
+        for name in self.session.table_names(SCHEMA).await.map_err(Error::own_table)? {
             let is_of_undo = name.starts_with(UNDO.name);
             let is_of_restore = [ACTIONS, DRILL, TABLE_POSITIONS]
                 .iter()

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use binlog_catalog::{Table, TableRef};
+use binlog_database::definitions::{self, Query};
 use binlog_database::names::mysql_table;
-use binlog_database::{
-    Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome, literal,
-};
+use binlog_database::{Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome};
 use binlog_range::ClusterAccess;
 use binlog_snapshot::{KeptVersions, SnapshotReader};
 use binlog_types::{ClusterId, CommitTs, server_message_without_values};
@@ -52,22 +51,6 @@ pub(super) fn text_rows<const N: usize>(
 
 pub(super) fn quoted(table: &TableRef) -> String {
     mysql_table(&table.schema, &table.table.name)
-}
-
-/// Returns the condition for `table` in `information_schema`.
-pub(super) fn is_table(table: &TableRef) -> String {
-    let schema = literal::text(&table.schema);
-    format!("table_schema = {schema} AND table_name = {}", literal::text(&table.table.name))
-}
-
-/// Returns TiDB's query for the ids under which TiKV stores a table and its partitions.
-pub(super) fn storage_ids_query(table: &TableRef) -> String {
-    format!(
-        "SELECT tidb_table_id FROM information_schema.tables WHERE {0} UNION ALL SELECT \
-         tidb_partition_id FROM information_schema.partitions WHERE {0} AND partition_name IS NOT \
-         NULL",
-        is_table(table)
-    )
 }
 
 impl Server {
@@ -131,6 +114,17 @@ impl Server {
         Box::pin(self.session.fetch_in_transaction(sql)).await.map_err(failed)
     }
 
+    /// Like [`Server::fetch`], for a query of [`definitions`] about `table`.
+    pub(super) async fn read<T>(
+        &mut self,
+        query: fn(&str, &str) -> Query<T>,
+        table: &TableRef,
+    ) -> Result<T, Error> {
+        let query = query(&table.schema, &table.table.name);
+        let rows = self.fetch(query.sql()).await?;
+        Ok(query.parse(rows))
+    }
+
     /// Runs a query with one column. Leaves out NULL.
     pub(super) async fn values<T: FromStr>(&mut self, sql: &str) -> Result<Vec<T>, Error> {
         self.fetch(sql).await?.iter().flatten().flatten().map(|text| parse(text)).collect()
@@ -174,16 +168,15 @@ impl Server {
     }
 
     pub(super) async fn show_create(&mut self, table: &TableRef) -> Result<String, Error> {
-        let rows = self.fetch(&format!("SHOW CREATE TABLE {}", quoted(table))).await?;
-        let statement = rows.first().and_then(|row| row.get(1)?.clone());
-        statement.ok_or_else(|| unreadable(rows))
+        let statement = self.read(definitions::create_table, table).await?;
+        statement.ok_or_else(|| unreadable(quoted(table)))
     }
 
-    /// See [`storage_ids_query`]. Empty for other servers than TiDB.
+    /// See [`definitions::storage_ids`]. Empty for other servers than TiDB.
     pub(super) async fn storage_ids(&mut self, table: &TableRef) -> Result<BTreeSet<i64>, Error> {
         if !self.session.is_tidb() {
             return Ok(BTreeSet::new());
         }
-        Ok(self.values(&storage_ids_query(table)).await?.into_iter().collect())
+        self.read(definitions::storage_ids, table).await
     }
 }

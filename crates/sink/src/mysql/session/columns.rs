@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableKind, TableRef, doubt_about};
-use binlog_database::literal;
+use binlog_database::definitions;
 use binlog_types::{CommitTs, DoubtCause};
-use sqlx::Row as _;
 use tokio::time::Instant;
 
 use crate::mysql::session::own_indexes::OwnIndexes;
@@ -329,26 +328,19 @@ async fn read_columns(
     let sink_error = Error::cannot("read the destination's columns");
     let schema = &*table.schema;
     let name = table.table.name.as_str();
-    let sql = format!(
-        "SELECT column_name, extra, column_type, CAST(character_maximum_length AS UNSIGNED) \
-         FROM information_schema.columns WHERE table_schema = {} AND table_name = {}",
-        literal::text(schema),
-        literal::text(name)
-    );
+
     let mut columns = TableColumns::default();
     let mut types: HashMap<String, DestinationType> = HashMap::new();
-    for row in connection.fetch(&sql).await.map_err(&sink_error)? {
-        let text = |index: usize| row.try_get_unchecked::<String, _>(index).map_err(&sink_error);
-        let column = text(0)?.folded();
-        let extra = text(1)?.to_uppercase();
-        if binlog_database::describe::is_hidden_key(&column, &extra) {
+    for column in connection.read(definitions::columns(schema, name)).await.map_err(sink_error)? {
+        if column.is_hidden_key() {
             continue;
         }
-        let generated = extra.contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");
-        let column_type = text(2)?.to_lowercase();
-        let max_length = row.try_get(3).map_err(&sink_error)?;
-        types.insert(column.clone(), DestinationType { column_type, max_length });
-        columns.is_writable.insert(column, !generated);
+        let column_type = column.column_type.to_lowercase();
+        types.insert(
+            column.name.folded(),
+            DestinationType { column_type, max_length: column.max_length },
+        );
+        columns.is_writable.insert(column.name.folded(), !column.is_generated());
     }
     if columns.is_writable.is_empty() {
         return Ok(columns);

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::TableRef;
-use binlog_database::describe;
-use sqlx::Row as _;
+use binlog_database::definitions;
 use tokio::time::Instant;
 
 use crate::dml::own_index::{IndexPart, UniqueIndex};
@@ -41,11 +40,9 @@ impl OwnIndexes {
     ) -> sqlx::Result<()> {
         let (schema, name) = (&*table.schema, table.table.name.as_str());
         let mut parts = Vec::new();
-        for row in connection.fetch(&describe::indexes_query(schema, name)).await? {
-            let text = |index: usize| row.try_get_unchecked::<Option<String>, _>(index);
-            if text(1)?.is_some_and(|non_unique| non_unique == "0") {
-                let prefix = text(3)?.and_then(|length| length.parse().ok());
-                parts.push((text(0)?.unwrap_or_default(), IndexPart { column: text(2)?, prefix }));
+        for part in connection.read(definitions::index_parts(schema, name)).await? {
+            if part.is_unique {
+                parts.push((part.index, IndexPart { column: part.column, prefix: part.prefix }));
             }
         }
         let mut list = UniqueIndex::from_parts(parts);

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use binlog_database::DbKind;
+use binlog_database::{DbKind, definitions};
 use binlog_types::Zone;
 use sqlx::Row as _;
 
@@ -41,25 +41,13 @@ impl Server {
         let kind = DbKind::of_version(&version);
         let sink_error = Error::cannot("read the server's collations");
         let mut collations = HashSet::new();
-        // Only FULL_COLLATION_NAME has the names of MariaDB's newer collations.
-        let queries: &[&str] = if kind == DbKind::MariaDb {
-            &[
-                "SELECT COLLATION_NAME FROM \
-                 information_schema.COLLATION_CHARACTER_SET_APPLICABILITY",
-                "SELECT FULL_COLLATION_NAME FROM \
-                 information_schema.COLLATION_CHARACTER_SET_APPLICABILITY",
-            ]
-        } else {
-            &["SELECT COLLATION_NAME FROM information_schema.COLLATIONS"]
+        let queries = match kind {
+            DbKind::MariaDb => Vec::from(definitions::mariadb_collations()),
+            _ => vec![definitions::collations()],
         };
         for query in queries {
-            match connection.fetch(query).await {
-                Ok(rows) => {
-                    for row in rows {
-                        let name: Option<String> = row.try_get(0).map_err(&sink_error)?;
-                        collations.extend(name.map(|n| n.to_ascii_lowercase()));
-                    }
-                }
+            match connection.read(query).await {
+                Ok(names) => collations.extend(names.iter().map(|name| name.to_ascii_lowercase())),
                 // 1054: MariaDB before 10.10 does not have this column.
                 Err(error) if binlog_database::error_class::server_code(&error) == Some(1054) => {}
                 Err(error) => return Err(sink_error(error)),

@@ -1,7 +1,6 @@
 //! Reads which tables a server has in its recycle bin.
 
-use binlog_database::DbKind;
-use sqlx::Row as _;
+use binlog_database::{DbKind, definitions};
 
 use crate::ddl::recycle_bin::{self, BinContents};
 use crate::mysql::session::server::Server;
@@ -18,13 +17,8 @@ pub(crate) async fn open(
     if policy == RecycleBin::Off || server.dialect.kind == DbKind::TiDb {
         return Ok(BinContents::default());
     }
-    let sql = format!(
-        "SELECT table_name FROM information_schema.tables WHERE table_schema = '{}'",
-        recycle_bin::BIN_SCHEMA
-    );
+    let query = definitions::tables_in(recycle_bin::BIN_SCHEMA);
     let read_error = Error::cannot("look into the recycle bin");
-    let rows = connection.fetch(&sql).await.map_err(&read_error)?;
-    let names: Vec<String> =
-        rows.iter().map(|row| row.try_get(0)).collect::<Result<_, _>>().map_err(&read_error)?;
+    let names = connection.read(query).await.map_err(read_error)?;
     Ok(BinContents::new(policy, names.iter().map(String::as_str)))
 }

@@ -4,13 +4,12 @@
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, doubt_about};
 use binlog_database::connection::Retries;
-use binlog_database::describe::HIDDEN_KEY;
+use binlog_database::definitions::{self, HIDDEN_KEY};
 use binlog_database::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
-use binlog_database::{NotApplied, literal, shorten_sql};
+use binlog_database::{NotApplied, shorten_sql};
 use binlog_types::{DoubtCause, RecordId, server_message_without_values};
-use sqlx::Row as _;
 
 use super::ddl_history::MarkedDdl;
 use super::{ddl_result, earlier_rows};
@@ -413,14 +412,9 @@ async fn read_primary_key(
     location: &ErrorLocation,
 ) -> Result<Vec<String>, Error> {
     let read_error = Error::cannot("read the destination's primary key");
-    let sql = format!(
-        "SELECT column_name FROM information_schema.statistics WHERE table_schema = {} AND \
-         table_name = {} AND index_name = 'PRIMARY' ORDER BY seq_in_index",
-        literal::text(&location.schema),
-        literal::text(&location.table)
-    );
-    let rows = connection.fetch(&sql).await.map_err(&read_error)?;
-    rows.iter().map(|row| row.try_get_unchecked(0)).collect::<Result<_, _>>().map_err(read_error)
+    let query = definitions::index_parts(&location.schema, &location.table);
+    let parts = connection.read(query).await.map_err(read_error)?;
+    Ok(parts.into_iter().filter(|part| part.is_primary()).filter_map(|part| part.column).collect())
 }
 
 /// Error code: the server does not know the time zone.

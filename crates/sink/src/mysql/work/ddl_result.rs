@@ -9,8 +9,7 @@ use binlog_catalog::ddl::{strings_in, unquoted_text};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 use binlog_catalog::{Column, Index, SchemaChange, Table, TableKind, TableRef, tp};
-use binlog_database::literal;
-use sqlx::Row as _;
+use binlog_database::definitions::{self, ColumnAttributes, PartitionInfo, Query};
 
 use crate::Error;
 use crate::ddl::defined_columns;
@@ -49,30 +48,12 @@ struct Destination<'a> {
 }
 
 impl Destination<'_> {
-    /// Reads fields of the table's rows in one of the views. NULL becomes an empty text.
-    async fn read<const N: usize>(
-        &mut self,
-        view: &str,
-        fields: [&str; N],
-    ) -> Result<Vec<[String; N]>, Error> {
-        let sql = format!(
-            "SELECT {} FROM information_schema.{view} WHERE table_schema = {} AND table_name = {}",
-            fields.map(|field| format!("CAST({field} AS CHAR)")).join(", "),
-            literal::text(&self.table.schema),
-            literal::text(&self.table.table.name)
-        );
-        let read_error = Error::cannot("read a definition in the destination");
-        let mut found = Vec::new();
-        for row in self.connection.fetch(&sql).await.map_err(&read_error)? {
-            let mut texts = [const { String::new() }; N];
-            for (position, text) in texts.iter_mut().enumerate() {
-                let bytes: Option<Vec<u8>> =
-                    row.try_get_unchecked(position).map_err(&read_error)?;
-                *text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
-            }
-            found.push(texts);
-        }
-        Ok(found)
+    async fn read<T>(&mut self, query: fn(&str, &str) -> Query<T>) -> Result<T, Error> {
+        let query = query(&self.table.schema, &self.table.table.name);
+        self.connection
+            .read(query)
+            .await
+            .map_err(Error::cannot("read a definition in the destination"))
     }
 
     async fn column_difference(&mut self, columns: &[&Column]) -> Result<Option<String>, Error> {
@@ -80,26 +61,14 @@ impl Destination<'_> {
             return Ok(None);
         }
         let mut found = HashMap::new();
-        for [name, data_type, column_type, collation, is_nullable, default, expression, comment] in
-            self.read("columns", FoundColumn::FIELDS).await?
-        {
-            let is_not_null = is_nullable == "NO";
-            let column = FoundColumn {
-                data_type,
-                column_type,
-                collation,
-                is_not_null,
-                default,
-                expression,
-                comment,
-            };
-            found.insert(name.folded(), column);
+        for column in self.read(definitions::column_attributes).await? {
+            found.insert(column.name.folded(), column);
         }
         for column in columns.iter().filter(|column| column.is_visible()) {
             let Some(found) = found.get(&column.name.folded()) else {
                 return Ok(Some(format!("lacks the column `{}`", column.name)));
             };
-            if let Some(part) = found.differing_property(&self.table.table, column) {
+            if let Some(part) = differing_property(found, &self.table.table, column) {
                 return Ok(Some(format!("has another {part} for the column `{}`", column.name)));
             }
         }
@@ -130,11 +99,12 @@ impl Destination<'_> {
             return Ok(None);
         }
         let mut unique_keys: HashMap<String, BTreeSet<String>> = HashMap::new();
-        for [index, non_unique, column] in
-            self.read("statistics", ["index_name", "non_unique", "column_name"]).await?
-        {
-            if non_unique == "0" {
-                unique_keys.entry(index).or_default().insert(column.folded());
+        for part in self.read(definitions::index_parts).await? {
+            if part.is_unique {
+                unique_keys
+                    .entry(part.index)
+                    .or_default()
+                    .insert(part.column.unwrap_or_default().folded());
             }
         }
         let is_missing = |index: &&&Index| {
@@ -159,14 +129,12 @@ impl Destination<'_> {
         if partitions.is_empty() {
             return Ok(None);
         }
-        let rows = self
-            .read("partitions", ["partition_name", "partition_description", "partition_expression"])
-            .await?;
-        let found: HashMap<String, &[String; 3]> =
-            rows.iter().map(|row| (row[0].folded(), row)).collect();
+        let found = self.read(definitions::partitions).await?;
+        let found: HashMap<String, &PartitionInfo> =
+            found.iter().map(|partition| (partition.name.folded(), partition)).collect();
         for partition in partitions {
             let name = &partition.name;
-            let Some([_, values, expression]) = found.get(&name.folded()) else {
+            let Some(PartitionInfo { values, expression, .. }) = found.get(&name.folded()) else {
                 return Ok(Some(format!("lacks the partition `{name}`")));
             };
             let has_expression = !partition.expression.is_empty();
@@ -180,79 +148,58 @@ impl Destination<'_> {
     }
 }
 
-/// A column as `information_schema` shows it.
-struct FoundColumn {
-    data_type: String,
-    column_type: String,
-    collation: String,
-    is_not_null: bool,
-    default: String,
-    expression: String,
-    comment: String,
+/// Names the first property that differs from the source's column.
+fn differing_property(
+    found: &ColumnAttributes,
+    table: &Table,
+    column: &Column,
+) -> Option<&'static str> {
+    let ty = &column.ty;
+    let has_members = matches!(ty.tp, tp::ENUM | tp::SET);
+    // Compare only string defaults. They depend on how the DDL is parsed, and the server
+    // reformats all others.
+    let has_text_default = (ty.is_text() || has_members) && !column.default_is_expr;
+    let text_default = if has_text_default { column.default.as_deref() } else { None };
+    // The sink makes such a column a plain one.
+    let became_plain = is_zoned(table, column) && found.expression.is_empty();
+    [
+        ("type", !ty.is_bytes() && !found.data_type.eq_ignore_ascii_case(ty.name())),
+        ("list of values", has_members && !has_same_members(found, &ty.elems)),
+        (
+            "collation",
+            ty.is_text()
+                && !ty.collate.is_empty()
+                && !found.collation.eq_ignore_ascii_case(&ty.collate),
+        ),
+        ("rule for NULL", found.is_not_null != ty.is_not_null()),
+        (
+            "default",
+            text_default.is_some_and(|default| String::from_utf8_lossy(default) != found.default),
+        ),
+        (
+            "expression",
+            !became_plain && normalized(&found.expression) != normalized(&column.generated_expr),
+        ),
+        ("comment", found.comment != column.comment),
+    ]
+    .into_iter()
+    .find_map(|(part, differs)| differs.then_some(part))
 }
 
-impl FoundColumn {
-    const FIELDS: [&str; 8] = [
-        "column_name",
-        "data_type",
-        "column_type",
-        "collation_name",
-        "is_nullable",
-        "column_default",
-        "generation_expression",
-        "column_comment",
-    ];
-
-    /// Names the first property that differs from the source's column.
-    fn differing_property(&self, table: &Table, column: &Column) -> Option<&'static str> {
-        let ty = &column.ty;
-        let has_members = matches!(ty.tp, tp::ENUM | tp::SET);
-        // Compare only string defaults. They depend on how the DDL is parsed, and the server
-        // reformats all others.
-        let has_text_default = (ty.is_text() || has_members) && !column.default_is_expr;
-        let text_default = if has_text_default { column.default.as_deref() } else { None };
-        // The sink makes such a column a plain one.
-        let became_plain = is_zoned(table, column) && self.expression.is_empty();
-        [
-            ("type", !ty.is_bytes() && !self.data_type.eq_ignore_ascii_case(ty.name())),
-            ("list of values", has_members && !self.has_members(&ty.elems)),
-            (
-                "collation",
-                ty.is_text()
-                    && !ty.collate.is_empty()
-                    && !self.collation.eq_ignore_ascii_case(&ty.collate),
-            ),
-            ("rule for NULL", self.is_not_null != ty.is_not_null()),
-            (
-                "default",
-                text_default
-                    .is_some_and(|default| String::from_utf8_lossy(default) != self.default),
-            ),
-            (
-                "expression",
-                !became_plain && normalized(&self.expression) != normalized(&column.generated_expr),
-            ),
-            ("comment", self.comment != column.comment),
-        ]
-        .into_iter()
-        .find_map(|(part, differs)| differs.then_some(part))
-    }
-
-    /// Whether the ENUM or SET has these members. Accepts both spellings, because only newer TiDBs
-    /// escape backslashes in `column_type`: <https://github.com/pingcap/tidb/issues/28908>.
-    fn has_members(&self, members: &[String]) -> bool {
-        let unescaped = |member: &String| {
-            let shown = member
-                .replace('\'', "''")
-                .replace('\0', "\\0")
-                .replace('\n', "\\n")
-                .replace('\r', "\\r");
-            format!("'{shown}'")
-        };
-        let list: Vec<String> = members.iter().map(unescaped).collect();
-        self.column_type.ends_with(&format!("({})", list.join(",")))
-            || strings_in(&self.column_type).eq(members.iter().cloned())
-    }
+/// Whether the ENUM or SET has these members. Accepts both spellings, because only newer TiDBs
+/// escape backslashes in `column_type`: <https://github.com/pingcap/tidb/issues/28908>.
+fn has_same_members(found: &ColumnAttributes, members: &[String]) -> bool {
+    let unescaped = |member: &String| {
+        let shown = member
+            .replace('\'', "''")
+            .replace('\0', "\\0")
+            .replace('\n', "\\n")
+            .replace('\r', "\\r");
+        format!("'{shown}'")
+    };
+    let list: Vec<String> = members.iter().map(unescaped).collect();
+    found.column_type.ends_with(&format!("({})", list.join(",")))
+        || strings_in(&found.column_type).eq(members.iter().cloned())
 }
 
 /// Reduces an expression to the tokens that matter in a comparison. Versions of TiDB differ in
@@ -273,13 +220,14 @@ mod tests {
 
     use super::*;
 
-    fn differing_property(change: impl FnOnce(&mut FoundColumn)) -> Option<&'static str> {
+    fn differing_property(change: impl FnOnce(&mut ColumnAttributes)) -> Option<&'static str> {
         let column = Column {
             ty: ColumnType::enumeration([r"a\b", "it's"]),
             generated_expr: r"replace(`path`, _utf8mb4'\\', _utf8mb4'/')".to_owned(),
             ..Column::default()
         };
-        let mut found = FoundColumn {
+        let mut found = ColumnAttributes {
+            name: String::new(),
             data_type: "enum".to_owned(),
             column_type: r"enum('a\b','it''s')".to_owned(),
             collation: String::new(),
@@ -289,7 +237,7 @@ mod tests {
             comment: String::new(),
         };
         change(&mut found);
-        found.differing_property(&Table::default(), &column)
+        super::differing_property(&found, &Table::default(), &column)
     }
 
     #[test]

@@ -2,10 +2,9 @@
 
 use binlog_catalog::Ddl;
 use binlog_database::connection::Retries;
-use binlog_database::describe;
+use binlog_database::definitions;
 use binlog_database::error_class::{ErrorClass, classify, server_code};
 use binlog_database::names::{backtick, mysql_table};
-use sqlx::Row as _;
 
 use crate::ddl::doubts::NewTable;
 use crate::mysql::session::sink_connection::Connection;
@@ -80,11 +79,7 @@ async fn writable_columns(
     connection: &mut Connection,
     name: &TableName,
 ) -> sqlx::Result<Vec<String>> {
-    let sql = format!(
-        "SELECT column_name FROM information_schema.columns WHERE {} AND extra NOT LIKE \
-         '%VIRTUAL%' AND extra NOT LIKE '%STORED%'",
-        describe::condition(&name.schema, &name.table)
-    );
-    let rows = connection.fetch(&sql).await?;
-    rows.iter().map(|row| row.try_get_unchecked(0).map(backtick)).collect()
+    let mut columns = connection.read(definitions::columns(&name.schema, &name.table)).await?;
+    columns.retain(|column| !column.is_generated());
+    Ok(columns.iter().map(|column| backtick(&column.name)).collect())
 }

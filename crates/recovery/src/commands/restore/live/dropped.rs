@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_database::{Error, Session};
+use binlog_database::{Error, Session, definitions};
 use binlog_types::{CommitTs, TableId};
 
 /// A database and a table, in lower case.
@@ -72,10 +72,8 @@ impl Dropped {
                 }
             }
         }
-        let databases =
-            session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await?;
-        dropped.present_databases =
-            databases.into_iter().flatten().flatten().map(|name| name.folded()).collect();
+        let databases = session.read(definitions::databases()).await?;
+        dropped.present_databases = databases.iter().map(|name| name.folded()).collect();
         dropped.present_tables = present_tables(session).await?;
         // A table's `create_time` cannot show its age, because TiDB sets it at every DDL.
         let is_old = |name: &&Name| !created.contains(*name) && !dropped.made_by_br.contains(*name);
@@ -93,15 +91,6 @@ impl Dropped {
 pub(super) async fn present_tables(
     session: &mut Session,
 ) -> Result<BTreeMap<Name, TableId>, Error> {
-    let sql = "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR) FROM \
-               information_schema.tables";
-    let mut tables = BTreeMap::new();
-    for row in session.fetch_texts(sql).await? {
-        if let [Some(database), Some(table), Some(id)] = row.as_slice()
-            && let Ok(id) = id.parse()
-        {
-            tables.insert(name(database, table), TableId(id));
-        }
-    }
-    Ok(tables)
+    let ids = session.read(definitions::table_ids()).await?;
+    Ok(ids.into_iter().map(|(found, id)| (name(&found.database, &found.table), id)).collect())
 }

@@ -33,6 +33,7 @@ use std::collections::BTreeSet;
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter};
+use binlog_database::definitions::{self, TableType};
 use binlog_database::{Destination, Session};
 use binlog_formats::files::has_definition;
 use binlog_range::{CheckedRange, Renames};
@@ -291,22 +292,14 @@ pub(crate) async fn read_tables(
     filter: &TableFilter,
 ) -> Result<BTreeSet<String>, binlog_database::Error> {
     if session.is_sqlite() {
-        let rows =
-            session.fetch_texts("SELECT name FROM sqlite_master WHERE type = 'table'").await?;
-        let names = rows.into_iter().flatten().flatten().map(|name| name.folded());
+        let names = session.read(definitions::sqlite::all_tables()).await?;
+        let names = names.iter().map(|name| name.folded());
         let is_selected = |name: &String| {
             name.split_once('.').is_some_and(|(schema, table)| filter.allows(schema, table))
         };
         return Ok(names.filter(is_selected).collect());
     }
-    let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = \
-               'BASE TABLE'";
-    let rows = session.fetch_texts(sql).await?;
-    let name = |row: Vec<Option<String>>| match row.as_slice() {
-        [Some(schema), Some(table)] if filter.allows(schema, table) => {
-            Some(lowercase_name(schema, table))
-        }
-        _ => None,
-    };
-    Ok(rows.into_iter().filter_map(name).collect())
+    let mut tables = session.read(definitions::tables_of_type(TableType::Table)).await?;
+    tables.retain(|name| filter.allows(&name.database, &name.table));
+    Ok(tables.iter().map(|name| lowercase_name(&name.database, &name.table)).collect())
 }

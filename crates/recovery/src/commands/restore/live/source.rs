@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_cluster::PdClient;
-use binlog_database::Session;
+use binlog_database::{Session, definitions};
 use binlog_types::{ClusterId, TlsConfig};
 
 /// Wait this long for the destination's PD to return its cluster id.
@@ -29,9 +29,8 @@ pub(crate) async fn is_source(
         return Some(ClusterId(found) == id);
     }
     let scheme = tls.scheme();
-    let sql = "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'";
-    let pd_urls: Vec<String> =
-        first_column(session, sql).await.iter().map(|host| format!("{scheme}://{host}")).collect();
+    let hosts = first_column(session, definitions::pd_addresses().sql()).await;
+    let pd_urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}")).collect();
     if pd_urls.is_empty() {
         return None;
     }

@@ -2,7 +2,7 @@
 
 use binlog_bucket::Location;
 use binlog_cli::shell_word;
-use binlog_database::Session;
+use binlog_database::{Session, definitions};
 use binlog_range::RequiredNames;
 
 /// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and
@@ -12,9 +12,8 @@ pub(super) async fn restore_command(
     selected: &RequiredNames,
     session: &mut Session,
 ) -> String {
-    let sql = "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'";
-    let hosts = match session.fetch_texts(sql).await {
-        Ok(rows) => rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect(),
+    let hosts = match session.read(definitions::pd_addresses()).await {
+        Ok(hosts) => hosts,
         Err(error) => {
             tracing::debug!(%error, "the destination does not say where its PD is");
             Vec::new()

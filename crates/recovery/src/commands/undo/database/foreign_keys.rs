@@ -1,27 +1,25 @@
 //! Reports the foreign keys that an undo may violate. The undo does not enforce them, because it
 //! does not change the rows in their original order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_database::Session;
+use binlog_database::definitions::{self, ForeignKey};
 
 use crate::commands::undo::report::UndoReport;
 use crate::reading::counts::RowCounts;
-
-const FOREIGN_KEYS: &str = "SELECT DISTINCT table_schema, table_name, referenced_table_schema, \
-    referenced_table_name FROM information_schema.key_column_usage WHERE referenced_table_name IS \
-    NOT NULL";
 
 /// Adds a note for each table whose rows may refer to missing rows after the undo.
 pub(super) async fn add_notes(session: &mut Session, report: &mut UndoReport) {
     if report.changed_rows() == 0 {
         return;
     }
-    match session.fetch_texts(FOREIGN_KEYS).await {
-        Ok(rows) => {
-            let notes = rows.iter().filter_map(|row| note(row, &report.tables));
-            let notes: Vec<String> = notes.collect();
+    match session.read(definitions::all_foreign_keys()).await {
+        Ok(keys) => {
+            // Several keys between the same tables get one note.
+            let notes: BTreeSet<String> =
+                keys.iter().filter_map(|key| note(key, &report.tables)).collect();
             report.notes.extend(notes);
         }
         Err(error) => {
@@ -30,12 +28,9 @@ pub(super) async fn add_notes(session: &mut Session, report: &mut UndoReport) {
     }
 }
 
-fn note(foreign_key: &[Option<String>], tables: &BTreeMap<String, RowCounts>) -> Option<String> {
-    let [Some(schema), Some(table), Some(parent_schema), Some(parent)] = foreign_key else {
-        return None;
-    };
-    let child = format!("{schema}.{table}");
-    let parent = format!("{parent_schema}.{parent}");
+fn note(foreign_key: &ForeignKey, tables: &BTreeMap<String, RowCounts>) -> Option<String> {
+    let child = foreign_key.child.to_string();
+    let parent = foreign_key.parent.to_string();
     // Some servers return names in lower case.
     let counts = |name: &str| {
         tables.iter().find(|(known, _)| known.is_same_name(name)).map(|(_, rows)| rows)
@@ -52,6 +47,8 @@ fn note(foreign_key: &[Option<String>], tables: &BTreeMap<String, RowCounts>) ->
 
 #[cfg(test)]
 mod tests {
+    use binlog_catalog::internals::QualifiedName;
+
     use super::*;
 
     #[test]
@@ -59,7 +56,12 @@ mod tests {
         let tables = |name: &str, deleted, inserted| {
             BTreeMap::from([(name.to_owned(), RowCounts { inserted, updated: 1, deleted })])
         };
-        let foreign_key = ["shop", "items", "shop", "orders"].map(|name| Some(name.to_owned()));
+        let foreign_key = ForeignKey {
+            name: "f".to_owned(),
+            child: QualifiedName::new("shop", "items"),
+            parent: QualifiedName::new("shop", "orders"),
+            columns: Vec::new(),
+        };
         let is_noted = |name, deleted, inserted| {
             note(&foreign_key, &tables(name, deleted, inserted)).is_some()
         };

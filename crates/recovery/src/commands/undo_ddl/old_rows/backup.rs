@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::internals::{SCRATCH_PREFIX, SqlName as _};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind};
-use binlog_database::Destination;
 use binlog_database::names::backtick;
+use binlog_database::{Destination, definitions};
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_snapshot::{LoadTable, SelectedBackup, SnapshotReader};
 use binlog_types::{CommitTs, Range, local_time};
@@ -22,6 +22,7 @@ use crate::commands::restore::table::{RestoreTable, Stage as RestoreStage};
 use crate::commands::undo_ddl::binlogs::{Binlogs, TableName, name_of, range_of};
 use crate::commands::undo_ddl::journal::Stage;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
+use crate::commands::undo_ddl::server::failed;
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
@@ -182,7 +183,7 @@ async fn set_stages(
 
 pub(super) async fn drop_scratch_databases(run: &mut Run<'_>) -> Result<(), Error> {
     let prefix = scratch_prefix(&run.ddl);
-    for name in run.server.values::<String>("SHOW DATABASES").await? {
+    for name in Box::pin(run.server.session.read(definitions::databases())).await.map_err(failed)? {
         if name.strip_prefix(&prefix).is_some_and(|number| number.parse::<usize>().is_ok()) {
             run.server.execute(&format!("DROP DATABASE {}", backtick(&name))).await?;
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_database::definitions;
 use binlog_snapshot::{SnapshotReader, read_before_drops};
 use binlog_types::{CommitTs, JobId, Ts};
 
@@ -9,7 +10,6 @@ use crate::commands::undo_ddl::binlogs::{name_of, range_of};
 use crate::commands::undo_ddl::damage::partitions_of;
 use crate::commands::undo_ddl::definition::Definition;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
-use crate::commands::undo_ddl::server::storage_ids_query;
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
@@ -118,9 +118,8 @@ async fn look(reader: &mut SnapshotReader, table: &TableUndo, ts: u64) -> Result
         return Ok(Snapshot::Collected);
     }
     let before = &table.before;
-    let rows = reader.fetch(&storage_ids_query(before)).await?;
-    let ids: BTreeSet<String> = rows.into_iter().flatten().flatten().collect();
-    let has = |id: i64| ids.contains(&id.to_string());
+    let ids = reader.read(definitions::storage_ids(&before.schema, &before.table.name)).await?;
+    let has = |id: i64| ids.contains(&id);
     let mut is_intact =
         has(before.table.id.0) && partitions_of(&before.table).iter().all(|part| has(part.id));
     let dropped = table.damage.columns();

@@ -2,6 +2,7 @@
 
 use binlog_catalog::Table;
 use binlog_catalog::internals::SqlName as _;
+use binlog_database::definitions;
 use binlog_database::names::backtick;
 use serde_json::Value as Json;
 
@@ -9,7 +10,6 @@ use crate::commands::undo_ddl::damage::{Damage, json_of, partitions_of};
 use crate::commands::undo_ddl::definition::Definition;
 use crate::commands::undo_ddl::journal::Stage;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
-use crate::commands::undo_ddl::server::is_table;
 use crate::error::Error;
 
 /// TiDB's number for `PARTITION BY RANGE`.
@@ -32,12 +32,8 @@ fn names_in(table: &Table) -> Vec<String> {
 }
 
 async fn live_names(run: &mut Run<'_>, table: &TableUndo) -> Result<Vec<String>, Error> {
-    let sql = format!(
-        "SELECT partition_name FROM information_schema.partitions WHERE {} ORDER BY \
-         partition_ordinal_position",
-        is_table(&table.lineage.table)
-    );
-    Ok(lowercase(&run.server.values(&sql).await?))
+    let partitions = run.server.read(definitions::partitions, &table.lineage.table).await?;
+    Ok(partitions.iter().map(|partition| partition.name.folded()).collect())
 }
 
 pub(super) async fn obstacle(

@@ -1,0 +1,43 @@
+//! The indexes of a table.
+
+use super::query::{Query, Row, is_table};
+
+/// One column or expression of an index.
+#[derive(Clone, Debug)]
+pub struct IndexPartInfo {
+    /// The name of the index.
+    pub index: String,
+    /// Whether the index is unique.
+    pub is_unique: bool,
+    /// `None` for an expression. TiDB gives the text `NULL` instead, which a column may be named,
+    /// too.
+    pub column: Option<String>,
+    /// How much of each value the index has. `None`: all of it.
+    pub prefix: Option<u32>,
+}
+
+impl IndexPartInfo {
+    pub(super) fn parse(row: &Row) -> Self {
+        IndexPartInfo {
+            index: row.text(0),
+            is_unique: row.text(1) == "0",
+            column: row.nullable(2),
+            prefix: row.number(3),
+        }
+    }
+
+    /// Whether the index is the primary key.
+    pub fn is_primary(&self) -> bool {
+        self.index == "PRIMARY"
+    }
+}
+
+/// The parts of all indexes. Those of one index follow each other, in their order.
+pub fn index_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
+    let sql = format!(
+        "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics \
+         WHERE {} ORDER BY index_name, seq_in_index",
+        is_table(schema, table)
+    );
+    Query::new(sql, |rows| rows.iter().map(IndexPartInfo::parse).collect())
+}

@@ -1,0 +1,30 @@
+//! Reads what a server says about its databases and tables. No other crate asks
+//! `information_schema` for a definition, or takes SHOW CREATE TABLE apart.
+//!
+//! Each function returns a [`Query`]: the SQL, and how its rows become a typed result. The caller
+//! runs it in its own connection, for example with [`Session::read`](crate::Session::read), because
+//! the snapshot, the transaction and the retries are the caller's.
+
+mod columns;
+mod foreign_keys;
+mod indexes;
+mod partitions;
+mod query;
+mod server;
+pub mod sqlite;
+mod tables;
+
+pub use columns::{ColumnAttributes, ColumnInfo, HIDDEN_KEY, column_attributes, columns};
+pub use foreign_keys::{
+    ForeignKey, ForeignKeyActions, Reference, all_foreign_keys, foreign_key_actions,
+    foreign_keys_from, foreign_keys_to, innodb_foreign_key_count,
+};
+pub use indexes::{IndexPartInfo, index_parts};
+pub use partitions::{PartitionInfo, partitions, storage_ids};
+pub use query::Query;
+pub use server::{collations, databases, mariadb_collations, pd_addresses};
+pub use tables::{
+    TableStatistics, TableType, all_tables, create_table, has_transactions, spellings, statistics,
+    table_comment, table_id, table_ids, table_statistics, tables_in, tables_of_type,
+    tiflash_replicas, triggers,
+};

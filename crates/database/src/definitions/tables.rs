@@ -1,0 +1,165 @@
+//! Lists of tables, and what belongs to a whole table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_types::TableId;
+
+use super::query::{Query, Row, first_column, is_table};
+use crate::literal;
+use crate::names::mysql_table;
+
+const NAMES: &str = "SELECT table_schema, table_name FROM information_schema.tables";
+const STATISTICS: &str = "SELECT table_schema, table_name, table_rows, data_length, index_length \
+    FROM information_schema.tables";
+
+/// The kinds of objects that share the names of tables.
+#[derive(Clone, Copy, Debug)]
+pub enum TableType {
+    /// A table with rows.
+    Table,
+    /// A view.
+    View,
+    /// A sequence.
+    Sequence,
+}
+
+/// All tables, views and sequences that the account can see, also the server's own.
+pub fn all_tables() -> Query<Vec<QualifiedName>> {
+    Query::new(NAMES, parse_names)
+}
+
+/// Like [`all_tables`], for one kind, and sorted.
+pub fn tables_of_type(table_type: TableType) -> Query<Vec<QualifiedName>> {
+    let name = match table_type {
+        TableType::Table => "BASE TABLE",
+        TableType::View => "VIEW",
+        TableType::Sequence => "SEQUENCE",
+    };
+    let sql = format!("{NAMES} WHERE table_type = '{name}' ORDER BY table_schema, table_name");
+    Query::new(sql, parse_names)
+}
+
+fn parse_names(rows: &[Row]) -> Vec<QualifiedName> {
+    rows.iter().map(|row| row.table(0)).collect()
+}
+
+/// The tables, views and sequences of one database.
+pub fn tables_in(schema: &str) -> Query<Vec<String>> {
+    let schema = literal::text(schema);
+    let sql =
+        format!("SELECT table_name FROM information_schema.tables WHERE table_schema = {schema}");
+    Query::new(sql, first_column)
+}
+
+/// The names in a database that equal `table` but for their letter case.
+pub fn spellings(schema: &str, table: &str) -> Query<Vec<String>> {
+    let table = literal::text(&table.folded());
+    Query::new(format!("{} AND LOWER(table_name) = {table}", tables_in(schema).sql()), first_column)
+}
+
+/// The ids of all tables and views. Only for TiDB.
+pub fn table_ids() -> Query<BTreeMap<QualifiedName, TableId>> {
+    let sql = "SELECT table_schema, table_name, tidb_table_id FROM information_schema.tables";
+    Query::new(sql, |rows| {
+        rows.iter().filter_map(|row| Some((row.table(0), TableId(row.number(2)?)))).collect()
+    })
+}
+
+/// The id of one table, if it exists. Only for TiDB.
+pub fn table_id(schema: &str, table: &str) -> Query<Option<TableId>> {
+    Query::new(property("tidb_table_id", schema, table), |rows| rows.last()?.number(0).map(TableId))
+}
+
+/// The comment of a table.
+pub fn table_comment(schema: &str, table: &str) -> Query<String> {
+    Query::new(property("table_comment", schema, table), |rows| {
+        first_column(rows).pop().unwrap_or_default()
+    })
+}
+
+/// Whether the storage engine of a table has transactions.
+pub fn has_transactions(schema: &str, table: &str) -> Query<bool> {
+    let engine = property("engine", schema, table);
+    let sql =
+        format!("SELECT transactions FROM information_schema.engines WHERE engine IN ({engine})");
+    Query::new(sql, |rows| first_column(rows) == ["YES"])
+}
+
+fn property(column: &str, schema: &str, table: &str) -> String {
+    format!("SELECT {column} FROM information_schema.tables WHERE {}", is_table(schema, table))
+}
+
+/// The size of a table, as the server estimates it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TableStatistics {
+    /// The number of rows.
+    pub rows: u64,
+    /// The bytes of its rows.
+    pub data_bytes: u64,
+    /// The bytes of its indexes.
+    pub index_bytes: u64,
+}
+
+/// The size of one table. What the server does not know is 0.
+pub fn table_statistics(schema: &str, table: &str) -> Query<TableStatistics> {
+    let sql = format!("{STATISTICS} WHERE {}", is_table(schema, table));
+    Query::new(sql, |rows| {
+        let [rows, data_bytes, index_bytes] =
+            [2, 3, 4].map(|at| rows.first().and_then(|row| row.number(at)).unwrap_or(0));
+        TableStatistics { rows, data_bytes, index_bytes }
+    })
+}
+
+/// The known sizes of the tables in `schemas`: of those with one of `names`, or else of all.
+pub fn statistics(
+    schemas: &BTreeSet<&str>,
+    names: Option<&BTreeSet<&str>>,
+) -> Query<BTreeMap<QualifiedName, TableStatistics>> {
+    let mut sql = format!("{STATISTICS} WHERE table_schema IN ({})", text_list(schemas));
+    if let Some(names) = names {
+        sql += &format!(" AND table_name IN ({})", text_list(names));
+    }
+    Query::new(sql, |rows| {
+        rows.iter().filter_map(|row| Some((row.table(0), parse_statistics(row)?))).collect()
+    })
+}
+
+fn text_list(texts: &BTreeSet<&str>) -> String {
+    Vec::from_iter(texts.iter().copied().map(literal::text)).join(", ")
+}
+
+fn parse_statistics(row: &Row) -> Option<TableStatistics> {
+    Some(TableStatistics {
+        rows: row.number(2)?,
+        data_bytes: row.number(3)?,
+        index_bytes: row.number(4)?,
+    })
+}
+
+/// The number of a table's TiFlash replicas, if it has any. Only for TiDB.
+pub fn tiflash_replicas(schema: &str, table: &str) -> Query<Option<u64>> {
+    let sql = format!(
+        "SELECT replica_count FROM information_schema.tiflash_replica WHERE {}",
+        is_table(schema, table)
+    );
+    Query::new(sql, |rows| rows.last()?.number(0))
+}
+
+/// The names of a table's triggers, in the order in which they fire.
+pub fn triggers(schema: &str, table: &str) -> Query<Vec<String>> {
+    let sql = format!(
+        "SELECT trigger_name FROM information_schema.triggers \
+         WHERE event_object_schema = {} AND event_object_table = {} ORDER BY action_order",
+        literal::text(schema),
+        literal::text(table)
+    );
+    Query::new(sql, first_column)
+}
+
+/// The statement that creates a table, a view or a sequence. The query fails if there is none.
+/// [`ShownTable`](crate::shown_table::ShownTable) splits the statement of a table.
+pub fn create_table(schema: &str, table: &str) -> Query<Option<String>> {
+    let sql = format!("SHOW CREATE TABLE {}", mysql_table(schema, table));
+    Query::new(sql, |rows| rows.first()?.nullable(1))
+}
