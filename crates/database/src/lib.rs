@@ -28,6 +28,7 @@ mod own_table;
 mod process_list;
 pub mod server_identity;
 mod session;
+pub mod shown_table;
 mod statement_observer;
 mod time_limit;
 mod views;

@@ -19,7 +19,7 @@ mod names;
 mod old_table;
 mod plan;
 mod session;
-mod shown;
+
 mod steps;
 mod tidb_options;
 mod triggers;

@@ -6,6 +6,7 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, Index, Table, TableRef};
 use binlog_database::names::{backtick, sqlite_table_name};
+use binlog_database::shown_table::{Kind, Part, ShownTable};
 use binlog_database::{DbKind, definitions};
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +14,6 @@ use super::checks::{Check, free_names};
 use super::error::{ADVICE, SwapError};
 use super::names::TableName;
 use super::session::SwapSession;
-use super::shown::{Kind, Part, ShownTable};
 use super::tidb_options;
 use crate::definition::next_auto_increment;
 

@@ -4,13 +4,13 @@
 //! names until the old table has given up its own.
 
 use binlog_catalog::sql::backtick;
+use binlog_database::shown_table::{Kind, Part};
 use binlog_database::{DbKind, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::error::SwapError;
 use super::names::TableName;
 use super::session::SwapSession;
-use super::shown::{Kind, Part};
 use crate::definition::own_check_name;
 
 /// MySQL rewrites a table to add a CHECK constraint, and blocks its writers meanwhile. Up to these

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_catalog::{Index, Table, flag};
+use binlog_database::shown_table::{Kind, Part, ShownTable};
 use binlog_database::{DbKind, Error, Grants, definitions};
 use serde::{Deserialize, Serialize};
 
 use super::error::SwapError;
 use super::names::TableName;
 use super::session::SwapSession;
-use super::shown::{Kind, Part, ShownTable};
 
 const NO_SUCH_COLUMN: u32 = 1091;
 const NEEDS_PRIVILEGE: u32 = 1227;

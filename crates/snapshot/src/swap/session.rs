@@ -7,12 +7,12 @@ use std::time::Duration;
 use binlog_catalog::Table;
 use binlog_database::definitions::{self, Query};
 use binlog_database::error_class::server_code;
+use binlog_database::shown_table::ShownTable;
 use binlog_database::{DbKind, Destination, Error, Session};
 use tokio::time::sleep;
 
 use super::error::SwapError;
 use super::names::TableName;
-use super::shown::ShownTable;
 
 /// How long a DDL may wait for a reader. All other users of the table queue up behind it.
 const LOCK_WAIT: Duration = Duration::from_millis(300);

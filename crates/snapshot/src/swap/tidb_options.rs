@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::sql::tokens;
-
-use super::shown::ShownTable;
+use binlog_database::shown_table::ShownTable;
 
 const PARTITIONS: &str = "PARTITION";
 /// The source's columns and its later DDLs rely on these.

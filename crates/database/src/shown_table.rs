@@ -7,20 +7,28 @@ use std::collections::BTreeSet;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 
+/// What a [`Part`] defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
+    /// A column.
     Column,
+    /// An index, or the primary key.
     Index,
+    /// A foreign key.
     ForeignKey,
+    /// A CHECK constraint.
     Check,
 }
 
 /// One element of the list between the brackets.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Part {
-    pub(super) kind: Kind,
-    pub(super) name: String,
-    pub(super) text: String,
+pub struct Part {
+    /// What it defines.
+    pub kind: Kind,
+    /// Its name. That of the primary key is `PRIMARY`.
+    pub name: String,
+    /// Its whole definition.
+    pub text: String,
 }
 
 impl Part {
@@ -39,33 +47,37 @@ impl Part {
     }
 
     /// Returns what follows the name of a constraint.
-    pub(super) fn clause(&self) -> &str {
+    pub fn clause(&self) -> &str {
         tokens(&self.text).nth(2).and_then(|word| self.text.get(word.start..)).unwrap_or_default()
     }
 
-    pub(super) fn has_word(&self, word: &str) -> bool {
+    /// Whether the text has this keyword.
+    pub fn has_word(&self, word: &str) -> bool {
         tokens(&self.text).any(|token| token.is_word(word))
     }
 
     /// Whether this index or constraint names `column`.
-    pub(super) fn uses(&self, column: &str) -> bool {
+    pub fn uses(&self, column: &str) -> bool {
         let inside = tokens(&self.text).skip_while(|token| !token.is_symbol('('));
         inside.filter_map(|token| token.name()).any(|name| name.is_same_name(column))
     }
 }
 
+/// A table in the server's own words.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ShownTable {
-    pub(super) parts: Vec<Part>,
+pub struct ShownTable {
+    /// The columns, indexes and constraints.
+    pub parts: Vec<Part>,
     /// The options and the partitions, without the counters that each insert may change.
-    pub(super) options: String,
-    pub(super) text: String,
+    pub options: String,
+    /// The whole statement.
+    pub text: String,
     options_start: usize,
 }
 
 impl ShownTable {
     /// Returns `None` for a view, or for any other unexpected statement.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         tokens(text).nth(1).filter(|word| word.is_word("table"))?;
         let mut words = tokens(text);
         let mut start = words.find(|token| token.is_symbol('('))?.end();
@@ -84,29 +96,33 @@ impl ShownTable {
     }
 
     /// Returns the text through the bracket that ends the parts, and the text after it.
-    pub(super) fn split_at_options(&self) -> (&str, &str) {
+    pub fn split_at_options(&self) -> (&str, &str) {
         self.text.split_at(self.options_start)
     }
 
-    pub(super) fn all(&self, kind: Kind) -> Vec<&Part> {
+    /// The parts of one kind.
+    pub fn all(&self, kind: Kind) -> Vec<&Part> {
         self.parts.iter().filter(|part| part.kind == kind).collect()
     }
 
-    pub(super) fn find(&self, kind: Kind, name: &str) -> Option<&Part> {
+    /// The part with this name, in any letter case.
+    pub fn find(&self, kind: Kind, name: &str) -> Option<&Part> {
         self.parts.iter().find(|part| part.kind == kind && part.name.is_same_name(name))
     }
 
-    pub(super) fn has_option(&self, word: &str) -> bool {
+    /// Whether the options have this keyword.
+    pub fn has_option(&self, word: &str) -> bool {
         tokens(&self.options).any(|token| token.is_word(word))
     }
 
-    pub(super) fn partitions(&self) -> Option<&str> {
+    /// The text from `PARTITION BY` on.
+    pub fn partitions(&self) -> Option<&str> {
         let first = tokens(&self.options).find(|word| word.is_word("partition"))?;
         self.options.get(first.start..)
     }
 
     /// Returns what a copy gets at its creation. That is all but the foreign keys.
-    pub(super) fn outline(&self) -> BTreeSet<String> {
+    pub fn outline(&self) -> BTreeSet<String> {
         let parts = self.parts.iter().filter(|part| part.kind != Kind::ForeignKey);
         parts.map(|part| part.text.clone()).chain([self.options.clone()]).collect()
     }
