@@ -3,9 +3,10 @@
 //! It works on tokens, so it depends neither on quotes nor on line breaks.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::sql::{Token, TokenKind, tokens};
 
 /// What a [`Part`] defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +44,7 @@ impl Part {
             [_, key, name] if key.is_word("key") || key.is_word("index") => (Kind::Index, name),
             _ => (Kind::Column, words.first()?),
         };
-        Some(Part { kind, name: name.name()?, text: text.trim().to_owned() })
+        Some(Part { kind, name: name.name().unwrap_or_default(), text: text.trim().to_owned() })
     }
 
     /// Returns what follows the name of a constraint.
@@ -72,27 +73,79 @@ pub struct ShownTable {
     pub options: String,
     /// The whole statement.
     pub text: String,
+    /// The bytes of each part in `text`, with the white space around it.
+    spans: Vec<Range<usize>>,
     options_start: usize,
 }
 
 impl ShownTable {
     /// Returns `None` for a view, or for any other unexpected statement.
     pub fn parse(text: &str) -> Option<Self> {
-        tokens(text).nth(1).filter(|word| word.is_word("table"))?;
-        let mut words = tokens(text);
-        let mut start = words.find(|token| token.is_symbol('('))?.end();
-        let mut depth = 1;
-        let mut parts = Vec::new();
-        while depth > 0 {
-            let token = words.next()?;
-            depth += i32::from(token.is_symbol('(')) - i32::from(token.is_symbol(')'));
-            if depth == 0 || (depth == 1 && token.is_symbol(',')) {
-                parts.push(Part::parse(text.get(start..token.start)?)?);
-                start = token.end();
-            }
+        let mut words = tokens(text).skip(1);
+        let object = words.find(|word| !word.is_word("global") && !word.is_word("temporary"))?;
+        if !object.is_word("table") {
+            return None;
         }
-        let options = without_counters(text.get(start..)?);
-        Some(ShownTable { parts, options, text: text.to_owned(), options_start: start })
+        // TiDB 6 does not escape backslashes, so a string that ends in one seems to run past its
+        // line: <https://github.com/pingcap/tidb/issues/28908>.
+        let has_raw_backslash =
+            tokens(text).any(|token| token.kind == TokenKind::Text && token.text.contains('\n'));
+        let spans = if has_raw_backslash {
+            first_list(&text.replace('\\', " "))?
+        } else {
+            first_list(text)?
+        };
+        let parts = spans.iter().map(|span| Part::parse(text.get(span.clone())?));
+        let parts = parts.collect::<Option<_>>()?;
+        let options_start = spans.last()?.end + 1;
+        let options = without_counters(text.get(options_start..)?);
+        Some(ShownTable { parts, options, text: text.to_owned(), spans, options_start })
+    }
+
+    /// Whether each session has its own rows.
+    pub fn is_temporary(&self) -> bool {
+        tokens(&self.text).nth(1).is_some_and(|word| !word.is_word("table"))
+    }
+
+    /// Like the first text of [`ShownTable::split_at_options`], without the unwanted parts.
+    pub fn head_without(&self, is_unwanted: impl Fn(&Part) -> bool) -> String {
+        let (head, _) = self.split_at_options();
+        let (Some(first), Some(last)) = (self.spans.first(), self.spans.last()) else {
+            return head.to_owned();
+        };
+        let kept = self.parts.iter().zip(&self.spans).filter(|(part, _)| !is_unwanted(part));
+        let kept: Vec<&str> = kept.map(|(_, span)| head[span.clone()].trim_end()).collect();
+        let list_end = head[..last.end].trim_end().len();
+        format!("{}{}{}", &head[..first.start], kept.join(","), &head[list_end..])
+    }
+
+    /// Returns the value of a table option such as `AUTO_INCREMENT`, with its quotes if it has any.
+    pub fn option(&self, name: &str) -> Option<&str> {
+        let (_, options) = self.split_at_options();
+        // Servers double the quotes in a comment, so no backslash matters, escaped or not.
+        let plain = options.replace('\\', " ");
+        let value = tokens(&plain).skip_while(|word| !word.is_word(name)).nth(2)?;
+        options.get(value.start..value.end())
+    }
+
+    /// Returns the statement with one more table option, which overrides an earlier one.
+    pub fn with_option(&self, option: &str) -> String {
+        let (head, tail) = self.split_at_options();
+        let (options, partitions) = tail.split_once('\n').unwrap_or((tail, ""));
+        format!("{head}{options} {option}\n{partitions}")
+    }
+
+    /// Returns `PARTITION name VALUES …`.
+    pub fn partition(&self, name: &str) -> Option<&str> {
+        let (_, tail) = self.split_at_options();
+        let words: Vec<Token<'_>> = tokens(tail).collect();
+        let opening =
+            words.windows(2).find(|pair| pair[0].is_symbol('(') && pair[1].is_word("partition"))?;
+        let list = &tail[opening[0].start..];
+        first_list(list)?.into_iter().map(|span| list[span].trim()).find(|item| {
+            let found = tokens(item).nth(1).and_then(|word| word.name());
+            found.is_some_and(|found| found.is_same_name(name))
+        })
     }
 
     /// Returns the text through the bracket that ends the parts, and the text after it.
@@ -126,6 +179,24 @@ impl ShownTable {
         let parts = self.parts.iter().filter(|part| part.kind != Kind::ForeignKey);
         parts.map(|part| part.text.clone()).chain([self.options.clone()]).collect()
     }
+}
+
+/// Finds the items between the first pair of brackets. An item reaches from comma to comma, so that
+/// it keeps its executable comments whole.
+fn first_list(text: &str) -> Option<Vec<Range<usize>>> {
+    let mut words = tokens(text);
+    let mut start = words.find(|token| token.is_symbol('('))?.end();
+    let mut depth = 1;
+    let mut items = Vec::new();
+    while depth > 0 {
+        let token = words.next()?;
+        depth += i32::from(token.is_symbol('(')) - i32::from(token.is_symbol(')'));
+        if depth == 0 || (depth == 1 && token.is_symbol(',')) {
+            items.push(start..token.start);
+            start = token.end();
+        }
+    }
+    Some(items)
 }
 
 fn without_counters(options: &str) -> String {
@@ -163,5 +234,13 @@ mod tests {
         assert!(shown.find(Kind::Index, "u").unwrap().text.ends_with("INVISIBLE */"));
         assert_eq!(shown.options, " ENGINE=InnoDB");
         assert!(ShownTable::parse("CREATE VIEW v (a) AS SELECT 1").is_none());
+    }
+
+    #[test]
+    fn a_comment_may_end_in_an_unescaped_backslash() {
+        let text = "CREATE TABLE `t` (\n  `a` int COMMENT 'C:\\',\n  `b` int\n) COMMENT='\\' X=7";
+        let shown = ShownTable::parse(text).unwrap();
+        assert_eq!(shown.head_without(|part| part.name == "a"), "CREATE TABLE `t` (\n  `b` int\n)");
+        assert_eq!(shown.option("x"), Some("7"));
     }
 }

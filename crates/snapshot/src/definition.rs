@@ -4,6 +4,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
+use binlog_database::shown_table::{Kind, Part, ShownTable};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 /// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`
@@ -13,14 +14,11 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 /// because TiDB would otherwise delete the old rows at once.
 pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let name = tokens(create_table).find(|token| token.kind == TokenKind::QuotedName)?;
-    let mut lines: Vec<&str> = create_table.get(name.end()..)?.split('\n').collect();
-    lines.retain(|line| !is_foreign_key(line));
-    let end = lines.iter().position(|line| line.starts_with(')'))?;
-    let last_part = lines.get_mut(end.checked_sub(1)?)?;
-    *last_part = last_part.strip_suffix(',').unwrap_or(last_part);
-    let (parts, options) = lines.split_at_checked(end)?;
-    let options = binlog_sink::with_ttl_off(&options.join("\n"));
-    let statement = format!("CREATE TABLE {copy}{}\n{options}", parts.join("\n"));
+    let shown = ShownTable::parse(create_table)?;
+    let head = shown.head_without(|part| part.kind == Kind::ForeignKey);
+    let (_, options) = shown.split_at_options();
+    let options = binlog_sink::with_ttl_off(options);
+    let statement = format!("CREATE TABLE {copy}{}{options}", head.get(name.end()..)?);
     let keeps_name = tokens(copy).last().is_some_and(|last| last.text == name.text);
     Some(if keeps_name { statement } else { with_own_check_names(&statement, copy) })
 }
@@ -57,25 +55,18 @@ pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
 /// returns their names. Only a comment marks them, so the statement would turn them on:
 /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
 pub fn remove_dead_foreign_keys(create_table: &mut String) -> Vec<String> {
-    let mut names = Vec::new();
-    let mut kept: Vec<&str> = Vec::new();
-    for line in create_table.split('\n') {
-        let part = line.trim_end();
-        if !is_foreign_key(part)
-            || !part.trim_end_matches(',').ends_with("/* FOREIGN KEY INVALID */")
-        {
-            kept.push(line);
-            continue;
-        }
-        names.extend(tokens(part).nth(1).and_then(|word| word.name()));
-        if !part.ends_with(',')
-            && let Some(previous) = kept.last_mut()
-        {
-            *previous = previous.trim_end().trim_end_matches(',');
-        }
+    let Some(shown) = ShownTable::parse(create_table) else { return Vec::new() };
+    let dead_keys = shown.parts.iter().filter(|part| is_dead_foreign_key(part));
+    let names: Vec<String> = dead_keys.map(|key| key.name.clone()).collect();
+    if !names.is_empty() {
+        let (_, options) = shown.split_at_options();
+        *create_table = shown.head_without(is_dead_foreign_key) + options;
     }
-    *create_table = kept.join("\n");
     names
+}
+
+fn is_dead_foreign_key(part: &Part) -> bool {
+    part.kind == Kind::ForeignKey && part.text.ends_with("/* FOREIGN KEY INVALID */")
 }
 
 /// Tells the user of a key that [`remove_dead_foreign_keys`] has removed.
@@ -83,15 +74,9 @@ pub fn dead_foreign_key_note(table: &str, key: &str) -> String {
     format!("{table}: the foreign key {key} is left out, because the source did not enforce it")
 }
 
-/// Whether a line of SHOW CREATE TABLE defines a foreign key.
-fn is_foreign_key(line: &str) -> bool {
-    line.starts_with("  CONSTRAINT ") && line.contains(" FOREIGN KEY (")
-}
-
 /// Returns the table option `AUTO_INCREMENT` from the output of SHOW CREATE TABLE.
 pub fn next_auto_increment(create_table: &str) -> Option<u64> {
-    let options = tokens(create_table.split_once("\n)")?.1);
-    options.skip_while(|word| !word.is_word("auto_increment")).nth(2)?.text.parse().ok()
+    ShownTable::parse(create_table)?.option("auto_increment")?.parse().ok()
 }
 
 /// Builds a DDL event without SQL text. A sink derives its statements from `changes`.
@@ -113,7 +98,7 @@ pub fn ddl_of(commit_ts: CommitTs, changes: Vec<SchemaChange>) -> Ddl {
 
 /// Whether the table has TTL enabled.
 pub(super) fn has_ttl(create_table: &str) -> bool {
-    create_table.split_once("\n)").is_some_and(|(_, options)| options.contains("TTL_ENABLE='ON'"))
+    ShownTable::parse(create_table).is_some_and(|shown| shown.option("ttl_enable") == Some("'ON'"))
 }
 
 #[cfg(test)]

@@ -1,91 +1,44 @@
-//! Takes the output of SHOW CREATE TABLE apart. The undo repeats the server's own words, so that no
+//! Reuses parts of SHOW CREATE TABLE. The undo repeats the server's own words, so that no
 //! attribute gets lost in a translation.
 
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
+use binlog_database::shown_table::{Kind, ShownTable};
 
 use super::server::unreadable;
 use crate::error::Error;
 
-pub(super) struct Definition<'a> {
-    /// The columns, indexes and constraints.
-    parts: Vec<&'a str>,
-    /// All up to the bracket that closes `parts`.
-    head: &'a str,
-    /// The options and the partitions.
-    tail: &'a str,
-}
+/// A [`ShownTable`] in which a missing part is an error.
+pub(super) struct Definition(ShownTable);
 
-impl<'a> Definition<'a> {
-    pub(super) fn parse(statement: &'a str) -> Result<Self, Error> {
-        let (parts, end) = first_list(statement).ok_or_else(|| unreadable(statement))?;
-        let (head, tail) = statement.split_at(end);
-        Ok(Definition { parts, head, tail })
+impl Definition {
+    pub(super) fn parse(statement: &str) -> Result<Self, Error> {
+        ShownTable::parse(statement).map(Definition).ok_or_else(|| unreadable(statement))
     }
 
-    pub(super) fn column(&self, name: &str) -> Result<&'a str, Error> {
-        let found = self.parts.iter().find(|part| part.starts_with('`') && is_named(part, name));
-        found.copied().ok_or_else(|| unreadable(self.head))
+    pub(super) fn column(&self, name: &str) -> Result<&str, Error> {
+        let column = self.0.find(Kind::Column, name).ok_or_else(|| unreadable(&self.0.text))?;
+        Ok(&column.text)
     }
 
     /// Returns the indexes and constraints.
-    pub(super) fn indexes(&self) -> Vec<&'a str> {
-        self.parts.iter().copied().filter(|part| !part.starts_with('`')).collect()
+    pub(super) fn indexes(&self) -> Vec<&str> {
+        let parts = self.0.parts.iter().filter(|part| part.kind != Kind::Column);
+        parts.map(|part| part.text.as_str()).collect()
     }
 
-    /// Returns `PARTITION name VALUES …`.
-    pub(super) fn partition(&self, name: &str) -> Result<&'a str, Error> {
-        let words: Vec<Token<'_>> = tokens(self.tail).collect();
-        let opens = |pair: &&[Token<'_>]| pair[0].is_symbol('(') && pair[1].is_word("partition");
-        let start = words.windows(2).find(opens).map(|pair| pair[0].start);
-        let (items, _) = start.and_then(|at| first_list(&self.tail[at..])).unwrap_or_default();
-        let has_name = |item: &&str| {
-            let found = tokens(item).nth(1).and_then(|word| word.name());
-            found.is_some_and(|found| found.is_same_name(name))
-        };
-        items.into_iter().find(has_name).ok_or_else(|| unreadable(self.tail))
+    pub(super) fn partition(&self, name: &str) -> Result<&str, Error> {
+        self.0.partition(name).ok_or_else(|| unreadable(&self.0.text))
     }
 
     /// Returns the number of a table option, or 0.
     pub(super) fn option(&self, name: &str) -> u64 {
-        let value = tokens(self.tail).skip_while(|word| !word.is_word(name)).nth(2);
-        value.and_then(|word| word.text.parse().ok()).unwrap_or(0)
+        self.0.option(name).and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    /// Returns the statement with one more table option, which overrides an earlier one.
     pub(super) fn with_option(&self, option: &str) -> String {
-        let (options, partitions) = self.tail.split_once('\n').unwrap_or((self.tail, ""));
-        format!("{}{options} {option}\n{partitions}", self.head)
+        self.0.with_option(option)
     }
-}
-
-/// Returns the items between the first pair of brackets, and the offset after it. An item reaches
-/// from comma to comma, so that it keeps its executable comments whole.
-fn first_list(text: &str) -> Option<(Vec<&str>, usize)> {
-    let mut words = tokens(text);
-    let mut start = words.find(|word| word.is_symbol('('))?.end();
-    let mut items = Vec::new();
-    let mut depth = 0;
-    for word in words {
-        match word.kind {
-            TokenKind::Symbol(symbol @ (',' | ')')) if depth == 0 => {
-                items.push(text[start..word.start].trim());
-                start = word.end();
-                if symbol == ')' {
-                    return Some((items, start));
-                }
-            }
-            TokenKind::Symbol('(') => depth += 1,
-            TokenKind::Symbol(')') => depth -= 1,
-            _ => {}
-        }
-    }
-    None
-}
-
-fn is_named(part: &str, name: &str) -> bool {
-    let first = tokens(part).next().and_then(|word| word.name());
-    first.is_some_and(|first| first.is_same_name(name))
 }
 
 /// Splits the definition of a column into its name with its type, and its attributes.
@@ -144,7 +97,8 @@ mod tests {
 
     #[test]
     fn an_index_keeps_its_name_when_its_column_gets_another() {
-        let index = Definition::parse(TABLE).unwrap().indexes()[0];
+        let table = Definition::parse(TABLE).unwrap();
+        let index = table.indexes()[0];
         assert!(uses_column(index, "e`x") && !uses_column(index, "id"));
         let renamed = with_column_names(index, |_| Some("b")).unwrap();
         assert_eq!(renamed, "KEY `id` (`b`) /*!80000 INVISIBLE */");

@@ -78,7 +78,8 @@ impl TableUndo {
             damage => damage.columns(),
         };
         for column in columns.iter().filter(|column| column.default_is_expr) {
-            let line = Definition::parse(&self.entry.definition)?.column(&column.name)?;
+            let definition = Definition::parse(&self.entry.definition)?;
+            let line = definition.column(&column.name)?;
             if !line.contains(" DEFAULT ") || line.contains(" DEFAULT NULL") {
                 self.problems.push(format!("the column {} lacks its default", column.name));
             }

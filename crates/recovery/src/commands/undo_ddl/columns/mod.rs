@@ -127,7 +127,8 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
 /// Adds the indexes and constraints that went with the columns.
 async fn add_indexes(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let live = run.server.show_create(&table.lineage.table).await?;
-    let present = Definition::parse(&live)?.indexes();
+    let live = Definition::parse(&live)?;
+    let present = live.indexes();
     let old = table.entry.definition.clone();
     for index in Definition::parse(&old)?.indexes() {
         if !table.damage.columns().iter().any(|column| uses_column(index, &column.name)) {

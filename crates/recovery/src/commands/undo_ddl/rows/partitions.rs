@@ -133,7 +133,8 @@ fn clause_for(hole: &Hole, old: &str, live: &str) -> Result<String, Error> {
     let parts: Result<Vec<&str>, Error> = hole.names.iter().map(|p| old.partition(p)).collect();
     let parts = parts?.join(", ");
     let Some(successor) = &hole.successor else { return Ok(format!("ADD PARTITION ({parts})")) };
-    let kept = Definition::parse(live)?.partition(successor)?;
+    let live = Definition::parse(live)?;
+    let kept = live.partition(successor)?;
     Ok(format!("REORGANIZE PARTITION {} INTO ({parts}, {kept})", backtick(successor)))
 }
 
