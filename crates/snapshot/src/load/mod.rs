@@ -19,9 +19,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_cli::Progress;
 use binlog_database::Destination;
-use binlog_formats::backup::{DumpForm, TableName};
+use binlog_formats::backup::DumpForm;
 use binlog_sink::Doubts;
 use binlog_types::ByteSize;
 use tokio::sync::mpsc;
@@ -67,14 +68,13 @@ impl Load<'_> {
     pub async fn run(&self, load_table: &mut LoadTable) -> Result<(), Error> {
         let backup = self.backup;
         let started_at = Instant::now();
-        let names = backup
-            .files
-            .tables
-            .iter()
-            .map(|table| (renamed(self.new_name, &table.database), table.name.clone()));
-        let names: Arc<Vec<TableName>> = Arc::new(names.collect());
+        let names =
+            backup.files.tables.iter().map(|table| {
+                QualifiedName::new(&renamed(self.new_name, &table.database), &table.name)
+            });
+        let names: Arc<Vec<QualifiedName>> = Arc::new(names.collect());
 
-        let databases: Vec<String> = names.iter().map(|(database, _)| database.clone()).collect();
+        let databases: Vec<String> = names.iter().map(|name| name.database.clone()).collect();
         let existing_databases = load_table.databases().await?;
         let existing_tables = load_table.existing_tables(&databases).await?;
         let mut schema = self.schema_writer().await?;
@@ -112,7 +112,7 @@ impl Load<'_> {
     /// Writes all rows that earlier runs have not written.
     async fn load_rows(
         &self,
-        names: &Arc<Vec<TableName>>,
+        names: &Arc<Vec<QualifiedName>>,
         load_table: &mut LoadTable,
     ) -> Result<(), Error> {
         let Load { backup, workers, .. } = *self;
@@ -180,7 +180,7 @@ fn with_time_zone(destination: &Destination, time_zone: Option<&str>) -> Destina
 
 /// Verifies each table's row count against the backup. Returns the total number of rows.
 async fn check_rows(
-    names: &[TableName],
+    names: &[QualifiedName],
     backup: &SelectedBackup,
     load_table: &mut LoadTable,
 ) -> Result<u64, Error> {
@@ -193,20 +193,18 @@ async fn check_rows(
         };
         *rows_read.entry(table_index).or_default() += rows;
     }
-    for (index, ((database, name), definition)) in
-        names.iter().zip(&backup.files.tables).enumerate()
-    {
+    for (index, (name, definition)) in names.iter().zip(&backup.files.tables).enumerate() {
         let read = rows_read.get(&index).copied().unwrap_or(0);
         if let Some(expected) = definition.rows.filter(|expected| *expected != read) {
             let why = format!(
-                "the files of {database}.{name} have {read} rows, but checksums.json says \
+                "the files of {name} have {read} rows, but checksums.json says \
                  {expected}"
             );
             return Err(Error::WrongRowCount { why });
         }
-        let found = load_table.count_rows(database, name).await?;
+        let found = load_table.count_rows(&name.database, &name.table).await?;
         if found != read {
-            let why = format!("{database}.{name} has {found} rows, but its files have {read}");
+            let why = format!("{name} has {found} rows, but its files have {read}");
             return Err(Error::WrongRowCount { why });
         }
     }

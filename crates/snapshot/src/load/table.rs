@@ -5,9 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::{Destination, OwnTable, Session, definitions};
-use binlog_formats::backup::TableName;
 
 use crate::error::Error;
 
@@ -166,7 +165,7 @@ impl LoadTable {
     /// Returns the columns of a table.
     pub(super) async fn columns(
         &mut self,
-        (database, table): &TableName,
+        QualifiedName { database, table }: &QualifiedName,
     ) -> Result<Vec<String>, Error> {
         let described = self.session.describe(database, table).await.map_err(table_error)?;
         let columns = described.into_iter().flat_map(|table| table.columns);

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
-use binlog_formats::backup::{Batch, TableName};
+use binlog_formats::backup::Batch;
 use binlog_sink::Error as SinkError;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::Receiver;
@@ -53,14 +54,14 @@ impl CommittedFiles {
 pub(super) struct BatchWriter {
     session: Session,
     /// The names of the tables in the destination.
-    tables: Arc<Vec<TableName>>,
+    tables: Arc<Vec<QualifiedName>>,
     committed: Arc<CommittedFiles>,
 }
 
 impl BatchWriter {
     pub(super) async fn open(
         destination: &Destination,
-        tables: Arc<Vec<TableName>>,
+        tables: Arc<Vec<QualifiedName>>,
         committed: Arc<CommittedFiles>,
     ) -> Result<Self, Error> {
         let session = Session::open(destination)
@@ -105,7 +106,7 @@ impl BatchWriter {
         table: usize,
         batch: &Batch,
     ) -> Result<(), Error> {
-        let (database, table) = self.tables.get(table).cloned().unwrap_or_default();
+        let QualifiedName { database, table } = self.tables.get(table).cloned().unwrap_or_default();
         let name = self.session.quoted_table_name(&database, &table);
         let insert = format!("INSERT INTO {name} {} VALUES {}", batch.columns, batch.values);
         let save_batch = save_batch_sql(&self.session, file, number, batch.rows);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, TableRef};
 use binlog_changes::NetChangeBuilder;
 use binlog_changes::codec::row_size;
@@ -9,7 +10,7 @@ use binlog_database::Session;
 use binlog_sink::{Error as SinkError, Fingerprints, row_counts};
 use binlog_types::{CommitTs, TableId};
 
-use super::expected::{ExpectedContents, TableName, table_name};
+use super::expected::ExpectedContents;
 use super::report::{ProveReport, TableComparison};
 use crate::commands::undo::FollowedTables;
 use crate::error::Error;
@@ -97,15 +98,17 @@ struct TableFindings {
 struct Chunks<'a> {
     sender: &'a dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
     /// The unsent chunks, by table and by whether the chunk's keys should be absent.
-    open: HashMap<(TableName, bool), Vec<ExpectedRow>>,
+    open: HashMap<(QualifiedName, bool), Vec<ExpectedRow>>,
     bytes: usize,
 }
 
 impl Chunks<'_> {
     fn add(&mut self, row: ExpectedRow) -> Result<(), Error> {
         let max_rows = if row.has_key { ROWS_PER_QUERY } else { Fingerprints::MAX_ROWS };
-        let chunk =
-            self.open.entry((table_name(&row.table), row.has_key && row.copies == 0)).or_default();
+        let chunk = self
+            .open
+            .entry((QualifiedName::of(&row.table), row.has_key && row.copies == 0))
+            .or_default();
         self.bytes += row_size(&row.row);
         chunk.push(row);
         if chunk.len() >= max_rows {
@@ -211,13 +214,13 @@ struct Comparison<'a> {
     /// The results, by `db.table`.
     tables: BTreeMap<String, TableComparison>,
     /// The cached results of `check_existence`.
-    existing_tables: HashMap<TableName, bool>,
+    existing_tables: HashMap<QualifiedName, bool>,
     differences: Vec<String>,
 }
 
 impl Comparison<'_> {
-    fn result_mut(&mut self, (schema, table): &TableName) -> &mut TableComparison {
-        self.tables.entry(format!("{schema}.{table}")).or_default()
+    fn result_mut(&mut self, name: &QualifiedName) -> &mut TableComparison {
+        self.tables.entry(name.to_string()).or_default()
     }
 
     fn add_difference(&mut self, difference: String) {
@@ -229,13 +232,13 @@ impl Comparison<'_> {
     /// Returns whether a table exists. Records a difference if the answer is not `should_exist`.
     async fn check_existence(
         &mut self,
-        name: &TableName,
+        name: &QualifiedName,
         should_exist: bool,
     ) -> Result<bool, SinkError> {
         if let Some(known) = self.existing_tables.get(name) {
             return Ok(*known);
         }
-        let exists = self.session.has_table(&name.0, &name.1).await?;
+        let exists = self.session.has_table(&name.database, &name.table).await?;
         self.existing_tables.insert(name.clone(), exists);
         self.result_mut(name).wrong_existence = exists != should_exist;
         if exists != should_exist {
@@ -244,7 +247,7 @@ impl Comparison<'_> {
             } else {
                 "is there, but was dropped"
             };
-            self.add_difference(format!("the table {}.{} {problem}", name.0, name.1));
+            self.add_difference(format!("the table {name} {problem}"));
         }
         Ok(exists)
     }
@@ -252,7 +255,7 @@ impl Comparison<'_> {
     /// Compares the rows of one chunk.
     async fn compare_rows(&mut self, rows: &[ExpectedRow]) -> Result<(), SinkError> {
         let Some(first) = rows.first() else { return Ok(()) };
-        let name = (first.table.schema.to_string(), first.table.table.name.clone());
+        let name = QualifiedName::of(&first.table);
         let exists = self.check_existence(&name, true).await?;
         let table = self.result_mut(&name);
         table.expected_rows += rows.iter().map(|row| row.copies).sum::<u64>();
@@ -291,12 +294,14 @@ impl Comparison<'_> {
         table: &TableRef,
         expected_total: Option<u64>,
     ) -> Result<(), SinkError> {
-        let name = (table.schema.to_string(), table.table.name.clone());
+        let name = QualifiedName::of(table);
         if !self.check_existence(&name, true).await? {
             return Ok(());
         }
-        let sql =
-            format!("SELECT COUNT(*) FROM {}", self.session.quoted_table_name(&name.0, &name.1));
+        let sql = format!(
+            "SELECT COUNT(*) FROM {}",
+            self.session.quoted_table_name(&name.database, &name.table)
+        );
         let found = self.session.fetch_number(&sql).await?;
         let table = self.result_mut(&name);
         table.expected_total = Some(expected_total.unwrap_or(table.expected_rows));

@@ -3,15 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableFilter, TableKind, TableRef};
 use binlog_changes::{MemoryLimits, NetChangeBuilder};
 use binlog_types::{CommitTs, Range, TableId};
 
 use crate::commands::undo::{FollowedTables, UndoReport};
 use crate::error::Error;
-
-/// The names of a database and of a table in it.
-pub(super) type TableName = (String, String);
 
 /// What a destination should hold after a range.
 #[derive(Debug)]
@@ -27,9 +25,9 @@ pub(super) struct ExpectedContents {
     /// Tables that the range dropped or truncated. Their rows are not compared.
     pub(super) dropped_tables: HashSet<TableId>,
     /// Names that must not exist, because the range dropped or renamed their tables.
-    pub(super) absent_tables: BTreeSet<TableName>,
+    pub(super) absent_tables: BTreeSet<QualifiedName>,
     /// Tables that must exist, in addition to those in `tables`.
-    pub(super) required_tables: BTreeSet<TableName>,
+    pub(super) required_tables: BTreeSet<QualifiedName>,
     /// Tables whose rows can only be counted, and why.
     pub(super) countable_tables: BTreeMap<TableId, String>,
     /// The number of rows that cannot be compared, by reason.
@@ -128,7 +126,7 @@ impl ExpectedContents {
 
     /// Notes that a table exists under this name.
     fn add_name(&mut self, table: &TableRef) {
-        self.absent_tables.remove(&table_name(table));
+        self.absent_tables.remove(&QualifiedName::of(table));
     }
 
     fn drop_table(&mut self, table: &TableRef) {
@@ -143,11 +141,7 @@ impl ExpectedContents {
         if table.table.kind == TableKind::Table
             && self.filter.allows(&table.schema, &table.table.name)
         {
-            self.absent_tables.insert(table_name(table));
+            self.absent_tables.insert(QualifiedName::of(table));
         }
     }
-}
-
-pub(super) fn table_name(table: &TableRef) -> TableName {
-    (table.schema.to_string(), table.table.name.clone())
 }

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{ChangeKind, Column, Event, Row, RowChange, Table, TableFilter, TableRef};
 use binlog_database::Session;
 use binlog_types::{CommitTs, TableId};
@@ -72,7 +72,12 @@ impl FileMapper {
     ) -> Result<Self, binlog_sink::Error> {
         let mut destination_tables = Vec::new();
         for (number, tracked) in final_lineage.tables().iter().enumerate() {
-            let TrackedTable { name: Some((schema, name)), is_rowless: false, .. } = tracked else {
+            let TrackedTable {
+                name: Some(QualifiedName { database: schema, table: name }),
+                is_rowless: false,
+                ..
+            } = tracked
+            else {
                 destination_tables.push(None);
                 continue;
             };
@@ -94,7 +99,7 @@ impl FileMapper {
                         expected.tables.follow(&destination_table.table);
                     }
                     None => {
-                        expected.required_tables.insert((schema.clone(), name.clone()));
+                        expected.required_tables.insert(QualifiedName::new(schema, name));
                     }
                 }
             }
@@ -136,10 +141,12 @@ impl FileMapper {
             self.current_lineage.table_number(&change.table.schema, &change.table.table.name);
         let Some(tracked) = self.final_lineage.table(number) else { return Ok(()) };
         // The range drops this table later, so its rows are not compared.
-        let Some((schema, name)) = &tracked.name else { return Ok(()) };
+        let Some(QualifiedName { database: schema, table: name }) = &tracked.name else {
+            return Ok(());
+        };
         let Some(destination_table) = self.destination_tables.get(number).and_then(Option::as_ref)
         else {
-            expected.required_tables.insert((schema.clone(), name.clone()));
+            expected.required_tables.insert(QualifiedName::new(schema, name));
             expected.add_uncompared_row(format!("{schema}.{name} is not in the destination"));
             return Ok(());
         };

@@ -4,18 +4,16 @@
 use std::collections::{BTreeSet, HashMap};
 
 use binlog_catalog::ddl::{Name as NameInStatement, Statement, StatementEffect};
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Ddl, TableFilter};
 use binlog_formats::files::conventions::ddl_query;
 use binlog_types::CommitTs;
-
-use super::expected::TableName;
 
 /// One table, from its first mention in the files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TrackedTable {
     /// The table's name at the end of the range. None: it was dropped.
-    pub(super) name: Option<TableName>,
+    pub(super) name: Option<QualifiedName>,
     /// The files created the table, so all its rows are known.
     pub(super) created_in_range: bool,
     /// Whether the name belongs to a view or a sequence, which has no rows.
@@ -62,21 +60,17 @@ impl TrackedTable {
 pub(super) struct Lineage {
     tables: Vec<TrackedTable>,
     /// The number of each table that exists now, by its name in lower case.
-    numbers: HashMap<TableName, usize>,
+    numbers: HashMap<QualifiedName, usize>,
     /// The old names of dropped and renamed tables, keyed by their lowercase form. Another table
     /// may have such a name now.
-    former_names: HashMap<TableName, TableName>,
-}
-
-fn lowercase(name: &TableName) -> TableName {
-    (name.0.folded(), name.1.folded())
+    former_names: HashMap<QualifiedName, QualifiedName>,
 }
 
 impl Lineage {
     /// Returns the number of the table that has this name now. Adds the table if it is new.
     pub(super) fn table_number(&mut self, schema: &str, table: &str) -> usize {
-        let name = (schema.to_owned(), table.to_owned());
-        match self.numbers.get(&lowercase(&name)) {
+        let name = QualifiedName::new(schema, table);
+        match self.numbers.get(&name.folded()) {
             Some(number) => {
                 // Prefer the spelling in row changes, which is that of CREATE TABLE. Other DDLs may
                 // use a different letter case.
@@ -98,36 +92,36 @@ impl Lineage {
     }
 
     /// Returns the former names that no table has now, if the filter selects them.
-    pub(super) fn absent_tables(&self, filter: &TableFilter) -> BTreeSet<TableName> {
+    pub(super) fn absent_tables(&self, filter: &TableFilter) -> BTreeSet<QualifiedName> {
         let names = self
             .former_names
             .iter()
             .filter(|(lowercase, _)| !self.numbers.contains_key(*lowercase))
             .map(|(_, name)| name);
-        names.filter(|(schema, table)| filter.allows(schema, table)).cloned().collect()
+        names.filter(|name| filter.allows(&name.database, &name.table)).cloned().collect()
     }
 
     /// Adds a table, and returns its number. An earlier table with the same name counts as dropped.
-    fn add(&mut self, name: TableName, tracked: TrackedTable) -> usize {
+    fn add(&mut self, name: QualifiedName, tracked: TrackedTable) -> usize {
         self.remove_name(&name);
         let number = self.tables.len();
-        self.numbers.insert(lowercase(&name), number);
+        self.numbers.insert(name.folded(), number);
         self.tables.push(TrackedTable { name: Some(name), ..tracked });
         number
     }
 
     /// Marks the table with this name as dropped, if there is one.
-    fn remove_name(&mut self, name: &TableName) {
+    fn remove_name(&mut self, name: &QualifiedName) {
         if let Some(tracked) =
-            self.numbers.remove(&lowercase(name)).and_then(|number| self.tables.get_mut(number))
+            self.numbers.remove(&name.folded()).and_then(|number| self.tables.get_mut(number))
         {
             tracked.name = None;
         }
     }
 
     /// Returns the table with this name. Adds it if it is new.
-    fn table_mut(&mut self, name: &TableName) -> Option<&mut TrackedTable> {
-        let number = match self.numbers.get(&lowercase(name)) {
+    fn table_mut(&mut self, name: &QualifiedName) -> Option<&mut TrackedTable> {
+        let number = match self.numbers.get(&name.folded()) {
             Some(number) => *number,
             None => self.add(name.clone(), TrackedTable::default()),
         };
@@ -147,19 +141,19 @@ impl Lineage {
         }
     }
 
-    fn rename(&mut self, renames: &[(TableName, TableName)]) {
+    fn rename(&mut self, renames: &[(QualifiedName, QualifiedName)]) {
         for (from, to) in renames {
-            let number = match self.numbers.get(&lowercase(from)) {
+            let number = match self.numbers.get(&from.folded()) {
                 Some(number) => *number,
                 None => self.add(from.clone(), TrackedTable::default()),
             };
-            self.numbers.remove(&lowercase(from));
+            self.numbers.remove(&from.folded());
             self.remove_name(to);
-            self.numbers.insert(lowercase(to), number);
+            self.numbers.insert(to.folded(), number);
             if let Some(tracked) = self.tables.get_mut(number) {
                 tracked.name = Some(to.clone());
             }
-            self.former_names.insert(lowercase(from), from.clone());
+            self.former_names.insert(from.folded(), from.clone());
         }
     }
 
@@ -168,15 +162,15 @@ impl Lineage {
             // `rename` has applied these already.
             StatementEffect::Rename { .. } | StatementEffect::CreateDatabase(_) => {}
             StatementEffect::DropDatabase(schema) => {
-                let is_in_schema = |name: &&TableName| name.0 == schema.folded();
-                let names: Vec<TableName> =
+                let is_in_schema = |name: &&QualifiedName| name.database == schema.folded();
+                let names: Vec<QualifiedName> =
                     self.numbers.keys().filter(is_in_schema).cloned().collect();
                 for name in names {
                     self.drop_table(&name);
                 }
             }
             StatementEffect::RecoverDatabase(schema) => {
-                self.former_names.retain(|name, _| name.0 != schema.folded())
+                self.former_names.retain(|name, _| name.database != schema.folded())
             }
             StatementEffect::CreateTable(name) | StatementEffect::Truncate(name) => {
                 self.add(
@@ -221,21 +215,20 @@ impl Lineage {
         }
     }
 
-    fn drop_table(&mut self, name: &TableName) {
-        let tracked =
-            self.numbers.get(&lowercase(name)).and_then(|number| self.tables.get(*number));
+    fn drop_table(&mut self, name: &QualifiedName) {
+        let tracked = self.numbers.get(&name.folded()).and_then(|number| self.tables.get(*number));
         // If the files have not mentioned the name before, assume that it is a table, not a view or
         // a sequence.
         if !tracked.is_some_and(|tracked| tracked.is_rowless) {
             let written = tracked.and_then(|tracked| tracked.name.clone());
-            self.former_names.insert(lowercase(name), written.unwrap_or_else(|| name.clone()));
+            self.former_names.insert(name.folded(), written.unwrap_or_else(|| name.clone()));
         }
         self.remove_name(name);
     }
 }
 
-fn full_name((schema, table): &NameInStatement) -> TableName {
-    (schema.clone().unwrap_or_default(), table.clone())
+fn full_name((schema, table): &NameInStatement) -> QualifiedName {
+    QualifiedName::new(schema.as_deref().unwrap_or_default(), table)
 }
 
 #[cfg(test)]
@@ -260,8 +253,8 @@ mod tests {
         }
     }
 
-    fn name(table: &str) -> Option<TableName> {
-        Some(("d".to_owned(), table.to_owned()))
+    fn name(table: &str) -> Option<QualifiedName> {
+        Some(QualifiedName::new("d", table))
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_pull::EventBatch;
 use binlog_range::{
@@ -11,23 +12,16 @@ use binlog_types::{CommitTs, SchemaVersion};
 
 use crate::error::Error;
 
-/// A database and a table.
-pub(super) type TableName = (String, String);
-
-pub(super) fn name_of(table: &TableRef) -> TableName {
-    (table.schema.to_string(), table.table.name.clone())
-}
-
 /// Returns the settings that read the tables `names` without gaps. Without `through`, the range
 /// ends at the newest binlog.
 pub(super) fn range_of(
     source: &RangeSettings,
-    names: &BTreeSet<TableName>,
+    names: &BTreeSet<QualifiedName>,
     after: CommitTs,
     through: Option<CommitTs>,
 ) -> Result<RangeSettings, Error> {
-    let patterns: Vec<TableName> =
-        names.iter().map(|(schema, table)| (exactly(schema), exactly(table))).collect();
+    let patterns: Vec<_> =
+        names.iter().map(|name| (exactly(&name.database), exactly(&name.table))).collect();
     let tables = TableFilter::new(&[], &patterns, &[], &[]);
     Ok(RangeSettings {
         bounds: Bounds { after, through, ..Bounds::default() },

@@ -5,12 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::{SqlName as _, new_column_ids};
+use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 
-use super::binlogs::{TableName, name_of};
 use super::damage::lost_partitions;
 use crate::commands::undo::undone_job;
 
@@ -51,7 +50,7 @@ pub(super) struct Lineage {
     /// The last version of the table.
     pub(super) table: TableRef,
     pub(super) ids: BTreeSet<TableId>,
-    pub(super) names: BTreeSet<TableName>,
+    pub(super) names: BTreeSet<QualifiedName>,
     pub(super) columns: Vec<ColumnLineage>,
     /// The positions in `columns` of a key that the DDL has kept. Empty: there is none.
     pub(super) key: Vec<usize>,
@@ -89,7 +88,7 @@ impl Lineage {
             position: ddl.commit_ts,
             table: before.clone(),
             ids: BTreeSet::from([table.id]),
-            names: BTreeSet::from([name_of(before)]),
+            names: BTreeSet::from([QualifiedName::of(before)]),
             key: key.into_iter().flatten().filter_map(position).collect(),
             columns,
             lost_track: None,
@@ -136,12 +135,10 @@ impl Lineage {
     }
 
     pub(super) fn add_doubt(&mut self, doubt: &Doubt) {
-        let covers = |named: &str, name: &str| named == Doubt::ANY || named.is_same_name(name);
-        let is_named = |(schema, table): &TableName| {
-            covers(&doubt.database, schema) && covers(&doubt.table, table)
-        };
         // That doubt is about the order of rows and DDL, which does not change any key.
-        if doubt.cause != DoubtCause::DdlUnderWrites && self.names.iter().any(is_named) {
+        if doubt.cause != DoubtCause::DdlUnderWrites
+            && self.names.iter().any(|name| name.is_affected_by(doubt))
+        {
             self.lose_track(&doubt.reason);
         }
     }
@@ -264,7 +261,7 @@ impl Lineage {
     fn set_table(&mut self, table: &TableRef) {
         self.table = table.clone();
         self.ids.insert(table.table.id);
-        self.names.insert(name_of(table));
+        self.names.insert(QualifiedName::of(table));
     }
 
     fn lose_track(&mut self, why: &str) {

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::{Statement, StatementEffect};
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Event, TableFilter, TableKind, TableRef};
 
-use super::binlogs::{Binlogs, TableName, range_of};
+use super::binlogs::{Binlogs, range_of};
 use super::damage::{Damage, DamagedTable, FoundDdl, damaged_tables};
 use super::definition::Definition;
 use super::journal::{Entry, Stage};
@@ -175,7 +176,7 @@ impl<'a> Run<'a> {
         let Some(after) = tables.iter().map(|table| table.lineage.position).min() else {
             return Ok(());
         };
-        let names: BTreeSet<TableName> =
+        let names: BTreeSet<QualifiedName> =
             tables.iter().flat_map(|table| table.lineage.names.clone()).collect();
         let now = self.server.now().await?;
         // Begin one tick earlier, so that the range is never empty.

@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::ddl::{Statement, Subject};
-use binlog_catalog::internals::{DdlKind, Object, SqlName as _, Verb};
+use binlog_catalog::internals::{DdlKind, Object, QualifiedName, SqlName as _, Verb};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableFilter, TableRef};
 use binlog_types::{CommitTs, TableId};
 
-use super::dropped::{Dropped, Name, name};
+use super::dropped::{Dropped, name};
 use crate::error::in_place::InPlaceError;
 
 /// The maximum number of tables listed in an error message.
@@ -34,10 +34,10 @@ struct Changes {
 /// The tables that a range changes.
 #[derive(Debug, Default)]
 pub(super) struct ChangedTables {
-    tables: BTreeMap<Name, Changes>,
+    tables: BTreeMap<QualifiedName, Changes>,
     /// For each DDL that changes several tables at once, those tables. A restore must include all
     /// of them or none.
-    groups: Vec<Vec<Name>>,
+    groups: Vec<Vec<QualifiedName>>,
     created_databases: BTreeSet<String>,
     altered_databases: BTreeSet<String>,
     /// Databases that the range drops, and does not create again.
@@ -49,8 +49,8 @@ pub(super) struct ChangedTables {
 /// The tables to restore, and the tables to leave alone.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Selection {
-    pub(super) restored: BTreeSet<Name>,
-    pub(super) left_alone: BTreeMap<Name, Reason>,
+    pub(super) restored: BTreeSet<QualifiedName>,
+    pub(super) left_alone: BTreeMap<QualifiedName, Reason>,
 }
 
 /// Why a table is left alone.
@@ -154,7 +154,7 @@ impl ChangedTables {
                 let full_name = |(database, table): &(Option<String>, String)| {
                     name(database.as_deref().unwrap_or(&ddl.schema), table)
                 };
-                let names: Vec<Name> = tables.iter().map(full_name).collect();
+                let names: Vec<QualifiedName> = tables.iter().map(full_name).collect();
                 for name in &names {
                     let changes = self.tables.entry(name.clone()).or_default();
                     changes.needs_exact_start = true;
@@ -182,7 +182,7 @@ impl ChangedTables {
             TableFilter::new(&[], &lists.do_tables, &[], &[]).ok()
         };
         // Naming a database is enough only if the whole database was dropped.
-        let is_named = |(database, table): &Name| {
+        let is_named = |QualifiedName { database, table }: &QualifiedName| {
             let allows = |named: &TableFilter| named.allows(database, table);
             let is_database_named = named_databases.as_ref().is_some_and(allows);
             let is_table_named = named_tables.as_ref().is_some_and(allows);
@@ -210,25 +210,27 @@ impl ChangedTables {
             }
         }
         let has_backup = !selection.restored.is_empty()
-            || dropped.made_by_br.iter().any(|(database, _)| dropped.databases.contains(database));
+            || dropped.made_by_br.iter().any(|name| dropped.databases.contains(&name.database));
         if has_backup {
             self.add_tables_newer_than_backup(&mut selection, dropped);
         }
         selection
     }
 
-    fn was_dropped(&self, name: &Name, dropped: &Dropped) -> bool {
+    fn was_dropped(&self, name: &QualifiedName, dropped: &Dropped) -> bool {
         let has_dropped_id = self
             .tables
             .get(name)
             .is_some_and(|changes| !changes.ids.is_disjoint(&dropped.table_ids));
-        dropped.databases.contains(&name.0) || dropped.tables.contains(name) || has_dropped_id
+        dropped.databases.contains(&name.database)
+            || dropped.tables.contains(name)
+            || has_dropped_id
     }
 
     /// Also selects tables that are missing because they are newer than the backup: the range
     /// creates them, or renames a table to their name.
     fn add_tables_newer_than_backup(&self, selection: &mut Selection, dropped: &Dropped) {
-        let is_newer_than_backup = |name: &Name, selection: &Selection| {
+        let is_newer_than_backup = |name: &QualifiedName, selection: &Selection| {
             let changes = &self.tables[name];
             // A name may exist only within the range. For example, an online schema change renames
             // the old table, and then drops it.
@@ -237,11 +239,11 @@ impl ChangedTables {
             changes.is_created
                 && (is_transient || selection.left_alone.get(name) == Some(&Reason::Missing))
         };
-        let restore = |name: &Name, selection: &mut Selection| {
+        let restore = |name: &QualifiedName, selection: &mut Selection| {
             selection.left_alone.remove(name);
             selection.restored.insert(name.clone());
         };
-        for name @ (database, _) in self.tables.keys() {
+        for name @ QualifiedName { database, .. } in self.tables.keys() {
             let has_database = dropped.present_databases.contains(database)
                 || self.created_databases.contains(database);
             if is_newer_than_backup(name, selection)
@@ -268,7 +270,7 @@ impl ChangedTables {
     pub(super) fn existed_at_stop(&self, dropped: &Dropped) -> bool {
         self.tables.keys().any(|name| {
             dropped.old_tables.contains(name)
-                || dropped.databases.contains(&name.0)
+                || dropped.databases.contains(&name.database)
                 || dropped.tables.contains(name)
         })
     }
@@ -276,10 +278,10 @@ impl ChangedTables {
     /// Refuses a DDL that changes both a restored table and something that must stay as it is.
     pub(super) fn check_ddls(
         &self,
-        restored: &BTreeSet<Name>,
+        restored: &BTreeSet<QualifiedName>,
         dropped: &Dropped,
     ) -> Result<(), InPlaceError> {
-        let is_mixed = |group: &&Vec<Name>| {
+        let is_mixed = |group: &&Vec<QualifiedName>| {
             group.iter().any(|name| restored.contains(name))
                 && !group.iter().all(|name| restored.contains(name))
         };
@@ -291,7 +293,7 @@ impl ChangedTables {
                 || self.altered_databases.contains(*database)
                     && !dropped.databases.contains(*database)
         };
-        match restored.iter().map(|(database, _)| database).find(is_shared) {
+        match restored.iter().map(|name| &name.database).find(is_shared) {
             Some(database) => {
                 Err(InPlaceError::SharedDdl { objects: format!("the database {database}") })
             }
@@ -305,7 +307,7 @@ impl ChangedTables {
     /// then wants that database back as it was at the stop, without the table.
     pub(super) fn check_drops(
         &self,
-        restored: &BTreeSet<Name>,
+        restored: &BTreeSet<QualifiedName>,
         dropped: &Dropped,
     ) -> Result<(), InPlaceError> {
         let is_dropped_later = |database: &String| {
@@ -313,7 +315,7 @@ impl ChangedTables {
         };
         // In each database, the last DROP is the likely mistake.
         let mut last_drops = BTreeMap::new();
-        for name @ (database, _) in restored {
+        for name @ QualifiedName { database, .. } in restored {
             let Some(commit_ts) = self.tables.get(name).and_then(|changes| changes.dropped_at)
             else {
                 continue;
@@ -324,8 +326,8 @@ impl ChangedTables {
             }
         }
         match last_drops.into_values().min() {
-            Some((commit_ts, (database, table))) => {
-                Err(InPlaceError::StopAfterDrop { table: format!("{database}.{table}"), commit_ts })
+            Some((commit_ts, name)) => {
+                Err(InPlaceError::StopAfterDrop { table: name.to_string(), commit_ts })
             }
             None => Ok(()),
         }
@@ -333,8 +335,8 @@ impl ChangedTables {
 
     /// Whether the DROP of `name` removes a table of the backup, and no other table takes its
     /// place.
-    fn drop_loses_backup_table(&self, name: &Name, dropped: &Dropped) -> bool {
-        let is_lost = |(earlier_name, changes): (&Name, &Changes)| {
+    fn drop_loses_backup_table(&self, name: &QualifiedName, dropped: &Dropped) -> bool {
+        let is_lost = |(earlier_name, changes): (&QualifiedName, &Changes)| {
             dropped.present_tables.contains_key(earlier_name)
                 && !changes.is_created
                 && !changes.ids.is_disjoint(&self.tables[name].ids)
@@ -344,12 +346,15 @@ impl ChangedTables {
 
     /// Refuses the tables whose changes must not run twice. Call this if the range may start before
     /// the backup.
-    pub(super) fn check_repeatable(&self, restored: &BTreeSet<Name>) -> Result<(), InPlaceError> {
+    pub(super) fn check_repeatable(
+        &self,
+        restored: &BTreeSet<QualifiedName>,
+    ) -> Result<(), InPlaceError> {
         let tables = self
             .tables
             .iter()
             .filter(|(name, changes)| changes.needs_exact_start && restored.contains(*name));
-        let names: Vec<Name> = tables.map(|(name, _)| name.clone()).collect();
+        let names: Vec<QualifiedName> = tables.map(|(name, _)| name.clone()).collect();
         if names.is_empty() {
             Ok(())
         } else {
@@ -359,12 +364,8 @@ impl ChangedTables {
 }
 
 /// Lists the first [`MAX_NAMES`] names for a message, and counts the others.
-fn format_names(names: &[Name]) -> String {
-    let shown: Vec<String> = names
-        .iter()
-        .take(MAX_NAMES)
-        .map(|(database, table)| format!("{database}.{table}"))
-        .collect();
+fn format_names(names: &[QualifiedName]) -> String {
+    let shown: Vec<String> = names.iter().take(MAX_NAMES).map(ToString::to_string).collect();
     match names.len() - shown.len() {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),

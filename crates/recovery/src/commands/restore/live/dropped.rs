@@ -5,15 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::{Error, Session, definitions};
 use binlog_types::{CommitTs, TableId};
 
-/// A database and a table, in lower case.
-pub(super) type Name = (String, String);
-
-pub(super) fn name(database: &str, table: &str) -> Name {
-    (database.folded(), table.folded())
+/// All names in this module are in lower case.
+pub(super) fn name(database: &str, table: &str) -> QualifiedName {
+    QualifiedName::new(database, table).folded()
 }
 
 /// What a TiDB has dropped and created since a moment, and what exists in it now.
@@ -22,14 +20,14 @@ pub(super) struct Dropped {
     /// The dropped databases.
     pub(super) databases: BTreeSet<String>,
     /// The dropped tables and views. `table_ids` has their ids.
-    pub(super) tables: BTreeSet<Name>,
+    pub(super) tables: BTreeSet<QualifiedName>,
     pub(super) table_ids: BTreeSet<TableId>,
     /// The tables that BR has created, and that were not dropped again.
-    pub(super) made_by_br: BTreeSet<Name>,
+    pub(super) made_by_br: BTreeSet<QualifiedName>,
     /// The tables that exist, and were not created since the moment.
-    pub(super) old_tables: BTreeSet<Name>,
+    pub(super) old_tables: BTreeSet<QualifiedName>,
     pub(super) present_databases: BTreeSet<String>,
-    pub(super) present_tables: BTreeMap<Name, TableId>,
+    pub(super) present_tables: BTreeMap<QualifiedName, TableId>,
 }
 
 impl Dropped {
@@ -54,7 +52,7 @@ impl Dropped {
             match kind.as_str() {
                 "drop schema" => {
                     let database = database.folded();
-                    dropped.made_by_br.retain(|(other, _)| *other != database);
+                    dropped.made_by_br.retain(|name| name.database != database);
                     dropped.databases.insert(database);
                 }
                 "drop table" | "drop view" => {
@@ -76,7 +74,8 @@ impl Dropped {
         dropped.present_databases = databases.iter().map(|name| name.folded()).collect();
         dropped.present_tables = present_tables(session).await?;
         // A table's `create_time` cannot show its age, because TiDB sets it at every DDL.
-        let is_old = |name: &&Name| !created.contains(*name) && !dropped.made_by_br.contains(*name);
+        let is_old =
+            |name: &&QualifiedName| !created.contains(*name) && !dropped.made_by_br.contains(*name);
         dropped.old_tables = dropped.present_tables.keys().filter(is_old).cloned().collect();
         Ok(dropped)
     }
@@ -90,7 +89,7 @@ impl Dropped {
 /// The tables and views that a TiDB has now.
 pub(super) async fn present_tables(
     session: &mut Session,
-) -> Result<BTreeMap<Name, TableId>, Error> {
+) -> Result<BTreeMap<QualifiedName, TableId>, Error> {
     let ids = session.read(definitions::table_ids()).await?;
     Ok(ids.into_iter().map(|(found, id)| (name(&found.database, &found.table), id)).collect())
 }

@@ -1,13 +1,14 @@
 //! Prepares a restore into the cluster that the binlogs come from, after its dropped tables were
 //! restored from a backup.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Event, TableFilter};
 use binlog_database::{Destination, Session};
 use binlog_range::CheckedRange;
 use binlog_types::CommitTs;
 
 use super::changed_tables::{ChangedTables, Reason, Selection};
-use super::dropped::{Dropped, Name};
+use super::dropped::Dropped;
 use super::saved_selection::SavedSelection;
 use super::source::is_source;
 use super::table_positions::{Position, TablePositions};
@@ -48,10 +49,10 @@ impl InPlace {
             None => source.select(settings, range, context).await?,
         };
         let Some(selection) = selection else { return Ok(None) };
-        let patterns: Vec<Name> = selection
+        let patterns: Vec<_> = selection
             .tables
             .iter()
-            .map(|(database, table)| (exact_pattern(database), exact_pattern(table)))
+            .map(|name| (exact_pattern(&name.database), exact_pattern(&name.table)))
             .collect();
         let tables = TableFilter::new(&[], &patterns, &[], &[])
             .map_err(|error| Error::Config(error.to_string()))?;
@@ -155,7 +156,7 @@ impl SourceCluster {
         }
         let after = range.requested_range.after;
         let mut earlier = TablePositions::read(&self.destination).await?;
-        earlier.0.retain(|(database, table), _| settings.range.tables.allows(database, table));
+        earlier.0.retain(|name, _| settings.range.tables.allows(&name.database, &name.table));
         // Treat the tables of earlier restores as coming from the backup. BR's DDL jobs do not list
         // the tables that those restores created or renamed.
         self.dropped.made_by_br.extend(earlier.0.keys().cloned());
@@ -171,8 +172,8 @@ impl SourceCluster {
         });
         let continues = !earlier.0.is_empty();
         restored.extend(earlier.0.into_keys());
-        let note = |((database, table), reason): (&Name, &Reason)| {
-            format!("LEFT ALONE: {database}.{table}: {}", reason.text())
+        let note = |(name, reason): (&QualifiedName, &Reason)| {
+            format!("LEFT ALONE: {name}: {}", reason.text())
         };
         let mut notes: Vec<String> = left_alone.iter().map(note).collect();
         if restored.is_empty() {

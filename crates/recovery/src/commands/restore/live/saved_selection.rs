@@ -1,10 +1,10 @@
 //! The tables that a restore into the source cluster has chosen. The destination keeps them, so
 //! that the restore can resume.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
 use serde_json::{Value, json};
 
-use super::dropped::Name;
 use crate::bookkeeping::own_tables::SELECTION;
 use crate::error::Error;
 
@@ -12,23 +12,27 @@ const VERSION: u64 = 1;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct SavedSelection {
-    pub(super) tables: Vec<Name>,
+    pub(super) tables: Vec<QualifiedName>,
     /// Notes for the summary, for example on why other tables are left alone.
     pub(crate) notes: Vec<String>,
 }
 
 impl SavedSelection {
-    pub(super) fn new(tables: Vec<Name>, notes: Vec<String>) -> Self {
+    pub(super) fn new(tables: Vec<QualifiedName>, notes: Vec<String>) -> Self {
         SavedSelection { tables, notes }
     }
 
     fn to_json(&self) -> String {
-        json!({ "notes": self.notes, "tables": self.tables, "version": VERSION }).to_string()
+        let tables = Vec::from_iter(self.tables.iter().map(|name| [&name.database, &name.table]));
+        json!({ "notes": self.notes, "tables": tables, "version": VERSION }).to_string()
     }
 
     fn from_json(text: &str) -> Option<Self> {
         let mut saved: Value = serde_json::from_str(text).ok()?;
-        let tables = serde_json::from_value(saved.get_mut("tables")?.take()).ok()?;
+        let pairs: Vec<[String; 2]> =
+            serde_json::from_value(saved.get_mut("tables")?.take()).ok()?;
+        let tables =
+            pairs.into_iter().map(|[database, table]| QualifiedName { database, table }).collect();
         let notes = serde_json::from_value(saved.get_mut("notes")?.take()).ok()?;
         (saved["version"] == VERSION).then_some(SavedSelection { tables, notes })
     }
@@ -65,7 +69,7 @@ mod tests {
     fn version_1_is_read_and_written() {
         let frozen = include_str!("../../../../../../testdata/formats/selection-1.json").trim_end();
         let selection = SavedSelection::new(
-            vec![("shop".to_owned(), "orders".to_owned())],
+            vec![QualifiedName::new("shop", "orders")],
             vec!["LEFT ALONE: kept.t".to_owned()],
         );
         assert_eq!(selection.to_json(), frozen);

@@ -7,10 +7,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
 use binlog_types::{CommitTs, TableId};
 
-use super::dropped::{Name, present_tables};
+use super::dropped::present_tables;
 use crate::bookkeeping::own_tables::TABLE_POSITIONS;
 use crate::error::Error;
 use crate::error::in_place::InPlaceError;
@@ -28,7 +29,7 @@ pub(crate) enum Position {
 
 /// The existing tables into which reparo has restored.
 #[derive(Debug)]
-pub(super) struct TablePositions(pub(super) BTreeMap<Name, Position>);
+pub(super) struct TablePositions(pub(super) BTreeMap<QualifiedName, Position>);
 
 impl TablePositions {
     pub(super) async fn read(destination: &Destination) -> Result<Self, Error> {
@@ -42,7 +43,7 @@ impl TablePositions {
     /// Reads the saved positions of `tables`. Omits tables that have none.
     pub(super) async fn of(
         session: &mut Session,
-        tables: BTreeMap<Name, TableId>,
+        tables: BTreeMap<QualifiedName, TableId>,
     ) -> Result<Self, Error> {
         let columns = "CAST(table_id AS CHAR), CAST(through_ts AS CHAR)";
         let mut by_id = HashMap::new();
@@ -52,7 +53,7 @@ impl TablePositions {
             by_id.insert(id.clone(), through.map_or(Position::Unfinished, Position::Through));
         }
         let with_position =
-            |(name, id): (Name, TableId)| Some((name, *by_id.get(&id.to_string())?));
+            |(name, id): (QualifiedName, TableId)| Some((name, *by_id.get(&id.to_string())?));
         Ok(TablePositions(tables.into_iter().filter_map(with_position).collect()))
     }
 
@@ -60,11 +61,11 @@ impl TablePositions {
     /// ended.
     pub(super) fn check_start<'a>(
         &self,
-        tables: impl IntoIterator<Item = &'a Name>,
+        tables: impl IntoIterator<Item = &'a QualifiedName>,
         after: CommitTs,
     ) -> Result<(), InPlaceError> {
         for name in tables {
-            let table = format!("{}.{}", name.0, name.1);
+            let table = name.to_string();
             match self.0.get(name) {
                 Some(Position::Unfinished) => {
                     return Err(InPlaceError::PartlyRestoredTable { table });
@@ -81,7 +82,7 @@ impl TablePositions {
     /// Saves the position of those `tables` that exist.
     pub(super) async fn save(
         destination: &Destination,
-        tables: &[Name],
+        tables: &[QualifiedName],
         position: Position,
     ) -> Result<(), binlog_database::Error> {
         let through = match position {

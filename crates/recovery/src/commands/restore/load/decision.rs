@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::SqlName as _;
-use binlog_formats::backup::TableName;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_range::Renames;
 use binlog_snapshot::LoadTable;
 
@@ -29,7 +28,7 @@ pub(super) enum Decision {
 #[derive(Clone, Debug)]
 pub(super) struct TableToLoad {
     /// The database in the destination, and the table.
-    pub(super) name: TableName,
+    pub(super) name: QualifiedName,
     /// Whether the backup has rows for it. None: not known.
     pub(super) has_rows: Option<bool>,
 }
@@ -42,12 +41,12 @@ impl TableToLoad {
         renames: &Renames,
     ) -> Self {
         let database = renames.new_name(database).map_or(database, |new| &**new);
-        TableToLoad { name: (database.to_owned(), table.to_owned()), has_rows }
+        TableToLoad { name: QualifiedName::new(database, table), has_rows }
     }
 
     /// Returns `db.table` in lower case.
     pub(super) fn lowercase_name(&self) -> String {
-        format!("{}.{}", self.name.0, self.name.1).folded()
+        self.name.to_string().folded()
     }
 }
 
@@ -66,7 +65,7 @@ pub(super) async fn decide(
     if settings.backup.as_ref().is_some_and(|backup| backup.is_loaded) {
         return Ok(Decision::AlreadyLoaded("-loaded says so"));
     }
-    let databases: Vec<String> = tables.iter().map(|table| table.name.0.clone()).collect();
+    let databases: Vec<String> = tables.iter().map(|table| table.name.database.clone()).collect();
     let existing = load_table.existing_tables(&databases).await?;
     let last_load = load_table.read().await?;
     let last_restore = RestoreTable::read_unlocked(database).await?;
@@ -115,7 +114,7 @@ async fn compare_tables(
     }
     let mut empty = Vec::new();
     for table in found.into_iter().filter(|table| table.has_rows == Some(true)) {
-        if load_table.is_empty(&table.name.0, &table.name.1).await? {
+        if load_table.is_empty(&table.name.database, &table.name.table).await? {
             empty.push(table);
         }
     }
@@ -129,8 +128,7 @@ async fn compare_tables(
 
 /// Lists the first `MAX_NAMES` tables, and counts the rest.
 fn names(tables: &[&TableToLoad]) -> String {
-    let names =
-        tables.iter().take(MAX_NAMES).map(|table| format!("{}.{}", table.name.0, table.name.1));
+    let names = tables.iter().take(MAX_NAMES).map(|table| table.name.to_string());
     let names = names.collect::<Vec<_>>().join(", ");
     match tables.len().saturating_sub(MAX_NAMES) {
         0 => names,

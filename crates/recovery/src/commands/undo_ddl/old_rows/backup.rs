@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::rename_databases;
-use binlog_catalog::internals::{SCRATCH_PREFIX, SqlName as _};
+use binlog_catalog::internals::{QualifiedName, SCRATCH_PREFIX, SqlName as _};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind};
 use binlog_database::names::backtick;
 use binlog_database::{Destination, definitions};
@@ -19,7 +19,7 @@ use crate::bookkeeping::own_tables::without_backslashes;
 use crate::commands::restore::load::restore_with_backup;
 use crate::commands::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 use crate::commands::restore::table::{RestoreTable, Stage as RestoreStage};
-use crate::commands::undo_ddl::binlogs::{Binlogs, TableName, name_of, range_of};
+use crate::commands::undo_ddl::binlogs::{Binlogs, range_of};
 use crate::commands::undo_ddl::journal::Stage;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::failed;
@@ -84,18 +84,18 @@ impl BackupSource {
         backup: &BackupToLoad,
     ) -> Result<Self, Error> {
         let all_names = || pasts.iter().flat_map(|past| &past.names);
-        let names: BTreeSet<TableName> = all_names().cloned().collect();
+        let names: BTreeSet<QualifiedName> = all_names().cloned().collect();
         let moment = writes.range.through;
         let mut range = range_of(&run.settings.range, &names, writes.range.after, Some(moment))?;
         let mut scratch_databases = Vec::new();
-        for (schema, _) in all_names() {
+        for schema in all_names().map(|name| &name.database) {
             if range.renames.new_name(schema).is_none() {
                 let scratch = format!("{}{}", scratch_prefix(&run.ddl), scratch_databases.len());
                 range.renames.add(schema, &scratch)?;
                 scratch_databases.push(scratch);
             }
         }
-        let listed: Vec<String> = names.iter().map(|(db, name)| format!("{db}.{name}")).collect();
+        let listed: Vec<String> = names.iter().map(ToString::to_string).collect();
         let destination = Box::new(Destination::MySql(run.server.address.clone()));
         let restore = RestoreSettings {
             backup: Some(backup.clone()),
@@ -233,7 +233,7 @@ impl SinceBackup {
 /// A table between the backup and the DDL.
 struct Past {
     /// Its names, from the last to the first.
-    names: Vec<TableName>,
+    names: Vec<QualifiedName>,
     /// Whether the backup must have it.
     is_required: bool,
 }
@@ -242,7 +242,7 @@ impl Past {
     fn of(table: &TableUndo, ddls: &[Ddl]) -> Self {
         let mut id = table.before.table.id;
         let is_required = table.before.table.kind == TableKind::Table;
-        let mut past = Past { names: vec![name_of(&table.before)], is_required };
+        let mut past = Past { names: vec![QualifiedName::of(&table.before)], is_required };
         for change in ddls.iter().rev().flat_map(|ddl| &ddl.changes) {
             match change {
                 SchemaChange::CreateTable(new) if new.table.id == id => past.is_required = false,
@@ -252,7 +252,7 @@ impl Past {
                     if after.table.id == id =>
                 {
                     id = before.table.id;
-                    past.names.push(name_of(before));
+                    past.names.push(QualifiedName::of(before));
                 }
                 _ => {}
             }
@@ -261,11 +261,12 @@ impl Past {
     }
 
     fn check(&self, backup: &SelectedBackup) -> Result<(), Error> {
-        let Some((schema, name)) = self.names.last() else { return Ok(()) };
+        let Some(first) = self.names.last() else { return Ok(()) };
         let mut tables = backup.files.tables.iter();
-        let is_there = tables.any(|t| t.database.is_same_name(schema) && t.name.is_same_name(name));
+        let is_there = tables
+            .any(|t| t.database.is_same_name(&first.database) && t.name.is_same_name(&first.table));
         if self.is_required && !is_there {
-            return Err(unusable(format!("it lacks the table {schema}.{name}")));
+            return Err(unusable(format!("it lacks the table {first}")));
         }
         Ok(())
     }

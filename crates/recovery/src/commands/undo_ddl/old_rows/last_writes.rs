@@ -7,14 +7,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use binlog_catalog::internals::Partitioning;
+use binlog_catalog::internals::{Partitioning, QualifiedName};
 use binlog_catalog::{Event, Row, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings};
 use binlog_types::{CommitTs, Range, SchemaVersion, TableId, Ts};
 
 use super::job_steps::{Effect, JobSteps, changes_of};
 use super::replay::{Replay, new_image, old_image};
-use crate::commands::undo_ddl::binlogs::{Binlogs, name_of, range_of};
+use crate::commands::undo_ddl::binlogs::{Binlogs, range_of};
 use crate::commands::undo_ddl::damage::{Damage, LONG_JOB_MILLIS, partitions_of};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::error::Error;
@@ -39,7 +39,7 @@ pub(super) fn settings_of(
     tables: &[&TableUndo],
     range: Range,
 ) -> Result<RangeSettings, Error> {
-    let names = tables.iter().map(|table| name_of(&table.before)).collect();
+    let names = tables.iter().map(|table| QualifiedName::of(&table.before)).collect();
     range_of(&run.settings.range, &names, range.after, Some(range.through))
 }
 

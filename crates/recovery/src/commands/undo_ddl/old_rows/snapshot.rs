@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::definitions;
 use binlog_snapshot::{SnapshotReader, read_before_drops};
 use binlog_types::{CommitTs, JobId, Ts};
 
-use crate::commands::undo_ddl::binlogs::{name_of, range_of};
+use crate::commands::undo_ddl::binlogs::range_of;
 use crate::commands::undo_ddl::damage::partitions_of;
 use crate::commands::undo_ddl::definition::Definition;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
@@ -35,7 +36,7 @@ pub(super) async fn find(
     // One job removes all its tables at the same moment.
     let Some(table) = tables.first() else { return Ok(None) };
     let before_commit = run.ddl.commit_ts.ts().prev().into();
-    let names = BTreeSet::from([name_of(&table.before)]);
+    let names = BTreeSet::from([QualifiedName::of(&table.before)]);
     let filter = range_of(&run.settings.range, &names, before_commit, None)?.tables;
     let Some(latest) = read_before_drops(reader, before_commit, &filter).await? else {
         return Ok(None);

@@ -83,12 +83,12 @@ fn a_table_that_an_application_has_made_anew_needs_its_name() {
         tables: [name("live", "stage")].into(),
         ..cluster(&[table("live", "stage", 11)])
     };
-    let restores = |databases: &[String], tables: &[Name]| {
+    let restores = |databases: &[String], tables: &[(String, String)]| {
         let filter = TableFilter::new(databases, tables, &[], &[]).unwrap();
         !changed.select(&cluster, &filter).restored.is_empty()
     };
     assert!(!restores(&[], &[]) && !restores(&["live".to_owned()], &[]));
-    assert!(restores(&[], &[name("live", "stage")]));
+    assert!(restores(&[], &[("live".into(), "stage".into())]));
 }
 
 #[test]
