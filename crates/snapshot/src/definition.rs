@@ -1,11 +1,9 @@
 //! Rewrites a CREATE TABLE statement to create the table's copy.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
 use binlog_database::shown_table::{Kind, Part, ShownTable};
-use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
+use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 
 /// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`
 /// must be quoted. Returns `None` if the statement has an unexpected form.
@@ -45,10 +43,9 @@ pub fn with_own_check_names(create_table: &str, copy: &str) -> String {
 pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
     /// A name has at most 64 characters, and the suffix takes nine.
     const MAX_KEPT_CHARS: usize = 55;
-    let mut hasher = DefaultHasher::new();
-    (copy, name).hash(&mut hasher);
+    let hash = stable_hash(&[copy.as_bytes(), &[0xff], name.as_bytes(), &[0xff]]);
     let kept: String = name.chars().take(MAX_KEPT_CHARS).collect();
-    format!("{kept}_{:08x}", hasher.finish() as u32)
+    format!("{kept}_{:08x}", hash as u32)
 }
 
 /// Removes the foreign keys that TiDB does not enforce from the output of SHOW CREATE TABLE, and
@@ -135,7 +132,7 @@ mod tests {
                 .unwrap()
         };
         assert_eq!(name("`other`.`t`"), "positive");
-        assert!(name("`d`.`t_copy`").starts_with("positive_"));
+        assert_eq!(name("`d`.`t_copy`"), "positive_2e882db1");
         assert_ne!(name("`d`.`t_copy`"), name("`d`.`t_second`"));
     }
 

@@ -17,6 +17,7 @@ mod gap;
 mod hidden_values;
 mod ids;
 mod known_pumps;
+mod stable_hash;
 mod time;
 mod tls;
 mod ts;
@@ -38,6 +39,8 @@ pub use hidden_values::{
 };
 pub use ids::{ClusterId, JobId, NodeId, ParseNodeIdError, SchemaVersion, StoreUuid, TableId};
 pub use known_pumps::{KnownPumps, REGISTRATION_TS_KEY};
+#[doc(hidden)]
+pub use stable_hash::stable_hash;
 pub use time::{
     Retention, TimeParseError, capped_seconds, is_plausible_ts, local_time, output_zone,
     parse_retention, parse_ts, parse_zone, set_output_zone, time_in_zone, utc, with_date,

@@ -1,11 +1,10 @@
 //! Spills net changes to disk as sorted runs, and merges the runs again.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
 use std::path::Path;
 
 use binlog_disk::{Span, Spool};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, stable_hash};
 use bytes::{BufMut, Bytes};
 
 use super::net::{ENTRY_BYTES, Image, NetChange, NetChangeMap, UnselectedChanges};
@@ -77,9 +76,8 @@ impl TemporaryFiles {
 }
 
 fn group_of(key: &[u8]) -> u8 {
-    let mut hasher = DefaultHasher::new();
-    key.hash(&mut hasher);
-    (hasher.finish() % GROUPS) as u8
+    let length = (key.len() as u64).to_le_bytes();
+    (stable_hash(&[&length, key]) % GROUPS) as u8
 }
 
 /// Combines all entries of the next row. Returns its group, its key and its net change.
@@ -150,4 +148,14 @@ fn take_net_change(input: &mut Bytes) -> Option<NetChange> {
         earlier_unselected: unselected(input)?,
         later_unselected: unselected(input)?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_have_the_groups_that_releases_gave_them() {
+        assert_eq!([&b""[..], b"a", b"a longer key"].map(group_of), [5, 52, 6]);
+    }
 }

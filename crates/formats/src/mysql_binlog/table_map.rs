@@ -1,9 +1,9 @@
 //! Encodes the TABLE_MAP event, which describes a table, and the row events that refer to it.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use binlog_catalog::{Column, ColumnType, Row, Table, TableRef, Value, tp};
+use binlog_types::stable_hash;
 use bytes::BufMut as _;
 
 use super::column::ColumnFormat;
@@ -136,8 +136,8 @@ impl TableMap {
             body.push(*field);
             put_counted(&mut body, bytes);
         }
-        let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        let id = hasher.hash_one((table.id, table.version.0, &body)) >> (64 - 8 * ID_BYTES);
+        let numbers = [table.id.0, table.version.0, body.len() as i64].map(i64::to_le_bytes);
+        let id = stable_hash(&[numbers.as_flattened(), &body]) >> (64 - 8 * ID_BYTES);
         body[..ID_BYTES].copy_from_slice(&id.to_le_bytes()[..ID_BYTES]);
         TableMap { id, columns, body }
     }

@@ -4,10 +4,9 @@
 //! indexes. The destination still has the column and the indexes. So each row needs a distinct
 //! value in that column. The value must be deterministic, because the row may be applied twice.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-
 use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{Column, Row, TimeKind, Value, tp};
+use binlog_types::{RecordId, stable_hash};
 
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
@@ -22,13 +21,18 @@ const TIME_SECONDS: u64 = 839 * 3600 - 1;
 pub(crate) fn with_placeholders(layout: &Layout, row: &Row, progress: RowProgress) -> Row {
     let mut filled = row.clone();
     for offset in layout.missing_key_columns(row) {
-        let mut hash = DefaultHasher::new();
-        (progress.record, progress.applied_changes, offset).hash(&mut hash);
         if let (Some(value), Some(column)) = (filled.get_mut(offset), layout.column(offset)) {
-            *value = Some(placeholder(column, hash.finish()));
+            *value = Some(placeholder(column, seed(progress, offset)));
         }
     }
     filled
+}
+
+/// A replay after an upgrade must write the same values again.
+fn seed(progress: RowProgress, offset: usize) -> u64 {
+    let RecordId { commit_ts, start_ts } = progress.record;
+    let numbers = [commit_ts.raw(), start_ts.raw(), progress.applied_changes, offset as u64];
+    stable_hash(&[numbers.map(u64::to_le_bytes).as_flattened()])
 }
 
 /// Makes a value of the column's type from `seed`.
@@ -77,7 +81,7 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::{ColumnType, TableBuilder, TableRef};
-    use binlog_types::{SchemaVersion, TableId};
+    use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 
     use super::*;
 
@@ -107,5 +111,11 @@ mod tests {
             assert_ne!(one, with_placeholders(&layout, &row, at(2)));
             assert!(one[1].is_some() && layout.missing_key_columns(&one).next().is_none());
         }
+    }
+
+    #[test]
+    fn a_change_has_the_seed_that_releases_gave_it() {
+        let record = RecordId { commit_ts: CommitTs::new(20), start_ts: StartTs::new(19) };
+        assert_eq!(seed(RowProgress { record, applied_changes: 3 }, 1), 1_671_159_371_927_965_393);
     }
 }
