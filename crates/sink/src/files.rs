@@ -116,7 +116,7 @@ impl FileSink {
 
     /// Whether clients tail the files. They must learn of each new position at once, even if it has
     /// no events.
-    pub(crate) fn has_readers(&self) -> bool {
+    pub(crate) fn is_mysql_binlog(&self) -> bool {
         matches!(self.writer, Some(FileWriter::MySql(_)))
     }
 

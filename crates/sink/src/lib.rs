@@ -76,7 +76,7 @@ pub use queue::{Position, SinkQueue, Submissions};
 pub use sink::{Sink, Ticket};
 pub use sql::fingerprints::Fingerprints;
 pub use sql::generated::{refresh_zoned_values, zoned_columns};
-pub use sql::guarded_change::{Guard, GuardedChange, Phase, first_digest_text};
+pub use sql::guarded_change::{Guard, GuardedChange, Phase, digest_v1_text};
 pub use sql::guarded_group::{ChosenSql, GuardedGroup, GuardedGroups, OnDuplicate, RowState};
 pub use sql::pattern::{RowPattern, ValueDigest};
 pub use sql::render::{BEGIN_SQL, SESSION_SQL, SqlDialect, render_ddl_sql, render_dml_sql};

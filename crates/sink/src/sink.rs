@@ -349,8 +349,7 @@ impl Sink {
 
     /// Adds the doubts that follow from the DDL alone, whatever the destination contains.
     fn add_doubts_of(&self, ddl: &Ddl) {
-        // Only MySQL's binlog has readers.
-        if matches!(&self.backend, Backend::Files(sink) if sink.has_readers()) {
+        if matches!(&self.backend, Backend::Files(sink) if sink.is_mysql_binlog()) {
             for doubt in crate::mysql_binlog::doubts_about_replicas(ddl) {
                 self.doubts.add(doubt);
             }
@@ -379,7 +378,7 @@ impl Sink {
     /// even one without events.
     pub fn holds_events(&self) -> bool {
         matches!(&self.backend, Backend::Topic(sink) if sink.holds_events())
-            || matches!(&self.backend, Backend::Files(sink) if sink.has_readers())
+            || matches!(&self.backend, Backend::Files(sink) if sink.is_mysql_binlog())
     }
 
     /// Notes that the stream lacks `what` from `since` on. MySQL's binlog then gets a new server

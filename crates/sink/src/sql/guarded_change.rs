@@ -39,11 +39,11 @@ impl GuardedChange {
 /// The kinds of statements, in an order in which each frees unique values for the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
-    /// The row goes.
+    /// Deletes the row.
     Delete,
-    /// The row gets other values.
+    /// Updates the row.
     Update,
-    /// The row comes.
+    /// Inserts the row.
     Insert,
 }
 
@@ -59,7 +59,7 @@ pub enum Guard {
 
 /// Returns the text of a change in version 1 of an undo's digest. An interrupted undo has saved
 /// that digest, so this text must stay as it is. No server runs it.
-pub fn first_digest_text(change: &GuardedChange) -> Option<String> {
+pub fn digest_v1_text(change: &GuardedChange) -> Option<String> {
     let layout = Layout::new(&change.table);
     let sql = match (&change.expected, &change.wanted) {
         (None, None) => return None,
@@ -124,7 +124,7 @@ mod tests {
         let table = TableRef { schema: "d".into(), table: Arc::new(table) };
         let row = |v: i64| Some(vec![Some(Value::Int(1)), Some(Value::Int(v))]);
         let sql = |expected, wanted| {
-            first_digest_text(&GuardedChange {
+            digest_v1_text(&GuardedChange {
                 table: table.clone(),
                 expected,
                 wanted,
@@ -158,7 +158,7 @@ mod tests {
         let row = |v: i64| Some(vec![Some(Value::Int(1)), Some(Value::Int(v)), Some(Value::Null)]);
         let change =
             GuardedChange { table, expected: row(2), wanted: row(1), copies: 1, guard: Guard::Row };
-        let sql = first_digest_text(&change).unwrap();
+        let sql = digest_v1_text(&change).unwrap();
         assert!(sql.starts_with("UPDATE `d`.`t` SET `v` = 1,`at` = `at` WHERE "), "{sql}");
     }
 }

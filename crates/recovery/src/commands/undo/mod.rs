@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::output::text;
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use database::progress::nothing_changed;
-use database::{Past, UndoInDatabase};
+use database::{EarlierRun, UndoInDatabase};
 use reading::{SelectedChanges, read_changes};
 
 pub use planning::builder::UndoBuilder;
@@ -40,7 +40,9 @@ pub use settings::{UndoSettings, undo_settings};
 /// # Errors
 /// [`Error`] if the binlogs cannot be read.
 pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<UndoPlan, Error> {
-    Ok(Box::pin(read_changes(settings, &settings.range, &Past::default(), context)).await?.plan)
+    Ok(Box::pin(read_changes(settings, &settings.range, &EarlierRun::default(), context))
+        .await?
+        .plan)
 }
 
 /// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or
@@ -72,14 +74,14 @@ pub async fn undo(
     };
     let mut undo =
         Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
-    let past = undo.past();
+    let earlier_run = undo.earlier_run();
     let range_settings = undo.range(&settings.range);
-    let selected = read_changes(settings, &range_settings, &past, context);
+    let selected = read_changes(settings, &range_settings, &earlier_run, context);
     let SelectedChanges { plan, range, cluster } =
         Box::pin(selected).await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
     // When resuming, the user already accepted the conflicts at the start of the interrupted run.
-    let accepts_conflicts = settings.skip_conflicts || past.conflicts_through.is_some();
+    let accepts_conflicts = settings.skip_conflicts || earlier_run.conflicts_through.is_some();
     if plan.report().conflict_count > 0 && !accepts_conflicts {
         return Err(Box::pin(undo.refuse_conflicts(plan.report().clone())).await);
     }

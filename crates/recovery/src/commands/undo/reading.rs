@@ -4,17 +4,16 @@ use binlog_catalog::{Event, TableFilter};
 use binlog_range::{CheckedRange, RangeSettings, Selection};
 use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
 
-use super::database::Past;
+use super::database::EarlierRun;
 use super::planning::builder::UndoBuilder;
 use super::planning::dependents::DependentSearch;
 use super::planning::plan::UndoPlan;
-use super::planning::rules::Planner;
+use super::planning::rules::PlanVersion;
 use super::planning::selector::{Selector, UndoScope};
 use super::planning::split_updates::Pairing;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
 use crate::advice::common_flags::CommonFlags;
-use crate::advice::suggestions;
 use crate::context::Context;
 use crate::error::Error;
 use crate::error::undo::UndoError;
@@ -35,11 +34,11 @@ pub(super) struct SelectedChanges {
 pub(super) async fn read_changes(
     settings: &UndoSettings,
     range_settings: &RangeSettings,
-    past: &Past,
+    earlier_run: &EarlierRun,
     context: &Context,
 ) -> Result<SelectedChanges, Error> {
     let UndoOptions { by_column, with_dependents, .. } = context.undo;
-    if past.planner == Planner::NetChanges && (by_column || with_dependents) {
+    if earlier_run.planner == PlanVersion::NetChanges && (by_column || with_dependents) {
         return Err(UndoError::PlanChanged.into());
     }
     // A dependent may have changed any table.
@@ -47,7 +46,7 @@ pub(super) async fn read_changes(
         if with_dependents { TableFilter::default() } else { settings.range.tables.clone() };
     let wanted = RangeSettings { tables: tables.clone(), ..range_settings.clone() };
     let named = settings.transactions.iter().map(|id| CommitTs::new(id.earliest_commit()));
-    let seen = past.conflicts_through.or(settings.conflicts_through);
+    let seen = earlier_run.conflicts_through.or(settings.conflicts_through);
     let source = if wanted.bounds.through.is_some() && seen.is_some() {
         // Both ends are known, so the source need not reach the present.
         CheckedRange::open_with_cascades(&wanted).await?
@@ -65,19 +64,20 @@ pub(super) async fn read_changes(
     let cluster = &settings.range.cluster;
     let compares_bytes = context.old_collations
         || !cluster.pd_urls.is_empty() && binlog_cluster::compares_bytes(cluster.pd().await?).await;
-    let stream = Stream { source: &source, range, tables, settings, past, context, compares_bytes };
+    let stream =
+        Stream { source: &source, range, tables, settings, earlier_run, context, compares_bytes };
     let mut builder = stream.builder().await?;
     builder.report.gaps = gaps;
     let later_gaps = stream.read("reading", |event| builder.add_event(event)).await?;
     builder.report.gaps.extend(later_gaps);
     builder.selector.change_filter.check_changed()?;
     // An interrupted run must be able to finish, or its rows would stay half done.
-    if past.conflicts_through.is_none() {
+    if earlier_run.conflicts_through.is_none() {
         builder.named_transactions.check_unambiguous()?;
     }
     let unseen = builder.named_transactions.first_unseen();
     let mut plan = builder.finish(range.through, &context.masks)?;
-    if !past.takes_nothing_back {
+    if !earlier_run.takes_nothing_back {
         require_changes(plan.report(), settings, unseen)?;
     }
     plan.report_mut().cascade_advice = cascade_advice(plan.report(), settings, context);
@@ -90,7 +90,7 @@ struct Stream<'a> {
     range: Range,
     tables: TableFilter,
     settings: &'a UndoSettings,
-    past: &'a Past,
+    earlier_run: &'a EarlierRun,
     context: &'a Context,
     /// The source ignores the collations of its columns.
     compares_bytes: bool,
@@ -109,8 +109,8 @@ impl Stream<'_> {
     }
 
     fn selector(&self) -> Selector {
-        let mut selector = Selector::new(self.scope(), &self.past.earlier_runs);
-        selector.restarted_runs.clone_from(&self.past.restarted_runs);
+        let mut selector = Selector::new(self.scope(), &self.earlier_run.earlier_runs);
+        selector.restarted_runs.clone_from(&self.earlier_run.restarted_runs);
         selector.change_filter.set_changed(self.context.changed.clone());
         selector
     }
@@ -118,7 +118,7 @@ impl Stream<'_> {
     async fn builder(&self) -> Result<UndoBuilder, Error> {
         let Stream { settings, context, .. } = self;
         let mut builder =
-            UndoBuilder::with(self.past.planner, self.scope(), settings.memory.clone());
+            UndoBuilder::with(self.earlier_run.planner, self.scope(), settings.memory.clone());
         builder.selector = self.selector();
         builder.rules.options = context.undo;
         builder.rules.skip_conflicts = settings.skip_conflicts;

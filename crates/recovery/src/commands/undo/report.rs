@@ -33,7 +33,7 @@ pub struct Conflict {
 
 impl Conflict {
     /// `history` says why the change of the row is not possible.
-    pub(crate) fn of_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
+    pub(crate) fn from_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
         let table = &change.table;
         let row = change.expected.as_ref().or(change.wanted.as_ref());
         let key = table.table.key_columns();
@@ -245,7 +245,7 @@ impl UndoReport {
     pub(super) fn skip(&mut self, change: &GuardedChange, phase: Phase, reason: &str) {
         let count = self.row_count(&change.table, phase);
         *count = count.saturating_sub(change.copies);
-        self.add_conflict(Conflict::of_change(change, reason, &self.masks), change.copies);
+        self.add_conflict(Conflict::from_change(change, reason, &self.masks), change.copies);
     }
 
     /// Records that so many rows needed no change, because they have their earlier values.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::{TableFilter, TableRef};
 use binlog_pull::EventBatch;
 use binlog_range::{
     Bounds, CheckedRange, RangeFeed, RangeReader, RangeSettings, RequiredNames, Selection,
@@ -54,10 +54,13 @@ pub(super) struct Binlogs {
 impl Binlogs {
     pub(super) async fn open(settings: &RangeSettings) -> Result<Self, Error> {
         let checked = Box::pin(CheckedRange::open(settings)).await?;
-        Self::of(checked, &settings.tables).await
+        Self::from_range(checked, &settings.tables).await
     }
 
-    pub(super) async fn of(checked: CheckedRange, tables: &TableFilter) -> Result<Self, Error> {
+    pub(super) async fn from_range(
+        checked: CheckedRange,
+        tables: &TableFilter,
+    ) -> Result<Self, Error> {
         let mut binlogs = Binlogs { reader: None, checked, tables: tables.clone(), schema: None };
         binlogs.rewind().await?;
         Ok(binlogs)

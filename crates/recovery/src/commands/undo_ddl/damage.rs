@@ -109,7 +109,7 @@ async fn search(
     let checked =
         Box::pin(CheckedRange::open_for_undo(&settings, Some(CommitTs::from(at)))).await?;
     let cluster = checked.feed.cluster();
-    let mut binlogs = Binlogs::of(checked, &source.tables).await?;
+    let mut binlogs = Binlogs::from_range(checked, &source.tables).await?;
     while let Some(batch) = binlogs.next().await? {
         for event in &batch.events {
             if let Event::Ddl(ddl) = event

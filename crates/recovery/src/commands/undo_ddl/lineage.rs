@@ -58,7 +58,7 @@ pub(super) struct Lineage {
     pub(super) lost_track: Option<String>,
     dropped_by: Option<JobId>,
     /// Whether another table has the name of the dropped one.
-    pub(super) has_namesake: bool,
+    pub(super) is_name_taken: bool,
     /// Whether RECOVER or FLASHBACK has undone the DDL.
     pub(super) is_recovered: bool,
     /// Whether FLASHBACK has put truncated rows into another table.
@@ -93,7 +93,7 @@ impl Lineage {
             columns,
             lost_track: None,
             dropped_by: None,
-            has_namesake: false,
+            is_name_taken: false,
             is_recovered: false,
             has_recovered_copy: false,
             has_own_alter: false,
@@ -203,12 +203,12 @@ impl Lineage {
             SchemaChange::DropTable(table) | SchemaChange::RenameTable { before: table, .. }
                 if self.has_name_of(table) =>
             {
-                self.has_namesake = false;
+                self.is_name_taken = false;
             }
             SchemaChange::CreateTable(table)
             | SchemaChange::RecoverTable(table)
             | SchemaChange::RenameTable { after: table, .. } => {
-                self.has_namesake |= self.has_name_of(table);
+                self.is_name_taken |= self.has_name_of(table);
             }
             _ => {}
         }
@@ -216,7 +216,7 @@ impl Lineage {
 
     fn revive(&mut self, table: &TableRef) {
         self.dropped_by = None;
-        self.has_namesake = false;
+        self.is_name_taken = false;
         self.set_table(table);
     }
 

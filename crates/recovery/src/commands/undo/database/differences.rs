@@ -12,7 +12,7 @@ pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
 
 /// How to read rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reading {
+pub(super) enum ReadMode {
     /// Outside a transaction, and again after a lost connection.
     Retrying,
     /// An open transaction sees its own changes, and other rows as they were at its start.
@@ -24,12 +24,12 @@ pub(super) enum Reading {
 pub(super) async fn fetch(
     session: &mut Session,
     sql: &str,
-    reading: Reading,
+    reading: ReadMode,
 ) -> Result<Vec<Vec<Option<String>>>, Error> {
     let rows = match reading {
-        Reading::Retrying => session.fetch_texts(sql).await,
-        Reading::Snapshot => session.fetch_in_transaction(sql).await,
-        Reading::Locking => session.fetch_in_transaction(&format!("{sql} FOR UPDATE")).await,
+        ReadMode::Retrying => session.fetch_texts(sql).await,
+        ReadMode::Snapshot => session.fetch_in_transaction(sql).await,
+        ReadMode::Locking => session.fetch_in_transaction(&format!("{sql} FOR UPDATE")).await,
     };
     rows.map_err(failed)
 }
@@ -38,7 +38,7 @@ pub(super) async fn fetch(
 pub(super) async fn fetch_numbers(
     session: &mut Session,
     sql: &str,
-    reading: Reading,
+    reading: ReadMode,
 ) -> Result<Vec<u64>, Error> {
     let texts = fetch(session, sql, reading).await?.into_iter().flatten().flatten();
     Ok(texts.filter_map(|text| text.parse().ok()).collect())
@@ -47,7 +47,7 @@ pub(super) async fn fetch_numbers(
 pub(super) async fn count(
     session: &mut Session,
     sql: &str,
-    reading: Reading,
+    reading: ReadMode,
 ) -> Result<u64, Error> {
     Ok(fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(0))
 }
@@ -58,7 +58,7 @@ pub(super) async fn rows_not_in(
     session: &mut Session,
     group: &GuardedGroup,
     state: RowState,
-    reading: Reading,
+    reading: ReadMode,
 ) -> Result<Vec<usize>, Error> {
     let all = 0..group.changes().len();
     let Some(sql) = group.state_query(state) else { return Ok(all.collect()) };
@@ -84,7 +84,7 @@ pub(super) async fn zones(
     let mut zones = vec![None; group.changes().len()];
     for zone in WriteZone::ALL {
         let bits =
-            count(session, &format!("SELECT {}", zone.variable()), Reading::Snapshot).await?;
+            count(session, &format!("SELECT {}", zone.variable()), ReadMode::Snapshot).await?;
         for index in (0..zones.len()).filter(|index| bits >> index & 1 == 1) {
             zones[index] = Some(zone);
         }

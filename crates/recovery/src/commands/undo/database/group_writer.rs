@@ -9,32 +9,32 @@ use binlog_database::Session;
 use binlog_sink::{Fingerprints, GuardedGroup, Phase, RowState, WriteZone};
 use binlog_types::TableId;
 
-use super::differences::{Reading, count, failed, fetch, fetch_numbers, rows_not_in, zones};
-use super::obstacles::{Miss, Obstacle};
+use super::differences::{ReadMode, count, failed, fetch, fetch_numbers, rows_not_in, zones};
+use super::obstacles::{FailedChange, Obstacle};
 use super::row_ids::RowIds;
 use crate::error::Error;
 
 /// What has become of the rows that a statement has not brought back.
 #[derive(Debug, Default)]
-pub(super) struct Written {
-    pub(super) misses: Vec<Miss>,
+pub(super) struct WriteOutcome {
+    pub(super) misses: Vec<FailedChange>,
     /// So many rows had their wanted values before.
     pub(super) were_wanted: u64,
     /// The statement has done something that the plan does not have. It must not commit.
     pub(super) is_spoiled: bool,
 }
 
-impl Written {
+impl WriteOutcome {
     /// Adds the result for the subset of the changes with these indexes.
-    fn add(&mut self, indexes: &[usize], subset: Written) {
+    fn add(&mut self, indexes: &[usize], subset: WriteOutcome) {
         let misses = subset.misses.into_iter();
-        self.misses.extend(misses.map(|miss| Miss { index: indexes[miss.index], ..miss }));
+        self.misses.extend(misses.map(|miss| FailedChange { index: indexes[miss.index], ..miss }));
         self.were_wanted += subset.were_wanted;
         self.is_spoiled |= subset.is_spoiled;
     }
 
     fn add_misses(&mut self, indexes: impl IntoIterator<Item = usize>, obstacle: Obstacle) {
-        self.misses.extend(indexes.into_iter().map(|index| Miss { index, obstacle }));
+        self.misses.extend(indexes.into_iter().map(|index| FailedChange { index, obstacle }));
     }
 }
 
@@ -62,9 +62,9 @@ pub(super) struct GroupWriter<'a> {
 
 impl GroupWriter<'_> {
     /// Locks the rows, and returns those that are not as expected.
-    pub(super) async fn lock(&mut self, group: &GuardedGroup) -> Result<Vec<Miss>, Error> {
+    pub(super) async fn lock(&mut self, group: &GuardedGroup) -> Result<Vec<FailedChange>, Error> {
         if group.has_key() {
-            return changed_rows(self.session, group, Reading::Locking).await;
+            return changed_rows(self.session, group, ReadMode::Locking).await;
         }
         let mut misses = Vec::new();
         if group.phase() == Phase::Delete {
@@ -74,21 +74,22 @@ impl GroupWriter<'_> {
                     continue;
                 }
                 let query = group.only(index).copies_query(RowState::Expected);
-                let found = count(self.session, &query, Reading::Locking).await?;
+                let found = count(self.session, &query, ReadMode::Locking).await?;
                 if found < change.copies {
-                    misses.push(Miss { index, obstacle: Obstacle::Changed { found } });
+                    misses.push(FailedChange { index, obstacle: Obstacle::Changed { found } });
                 }
             }
         }
         Ok(misses)
     }
 
-    pub(super) async fn write(&mut self, group: &GuardedGroup) -> Result<Written, Error> {
+    pub(super) async fn write(&mut self, group: &GuardedGroup) -> Result<WriteOutcome, Error> {
         if !group.needs_zone() {
             return self.write_in(WriteZone::Utc, group).await;
         }
         let zones = zones(self.session, group).await?;
-        let mut written = Written { misses: rows_without_zone(&zones), ..Written::default() };
+        let mut written =
+            WriteOutcome { misses: rows_without_zone(&zones), ..WriteOutcome::default() };
         for zone in WriteZone::ALL {
             let indexes: Vec<usize> =
                 (0..zones.len()).filter(|index| zones[*index] == Some(zone)).collect();
@@ -99,14 +100,19 @@ impl GroupWriter<'_> {
         Ok(written)
     }
 
-    async fn write_in(&mut self, zone: WriteZone, group: &GuardedGroup) -> Result<Written, Error> {
-        let mut written = Written::default();
+    async fn write_in(
+        &mut self,
+        zone: WriteZone,
+        group: &GuardedGroup,
+    ) -> Result<WriteOutcome, Error> {
+        let mut written = WriteOutcome::default();
         let one_by_one = if group.is_search() {
             self.delete_by_fingerprints(group, &mut written).await?
         } else if let Execution::Changed(changed) = self.execute_in(zone, group).await? {
             return self.read_back(group, changed).await;
         } else {
-            let left = rows_not_in(self.session, group, RowState::Wanted, Reading::Locking).await?;
+            let left =
+                rows_not_in(self.session, group, RowState::Wanted, ReadMode::Locking).await?;
             written.were_wanted = (group.changes().len() - left.len()) as u64;
             left
         };
@@ -150,7 +156,7 @@ impl GroupWriter<'_> {
                 let mut warnings = 0;
                 if group.phase() == Phase::Insert && !group.has_key() {
                     warnings =
-                        count(self.session, "SELECT @@warning_count", Reading::Snapshot).await?;
+                        count(self.session, "SELECT @@warning_count", ReadMode::Snapshot).await?;
                 }
                 Ok(Execution::Changed(Changed { rows, is_lax, warnings }))
             }
@@ -167,8 +173,8 @@ impl GroupWriter<'_> {
         &mut self,
         group: &GuardedGroup,
         Changed { rows: changed, is_lax, warnings }: Changed,
-    ) -> Result<Written, Error> {
-        let mut written = Written::default();
+    ) -> Result<WriteOutcome, Error> {
+        let mut written = WriteOutcome::default();
         let Some(unchanged) = group.row_count().checked_sub(changed) else {
             // The table in the database lacks its key.
             written.add_misses(0..group.changes().len(), Obstacle::Changed { found: changed });
@@ -184,7 +190,7 @@ impl GroupWriter<'_> {
                 written.add_misses(missing, Obstacle::DoesNotFit);
             }
             (_, true) => {
-                let reading = if unchanged == 0 { Reading::Snapshot } else { Reading::Locking };
+                let reading = if unchanged == 0 { ReadMode::Snapshot } else { ReadMode::Locking };
                 let left = rows_not_in(self.session, group, RowState::Wanted, reading).await?;
                 let left_rows = left.len() as u64;
                 written.were_wanted = unchanged.saturating_sub(left_rows);
@@ -212,7 +218,7 @@ impl GroupWriter<'_> {
             return Ok(Vec::new());
         }
         let query = group.copies_query(RowState::Wanted);
-        let counts = fetch_numbers(self.session, &query, Reading::Snapshot).await?;
+        let counts = fetch_numbers(self.session, &query, ReadMode::Snapshot).await?;
         let is_missing = |index: &usize| counts.get(*index) < Some(&group.changes()[*index].copies);
         let missing: Vec<usize> = (0..group.changes().len()).filter(is_missing).collect();
         if missing.is_empty() {
@@ -228,7 +234,7 @@ impl GroupWriter<'_> {
     ) -> Result<Option<(Fingerprints, Vec<Option<u64>>)>, Error> {
         let Some(mut prints) = group.fingerprints() else { return Ok(None) };
         self.row_ids.limit(group, &mut prints);
-        let counts = fetch(self.session, &prints.count_query(), Reading::Locking).await?;
+        let counts = fetch(self.session, &prints.count_query(), ReadMode::Locking).await?;
         let counts = prints.counts(&counts);
         Ok(Some((prints, counts)))
     }
@@ -237,7 +243,7 @@ impl GroupWriter<'_> {
     async fn delete_by_fingerprints(
         &mut self,
         group: &GuardedGroup,
-        written: &mut Written,
+        written: &mut WriteOutcome,
     ) -> Result<Vec<usize>, Error> {
         let all = 0..group.changes().len();
         let copies = group.changes()[0].copies;
@@ -260,15 +266,15 @@ impl GroupWriter<'_> {
 pub(super) async fn changed_rows(
     session: &mut Session,
     group: &GuardedGroup,
-    reading: Reading,
-) -> Result<Vec<Miss>, Error> {
+    reading: ReadMode,
+) -> Result<Vec<FailedChange>, Error> {
     let obstacle = Obstacle::Changed { found: u64::from(group.phase() == Phase::Insert) };
     let indexes = rows_not_in(session, group, RowState::Expected, reading).await?;
-    Ok(indexes.into_iter().map(|index| Miss { index, obstacle }).collect())
+    Ok(indexes.into_iter().map(|index| FailedChange { index, obstacle }).collect())
 }
 
 /// Returns the changes for which [`zones`] has found none.
-pub(super) fn rows_without_zone(zones: &[Option<WriteZone>]) -> Vec<Miss> {
+pub(super) fn rows_without_zone(zones: &[Option<WriteZone>]) -> Vec<FailedChange> {
     let indexes = (0..zones.len()).filter(|index| zones[*index].is_none());
-    indexes.map(|index| Miss { index, obstacle: Obstacle::DoesNotFit }).collect()
+    indexes.map(|index| FailedChange { index, obstacle: Obstacle::DoesNotFit }).collect()
 }

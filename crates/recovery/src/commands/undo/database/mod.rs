@@ -39,9 +39,9 @@ use self::row_ids::RowIds;
 use self::side_table::SideTable;
 use self::undo_table::{TakenBack, UndoTable};
 use super::planning::digest::planner_of;
-use super::planning::parts::Cut;
+use super::planning::parts::SplitOptions;
 use super::planning::plan::UndoPlan;
-use super::planning::rules::Planner;
+use super::planning::rules::PlanVersion;
 use super::planning::schedule::Stage;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
@@ -56,12 +56,12 @@ use crate::request::UndoRequest;
 
 /// What the database knows of the same undo.
 #[derive(Debug, Default)]
-pub(super) struct Past {
+pub(super) struct EarlierRun {
     /// The position up to which the interrupted run checked for conflicts. `None`: no run was
     /// interrupted.
     pub(super) conflicts_through: Option<CommitTs>,
     /// The planner of the interrupted run, or that of a new undo.
-    pub(super) planner: Planner,
+    pub(super) planner: PlanVersion,
     /// The ids of the runs that `-restart` has given up.
     pub(super) restarted_runs: Vec<String>,
     /// The ids of the runs that came to their end, but left some rows.
@@ -114,7 +114,7 @@ impl UndoInDatabase {
         // A run with this digest has planned all rows, whatever came before it.
         if interrupted
             .as_ref()
-            .is_some_and(|undo| planner_of(&undo.plan_digest) == Planner::NetChanges)
+            .is_some_and(|undo| planner_of(&undo.plan_digest) == PlanVersion::NetChanges)
         {
             earlier_runs.clear();
         }
@@ -159,13 +159,13 @@ impl UndoInDatabase {
         range
     }
 
-    pub(super) fn past(&self) -> Past {
-        Past {
+    pub(super) fn earlier_run(&self) -> EarlierRun {
+        EarlierRun {
             conflicts_through: self.interrupted.as_ref().map(|undo| undo.conflicts_through),
             planner: self
                 .interrupted
                 .as_ref()
-                .map_or(Planner::Units, |undo| planner_of(&undo.plan_digest)),
+                .map_or(PlanVersion::Units, |undo| planner_of(&undo.plan_digest)),
             restarted_runs: self.restarted_runs.clone(),
             earlier_runs: self.earlier_runs.iter().map(|undo| undo.id.clone()).collect(),
             takes_nothing_back: self.taken_back.as_ref().is_some_and(TakenBack::has_only_skipped),
@@ -218,8 +218,12 @@ impl UndoInDatabase {
         runs.push(undo.id.clone());
         let max_rows = settings.batch_rows.map_or(u64::MAX, |rows| rows as u64);
         let mut writer = PartWriter {
-            cut: Cut { server: Some(self.table.session.kind()), done: undo.done, max_rows },
-            on_conflict: OnConflict::of(plan.rules),
+            cut: SplitOptions {
+                server: Some(self.table.session.kind()),
+                done: undo.done,
+                max_rows,
+            },
+            on_conflict: OnConflict::from_rules(plan.rules),
             table: self.table,
             undo,
             report,
@@ -259,7 +263,7 @@ impl UndoInDatabase {
 
     /// The ids of the ended runs of this undo, and of the undo that it takes back.
     fn past_runs(&self) -> Vec<String> {
-        let mut runs = [self.past().earlier_runs, self.restarted_runs.clone()].concat();
+        let mut runs = [self.earlier_run().earlier_runs, self.restarted_runs.clone()].concat();
         runs.extend(self.taken_back.iter().map(|undo| undo.id.clone()));
         runs
     }
@@ -314,7 +318,7 @@ impl UndoInDatabase {
             plan_digest: plan.digest.clone(),
             total: plan.schedule.counts.total(),
             take_back,
-            earlier_runs: self.past().earlier_runs,
+            earlier_runs: self.earlier_run().earlier_runs,
             ..UndoProgress::default()
         })
     }

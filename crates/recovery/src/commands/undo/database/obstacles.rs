@@ -5,10 +5,10 @@ use std::collections::{HashMap, HashSet};
 use binlog_database::{Session, shorten_sql};
 use binlog_sink::{GuardedGroup, RowState};
 
-use super::differences::{Reading, rows_not_in};
+use super::differences::{ReadMode, rows_not_in};
 use crate::commands::undo::planning::parts::Part;
 use crate::commands::undo::planning::rules::Rules;
-use crate::commands::undo::planning::schedule::{Label, Share};
+use crate::commands::undo::planning::schedule::{Label, StepKind};
 use crate::commands::undo::report::{Conflict, LEFT_WITH_UNIT, UndoReport};
 use crate::error::Error;
 use crate::error::undo::UndoError;
@@ -24,7 +24,7 @@ pub(super) enum OnConflict {
 }
 
 impl OnConflict {
-    pub(super) fn of(rules: Rules) -> Self {
+    pub(super) fn from_rules(rules: Rules) -> Self {
         match (rules.skip_conflicts, rules.has_unseen_run) {
             (true, _) => OnConflict::Skip,
             (false, true) => OnConflict::StopUnlessUndone,
@@ -47,12 +47,12 @@ pub(super) enum Obstacle {
 
 /// A change of a group that cannot happen.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Miss {
+pub(super) struct FailedChange {
     pub(super) index: usize,
     pub(super) obstacle: Obstacle,
 }
 
-impl Miss {
+impl FailedChange {
     pub(super) fn reason(self, group: &GuardedGroup) -> String {
         let indexes = &group.changes()[self.index].table.table.indexes;
         match self.obstacle {
@@ -73,7 +73,7 @@ impl Miss {
 
     pub(super) fn error(self, group: &GuardedGroup, masks: &Masks) -> Error {
         let change = &group.changes()[self.index];
-        let row = Conflict::of_change(change, "", masks).row;
+        let row = Conflict::from_change(change, "", masks).row;
         let error = match self.obstacle {
             Obstacle::Changed { found } => UndoError::RowChanged {
                 row,
@@ -142,18 +142,19 @@ impl Exclusions {
         report: &mut UndoReport,
     ) -> Result<(), Error> {
         for group in part.groups.iter().filter(|_| !self.is_empty()) {
-            let is_reported = |label: &Label| label.share != Share::Removal && self.contains(label);
+            let is_reported =
+                |label: &Label| label.share != StepKind::Removal && self.contains(label);
             let indexes = part.choose(group, is_reported);
             if indexes.is_empty() {
                 continue;
             }
             let group = group.subset(&indexes);
-            let left = rows_not_in(session, &group, RowState::Wanted, Reading::Snapshot).await?;
+            let left = rows_not_in(session, &group, RowState::Wanted, ReadMode::Snapshot).await?;
             for (index, change) in group.changes().iter().enumerate() {
                 let label = part.label(&group, index);
                 let phase = label.phase_of_row(change);
                 let obstacle = self.rows.get(&label.row).copied().unwrap_or(Obstacle::WithUnit);
-                let miss = Miss { index, obstacle };
+                let miss = FailedChange { index, obstacle };
                 if left.binary_search(&index).is_err() {
                     report.add_unchanged(&change.table, phase, 1);
                 } else if on_conflict == OnConflict::Skip {

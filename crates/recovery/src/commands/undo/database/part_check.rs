@@ -8,16 +8,16 @@ use binlog_cli::Progress;
 use binlog_database::Session;
 use binlog_sink::{GuardedGroup, GuardedGroups, Phase, RowState, row_counts};
 
-use super::differences::{Reading, count, failed, zones};
+use super::differences::{ReadMode, count, failed, zones};
 use super::group_writer::{changed_rows, rows_without_zone};
-use super::obstacles::{Exclusions, Miss, Obstacle, OnConflict};
+use super::obstacles::{Exclusions, FailedChange, Obstacle, OnConflict};
 use super::part_stream::{Purpose, SharedPlan, parts};
 use super::progress::{UndoProgress, show};
 use super::row_ids::RowIds;
 use super::side_table::SideTable;
-use crate::commands::undo::planning::parts::{Content, Cut, Part};
+use crate::commands::undo::planning::parts::{Content, Part, SplitOptions};
 use crate::commands::undo::planning::rows::change_size;
-use crate::commands::undo::planning::schedule::{Label, Share, Step};
+use crate::commands::undo::planning::schedule::{Label, Step, StepKind};
 use crate::commands::undo::report::UndoReport;
 use crate::error::Error;
 
@@ -33,7 +33,7 @@ pub(super) struct PartCheck<'a> {
     pub(super) plan: &'a SharedPlan,
     pub(super) undo: &'a UndoProgress,
     pub(super) row_ids: &'a RowIds,
-    pub(super) cut: Cut,
+    pub(super) cut: SplitOptions,
     pub(super) on_conflict: OnConflict,
     /// Gets the rows that the undo would leave.
     pub(super) report: &'a mut UndoReport,
@@ -82,9 +82,9 @@ impl PartCheck<'_> {
             for group in part.groups.iter().filter(|_| is_checked(&part)) {
                 let mut misses = Vec::new();
                 if group.has_key() {
-                    misses = changed_rows(self.session, group, Reading::Retrying).await?;
+                    misses = changed_rows(self.session, group, ReadMode::Retrying).await?;
                     // A row that returns is still there.
-                    misses.retain(|miss| part.label(group, miss.index).share != Share::Return);
+                    misses.retain(|miss| part.label(group, miss.index).share != StepKind::Return);
                 } else if group.phase() == Phase::Delete {
                     for full in keyless.add(&part, group) {
                         self.check_copies(&full, &mut keyless, exclusions).await?;
@@ -124,7 +124,7 @@ impl PartCheck<'_> {
         for (index, found) in Box::pin(counts).await.map_err(failed)?.into_iter().enumerate() {
             let label = keyless.labels.remove(&group.positions()[index]);
             if let Some(label) = label.filter(|_| !is_enough(index, found)) {
-                let miss = Miss { index, obstacle: Obstacle::Changed { found } };
+                let miss = FailedChange { index, obstacle: Obstacle::Changed { found } };
                 self.exclude(group, miss, &label, exclusions)?;
             }
         }
@@ -134,7 +134,7 @@ impl PartCheck<'_> {
     fn exclude(
         &self,
         group: &GuardedGroup,
-        miss: Miss,
+        miss: FailedChange,
         label: &Label,
         exclusions: &mut Exclusions,
     ) -> Result<(), Error> {
@@ -157,7 +157,7 @@ struct KeylessDeletes {
 }
 
 impl KeylessDeletes {
-    fn new(cut: Cut) -> Self {
+    fn new(cut: SplitOptions) -> Self {
         KeylessDeletes {
             groups: GuardedGroups::new(cut.server),
             labels: HashMap::new(),
@@ -202,7 +202,7 @@ async fn taken_values(
     session: &mut Session,
     part: &Part,
     group: &GuardedGroup,
-) -> Result<Vec<Miss>, Error> {
+) -> Result<Vec<FailedChange>, Error> {
     let mut misses = Vec::new();
     let indexes = group.changes()[0].table.table.indexes.iter().enumerate();
     for (position, index) in indexes.filter(|_| group.phase() != Phase::Delete) {
@@ -214,7 +214,7 @@ async fn taken_values(
         let holders = count_holders(session, part, &group.subset(&needing), index).await?;
         let obstacle = Obstacle::Taken { index: Some(position) };
         let taken = needing.into_iter().zip(holders).filter(|(_, holders)| *holders > 0);
-        misses.extend(taken.map(|(index, _)| Miss { index, obstacle }));
+        misses.extend(taken.map(|(index, _)| FailedChange { index, obstacle }));
     }
     Ok(misses)
 }
@@ -240,7 +240,7 @@ async fn count_holders(
     if matches!(part.content, Content::Piece(_)) {
         for (change, holders) in counts.iter_mut().enumerate() {
             if let Some(query) = group.holders_query(change, index) {
-                *holders = count(session, &query, Reading::Retrying).await?;
+                *holders = count(session, &query, ReadMode::Retrying).await?;
             }
         }
     }

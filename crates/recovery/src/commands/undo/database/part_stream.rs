@@ -5,7 +5,7 @@ use std::sync::Arc;
 use binlog_sink::{Phase, RowState};
 use parking_lot::Mutex;
 
-use crate::commands::undo::planning::parts::{Cut, Part, for_each_part};
+use crate::commands::undo::planning::parts::{Part, SplitOptions, for_each_part};
 use crate::commands::undo::planning::plan::UndoPlan;
 use crate::reading::producer::Producer;
 
@@ -19,7 +19,7 @@ pub(super) enum Purpose {
     Write,
 }
 
-pub(super) fn parts(plan: &SharedPlan, cut: Cut, purpose: Purpose) -> Producer<Part, ()> {
+pub(super) fn parts(plan: &SharedPlan, cut: SplitOptions, purpose: Purpose) -> Producer<Part, ()> {
     let position = plan.lock().report().conflicts_through;
     let plan = Arc::clone(plan);
     Producer::start(position, move |send| {

@@ -17,7 +17,7 @@ use super::row_ids::RowIds;
 use super::side_table::SideTable;
 use super::undo_table::UndoTable;
 use super::unit_writer::UnitWriter;
-use crate::commands::undo::planning::parts::{Content, Cut, Part, Piece};
+use crate::commands::undo::planning::parts::{Content, Part, Piece, SplitOptions};
 use crate::commands::undo::report::UndoReport;
 use crate::context::Context;
 use crate::error::Error;
@@ -35,7 +35,7 @@ pub(super) struct PartWriter {
     pub(super) on_conflict: OnConflict,
     pub(super) report: UndoReport,
     pub(super) plan: SharedPlan,
-    pub(super) cut: Cut,
+    pub(super) cut: SplitOptions,
     pub(super) exclusions: Exclusions,
     /// See [`GroupWriter::sampled_tables`].
     pub(super) sampled_tables: HashSet<TableId>,

@@ -10,7 +10,7 @@ use binlog_sink::{Fingerprints, GuardedGroup};
 use binlog_types::TableId;
 
 use super::part_stream::{Purpose, SharedPlan, parts};
-use crate::commands::undo::planning::parts::Cut;
+use crate::commands::undo::planning::parts::SplitOptions;
 
 /// A table may have far more copies of the rows than the undo deletes.
 const MAX_EXTRA_COPIES: u64 = 100_000;
@@ -21,12 +21,12 @@ pub(super) struct RowIds(HashMap<(TableId, String), Vec<i64>>);
 
 impl RowIds {
     /// Finds the keyless rows that the plan has yet to delete.
-    pub(super) async fn read(plan: &SharedPlan, session: &mut Session, cut: Cut) -> Self {
+    pub(super) async fn read(plan: &SharedPlan, session: &mut Session, cut: SplitOptions) -> Self {
         let mut ids = RowIds::default();
         if !plan.lock().keyless.has_deletes || !session.is_tidb() {
             return ids;
         }
-        let mut parts = parts(plan, Cut { max_rows: u64::MAX, ..cut }, Purpose::Read);
+        let mut parts = parts(plan, SplitOptions { max_rows: u64::MAX, ..cut }, Purpose::Read);
         while let Some(part) = parts.next().await {
             for group in part.groups.iter().filter(|group| group.is_search()) {
                 ids.add(session, group).await;

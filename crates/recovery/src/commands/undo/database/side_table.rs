@@ -13,7 +13,7 @@ use binlog_database::Session;
 use binlog_sink::{GuardedChange, GuardedGroups, Phase};
 use binlog_snapshot::SCHEMA;
 
-use super::differences::{Reading, failed, fetch_numbers};
+use super::differences::{ReadMode, failed, fetch_numbers};
 use super::obstacles::{Exclusions, Obstacle};
 use crate::bookkeeping::own_tables::UNDO_ROWS;
 use crate::commands::undo::planning::parts::{Part, Piece};
@@ -132,7 +132,7 @@ impl SideTable<'_> {
     /// The numbers of the rows with such entries.
     async fn rows(&mut self, state: &str, steps: &Range<u64>) -> Result<Vec<u64>, Error> {
         let sql = format!("SELECT plan_row {}", self.source(state, steps));
-        fetch_numbers(self.session, &sql, Reading::Retrying).await
+        fetch_numbers(self.session, &sql, ReadMode::Retrying).await
     }
 
     fn source(&self, state: &str, Range { start, end }: &Range<u64>) -> String {

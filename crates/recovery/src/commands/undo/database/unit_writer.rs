@@ -6,11 +6,11 @@
 
 use binlog_sink::GuardedGroup;
 
-use super::differences::Reading;
-use super::group_writer::{GroupWriter, Written, changed_rows};
-use super::obstacles::{Exclusions, Miss, Obstacle, OnConflict};
+use super::differences::ReadMode;
+use super::group_writer::{GroupWriter, WriteOutcome, changed_rows};
+use super::obstacles::{Exclusions, FailedChange, Obstacle, OnConflict};
 use crate::commands::undo::planning::parts::{Content, Part};
-use crate::commands::undo::planning::schedule::Share;
+use crate::commands::undo::planning::schedule::StepKind;
 use crate::commands::undo::report::UndoReport;
 use crate::error::Error;
 
@@ -47,7 +47,7 @@ impl UnitWriter<'_> {
         for group in &part.groups {
             // A row that returns was checked for its removal.
             let indexes = part.choose(group, |label| {
-                label.share != Share::Return && !self.exclusions.contains(label)
+                label.share != StepKind::Return && !self.exclusions.contains(label)
             });
             if indexes.is_empty() {
                 continue;
@@ -82,7 +82,7 @@ impl UnitWriter<'_> {
         Ok(())
     }
 
-    fn report_single_rows(&mut self, group: &GuardedGroup, written: &Written) {
+    fn report_single_rows(&mut self, group: &GuardedGroup, written: &WriteOutcome) {
         let phase = group.phase();
         self.report.add_unchanged(&group.changes()[0].table, phase, written.were_wanted);
         for miss in &written.misses {
@@ -99,8 +99,8 @@ impl UnitWriter<'_> {
     async fn first_difference(&mut self, group: &GuardedGroup) -> Error {
         // If the connection is lost, the server rolls back.
         let _ = self.groups.session.execute("ROLLBACK").await;
-        let unknown = Miss { index: 0, obstacle: Obstacle::Changed { found: 0 } };
-        match changed_rows(self.groups.session, group, Reading::Retrying).await {
+        let unknown = FailedChange { index: 0, obstacle: Obstacle::Changed { found: 0 } };
+        match changed_rows(self.groups.session, group, ReadMode::Retrying).await {
             Ok(misses) => misses.first().unwrap_or(&unknown).error(group, &self.report.masks),
             Err(error) => error,
         }

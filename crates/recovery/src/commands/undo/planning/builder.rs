@@ -4,11 +4,11 @@ use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
 use binlog_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
 use binlog_types::{CommitTs, RecordId};
 
-use super::changed_rows::{ChangedRows, Facts, SortedRows};
+use super::changed_rows::{ChangedRows, SortedRows, StreamContext};
 use super::history::Role;
 use super::named_transactions::NamedTransactions;
 use super::plan::UndoPlan;
-use super::rules::{Planner, Rules};
+use super::rules::{PlanVersion, Rules};
 use super::selector::{Selector, UndoScope, record_of};
 use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
@@ -41,19 +41,21 @@ pub struct UndoBuilder {
 impl UndoBuilder {
     /// Starts without any events.
     pub fn new(scope: UndoScope, limits: MemoryLimits) -> Self {
-        Self::with(Planner::Units, scope, limits)
+        Self::with(PlanVersion::Units, scope, limits)
     }
 
     /// Keeps only the net change of each row. That takes less space if rows change often, but knows
     /// neither columns nor later transactions.
     pub(crate) fn with_net_changes(scope: UndoScope, limits: MemoryLimits) -> Self {
-        Self::with(Planner::TableCopy, scope, limits)
+        Self::with(PlanVersion::TableCopy, scope, limits)
     }
 
-    pub(crate) fn with(planner: Planner, scope: UndoScope, limits: MemoryLimits) -> Self {
+    pub(crate) fn with(planner: PlanVersion, scope: UndoScope, limits: MemoryLimits) -> Self {
         let rows = match planner {
-            Planner::Units | Planner::Rows => Collector::Histories(RowHistories::new(&limits)),
-            Planner::NetChanges | Planner::TableCopy => {
+            PlanVersion::Units | PlanVersion::Rows => {
+                Collector::Histories(RowHistories::new(&limits))
+            }
+            PlanVersion::NetChanges | PlanVersion::TableCopy => {
                 Collector::Net(NetChangeBuilder::new(limits.clone()))
             }
         };
@@ -183,7 +185,7 @@ impl UndoBuilder {
             Collector::Histories(rows) => SortedRows::Histories(rows),
             Collector::Net(rows) => SortedRows::Net(rows.finish()?),
         };
-        let facts = Facts {
+        let facts = StreamContext {
             tables: self.tables,
             split_updates: self.split_updates,
             dependents: self.selector.dependents,

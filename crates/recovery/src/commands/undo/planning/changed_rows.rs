@@ -21,9 +21,9 @@ pub(super) enum SortedRows {
 
 /// What ties the selected changes of a row to those of others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Tie {
+pub(super) enum Dependency {
     Update(Link),
-    /// Like [`Tie::Update`], but some of the other changes are not selected.
+    /// Like [`Dependency::Update`], but some of the other changes are not selected.
     PartlySelected(Link),
     Dependent(RecordId),
 }
@@ -34,19 +34,19 @@ pub(super) struct DecidedRow<'a> {
     pub(super) versions: &'a TableVersions,
     pub(super) tables: &'a FollowedTables,
     pub(super) net: &'a NetChange,
-    pub(super) ties: &'a [Tie],
+    pub(super) dependencies: &'a [Dependency],
     pub(super) action: Action,
 }
 
 #[derive(Debug)]
 pub(super) struct ChangedRows {
     pub(super) sorted: SortedRows,
-    pub(super) facts: Facts,
+    pub(super) facts: StreamContext,
 }
 
 /// What the stream has told besides the changes themselves.
 #[derive(Debug)]
-pub(super) struct Facts {
+pub(super) struct StreamContext {
     pub(super) tables: FollowedTables,
     pub(super) split_updates: SplitUpdates,
     pub(super) dependents: BTreeSet<RecordId>,
@@ -67,13 +67,23 @@ impl ChangedRows {
                 return Ok(());
             }
             row.end_effect(versions, facts);
-            row.history.is_half = row.ties.iter().any(|tie| !matches!(tie, Tie::Dependent(_)));
+            row.history.is_half = row
+                .dependencies
+                .iter()
+                .any(|dependency| !matches!(dependency, Dependency::Dependent(_)));
             let tables = &facts.tables;
             let action = rows::action(versions, tables, &row.history, facts.rules, &facts.masks);
             let number = next_number;
             next_number += 1;
             let net = &row.history.net;
-            each(DecidedRow { number, versions, tables, net, ties: &row.ties, action })
+            each(DecidedRow {
+                number,
+                versions,
+                tables,
+                net,
+                dependencies: &row.dependencies,
+                action,
+            })
         };
         match &mut self.sorted {
             SortedRows::Net(rows) => rows.for_each(|versions, net| {
@@ -103,13 +113,13 @@ struct OpenRow {
     history: RowHistory,
     /// The last changes. The next one may still belong to them.
     effect: Option<Effect>,
-    ties: Vec<Tie>,
+    dependencies: Vec<Dependency>,
 }
 
 impl OpenRow {
-    fn add(&mut self, versions: &TableVersions, facts: &Facts, entry: HistoryEntry) {
+    fn add(&mut self, versions: &TableVersions, facts: &StreamContext, entry: HistoryEntry) {
         let link = entry.link;
-        let Some(next) = Effect::of(versions, entry) else { return };
+        let Some(next) = Effect::from_entry(versions, entry) else { return };
         if next.role == Role::Selected {
             self.is_selected = true;
             self.add_ties(facts, &next, link);
@@ -123,17 +133,21 @@ impl OpenRow {
         }
     }
 
-    fn add_ties(&mut self, facts: &Facts, change: &Effect, stored: Link) {
+    fn add_ties(&mut self, facts: &StreamContext, change: &Effect, stored: Link) {
         for link in facts.split_updates.links(change.record, change.table, stored) {
             let is_partly = facts.split_updates.is_partly_selected(link);
-            self.ties.push(if is_partly { Tie::PartlySelected(link) } else { Tie::Update(link) });
+            self.dependencies.push(if is_partly {
+                Dependency::PartlySelected(link)
+            } else {
+                Dependency::Update(link)
+            });
         }
         if facts.dependents.contains(&change.record) {
-            self.ties.push(Tie::Dependent(change.record));
+            self.dependencies.push(Dependency::Dependent(change.record));
         }
     }
 
-    fn end_effect(&mut self, versions: &TableVersions, facts: &Facts) {
+    fn end_effect(&mut self, versions: &TableVersions, facts: &StreamContext) {
         let Some(effect) = self.effect.take() else { return };
         if !(facts.rules.has_units() && effect.is_nothing()) {
             self.history.add(versions, &facts.tables, effect, facts.rules);
@@ -141,7 +155,7 @@ impl OpenRow {
     }
 }
 
-impl Facts {
+impl StreamContext {
     /// Whether two consecutive changes of a row count as one. An undo may delete a row in one
     /// transaction, and insert it again in another.
     fn is_one_effect(&self, first: &Effect, second: &Effect) -> bool {

@@ -10,33 +10,33 @@
 //! A new undo has version 3. An interrupted one keeps its version.
 
 use binlog_changes::codec::put_row;
-use binlog_sink::{GuardedChange, first_digest_text};
+use binlog_sink::{GuardedChange, digest_v1_text};
 use sha2::{Digest as _, Sha256};
 
-use super::rules::Planner;
+use super::rules::PlanVersion;
 use super::schedule::Placement;
 
 /// The length of the column that stores a digest.
 const LENGTH: usize = 64;
 
 /// The planner that has made a digest.
-pub(crate) fn planner_of(digest: &str) -> Planner {
+pub(crate) fn planner_of(digest: &str) -> PlanVersion {
     match digest.split_once(':') {
-        None => Planner::NetChanges,
-        Some(("2", _)) => Planner::Rows,
-        Some(_) => Planner::Units,
+        None => PlanVersion::NetChanges,
+        Some(("2", _)) => PlanVersion::Rows,
+        Some(_) => PlanVersion::Units,
     }
 }
 
 #[derive(Debug)]
 pub(super) struct PlanDigest {
-    planner: Planner,
+    planner: PlanVersion,
     hasher: Sha256,
     buffer: Vec<u8>,
 }
 
 impl PlanDigest {
-    pub(super) fn new(planner: Planner) -> Self {
+    pub(super) fn new(planner: PlanVersion) -> Self {
         PlanDigest { planner, hasher: Sha256::new(), buffer: Vec::new() }
     }
 
@@ -45,13 +45,13 @@ impl PlanDigest {
         let out = &mut self.buffer;
         out.clear();
         match self.planner {
-            Planner::TableCopy | Planner::NetChanges => {
+            PlanVersion::TableCopy | PlanVersion::NetChanges => {
                 out.push(placement.stage(change) as u8);
                 out.extend(change.copies.to_be_bytes());
-                out.extend(first_digest_text(change).unwrap_or_default().bytes());
+                out.extend(digest_v1_text(change).unwrap_or_default().bytes());
             }
-            Planner::Rows => put_change(out, change),
-            Planner::Units => {
+            PlanVersion::Rows => put_change(out, change),
+            PlanVersion::Units => {
                 out.extend(placement.unit.unwrap_or(u64::MAX).to_be_bytes());
                 out.push(placement.is_reinserted.into());
                 put_change(out, change);
@@ -62,9 +62,9 @@ impl PlanDigest {
 
     pub(super) fn finish(self) -> String {
         let prefix = match self.planner {
-            Planner::TableCopy | Planner::NetChanges => "",
-            Planner::Rows => "2:",
-            Planner::Units => "3:",
+            PlanVersion::TableCopy | PlanVersion::NetChanges => "",
+            PlanVersion::Rows => "2:",
+            PlanVersion::Units => "3:",
         };
         format!("{prefix}{:x}", self.hasher.finalize())[..LENGTH].to_owned()
     }

@@ -36,7 +36,7 @@ pub(super) struct Effect {
 }
 
 impl Effect {
-    pub(super) fn of(versions: &TableVersions, entry: HistoryEntry) -> Option<Self> {
+    pub(super) fn from_entry(versions: &TableVersions, entry: HistoryEntry) -> Option<Self> {
         let HistoryEntry { record, tag, link, before, after, .. } = entry;
         let moves_away = link == LATER_MOVE && after.is_none();
         let role = *[Role::Selected, Role::EarlierRun, Role::Other].get(usize::from(tag))?;

@@ -7,8 +7,8 @@ use binlog_database::DbKind;
 use binlog_sink::{GuardedGroup, GuardedGroups, WriteZone};
 
 use super::rows::{change_size, split_copies};
-use super::rules::Planner;
-use super::schedule::{Label, Schedule, Share, Stage, Step};
+use super::rules::PlanVersion;
+use super::schedule::{Label, Schedule, Stage, Step, StepKind};
 use crate::error::Error;
 
 /// A part ends when its rows take this much memory, even if it has fewer than `-batch` allows.
@@ -18,7 +18,7 @@ const MAX_INSEPARABLE_ROWS: u64 = 2;
 
 /// How to cut.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Cut {
+pub(crate) struct SplitOptions {
     /// `None`: the statements are for a script.
     pub(crate) server: Option<DbKind>,
     /// Leave out so many steps.
@@ -77,10 +77,10 @@ impl Part {
 
 pub(crate) fn for_each_part(
     schedule: &mut Schedule,
-    cut: Cut,
+    cut: SplitOptions,
     mut each: impl FnMut(Part) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let mut cutter = Cutter {
+    let mut cutter = PartSplitter {
         send: &mut each,
         cut,
         planner: schedule.planner,
@@ -117,10 +117,10 @@ struct OpenUnit {
     is_in_pieces: bool,
 }
 
-struct Cutter<'a> {
+struct PartSplitter<'a> {
     send: &'a mut dyn FnMut(Part) -> Result<(), Error>,
-    cut: Cut,
-    planner: Planner,
+    cut: SplitOptions,
+    planner: PlanVersion,
     chosen_zone: Option<WriteZone>,
     /// Where the next part begins.
     position: u64,
@@ -129,7 +129,7 @@ struct Cutter<'a> {
     unit_steps: Steps,
 }
 
-impl Cutter<'_> {
+impl PartSplitter<'_> {
     fn add(&mut self, mut step: Step) -> Result<(), Error> {
         let mut label = step.label;
         if self.unit.is_none_or(|unit| unit.first.unit != label.unit) {
@@ -157,11 +157,11 @@ impl Cutter<'_> {
 
     fn add_to_unit(&mut self, step: Step) -> Result<(), Error> {
         let is_in_pieces = self.unit.is_some_and(|unit| unit.is_in_pieces);
-        let is_counted = step.label.share == Share::Return && !is_in_pieces;
+        let is_counted = step.label.share == StepKind::Return && !is_in_pieces;
         let rows = if is_counted { 0 } else { step.change.copies };
         // Earlier releases cannot resume inside a unit. They have refused large ones.
-        let may_split =
-            self.planner == Planner::Units && self.unit_steps.rows + rows > MAX_INSEPARABLE_ROWS;
+        let may_split = self.planner == PlanVersion::Units
+            && self.unit_steps.rows + rows > MAX_INSEPARABLE_ROWS;
         if may_split && self.is_full(&self.unit_steps, rows) {
             self.send_piece(false)?;
         }

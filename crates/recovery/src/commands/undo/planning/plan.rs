@@ -12,9 +12,9 @@ use super::digest::PlanDigest;
 use super::plan_size::PlanSize;
 use super::released::Exchanges;
 use super::rows::{Action, can_reinsert, halves};
-use super::rules::{Planner, Rules};
+use super::rules::{PlanVersion, Rules};
 use super::schedule::{Placement, Schedule};
-use super::units::{Hold, Units};
+use super::units::{SkipReason, Units};
 use crate::commands::undo::report::{Conflict, UndoReport};
 use crate::error::Error;
 use crate::selection::undo_options::AppZone;
@@ -42,26 +42,32 @@ pub(crate) struct KeylessRows {
 }
 
 /// How the rows depend on each other.
-enum Ties {
+enum RowDependencies {
     Units(Units),
     Released(Exchanges),
     Ignored,
 }
 
-impl Ties {
+impl RowDependencies {
     fn find(rows: &mut ChangedRows, limits: &MemoryLimits) -> Result<Self, Error> {
         Ok(match rows.facts.rules.planner {
-            Planner::Units => Ties::Units(Units::find(rows, limits)?),
-            Planner::Rows | Planner::NetChanges => Ties::Released(Exchanges::find(rows)?),
-            Planner::TableCopy => Ties::Ignored,
+            PlanVersion::Units => RowDependencies::Units(Units::find(rows, limits)?),
+            PlanVersion::Rows | PlanVersion::NetChanges => {
+                RowDependencies::Released(Exchanges::find(rows)?)
+            }
+            PlanVersion::TableCopy => RowDependencies::Ignored,
         })
     }
 
-    fn place(&mut self, row: usize, change: &GuardedChange) -> Result<Option<Placement>, Hold> {
+    fn place(
+        &mut self,
+        row: usize,
+        change: &GuardedChange,
+    ) -> Result<Option<Placement>, SkipReason> {
         match self {
-            Ties::Units(units) => units.place(row, change).map(Some),
-            Ties::Released(exchanges) => Ok(Some(exchanges.place(row, change))),
-            Ties::Ignored => Ok(None),
+            RowDependencies::Units(units) => units.place(row, change).map(Some),
+            RowDependencies::Released(exchanges) => Ok(Some(exchanges.place(row, change))),
+            RowDependencies::Ignored => Ok(None),
         }
     }
 }
@@ -75,7 +81,7 @@ impl UndoPlan {
     ) -> Result<Self, Error> {
         let rules = rows.facts.rules;
         report.overwrites = rules.overwrite_conflicts;
-        let mut ties = Ties::find(&mut rows, limits)?;
+        let mut dependencies = RowDependencies::find(&mut rows, limits)?;
         let mut schedule = Schedule::new(rules.planner, limits);
         schedule.chosen_zone = rules
             .options
@@ -88,12 +94,12 @@ impl UndoPlan {
         rows.for_each(|row| {
             keyless.add(&row);
             let is_settled = matches!(row.action, Action::SettledByOthers);
-            lost_halves += u64::from(is_settled && !row.ties.is_empty());
+            lost_halves += u64::from(is_settled && !row.dependencies.is_empty());
             let Some(change) = change_to_make(row.action, &mut report) else { return Ok(()) };
-            let placement = match ties.place(row.number, &change) {
+            let placement = match dependencies.place(row.number, &change) {
                 Ok(placement) => placement,
                 Err(hold) => {
-                    let conflict = Conflict::of_change(&change, hold.reason(), &report.masks);
+                    let conflict = Conflict::from_change(&change, hold.reason(), &report.masks);
                     report.add_conflict(conflict, change.copies);
                     return Ok(());
                 }

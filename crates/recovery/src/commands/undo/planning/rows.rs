@@ -134,30 +134,26 @@ impl ChangedRow<'_> {
 
     fn keyed(&self) -> Result<Action, String> {
         let net = &self.history.net;
-        let convert = |image: &Option<Image>, exists: bool| {
-            image
-                .as_ref()
-                .map(|image| self.tables.convert_image(self.versions, image, exists))
-                .transpose()
-        };
+
         if net.before.is_none() && net.after.is_none() {
-            let change = self.change(convert(&self.history.moved, true)?, None, Guard::Row);
+            let change = self.change(self.convert(&self.history.moved, true)?, None, Guard::Row);
             return Ok(self.moved(change, true));
         }
         if self.rules.has_units() {
-            // If a DDL has taken the inserted row, the present one is a stranger.
-            convert(&self.history.inserted, false)?;
+            // Fail if a DDL has removed the inserted row: the present one is then another row.
+            self.convert(&self.history.inserted, false)?;
         }
-        if let Some(removed) = convert(&self.history.removed, true)? {
-            return Ok(self.finish_return(&removed, convert(&net.before, false)?));
+        if let Some(removed) = self.convert(&self.history.removed, true)? {
+            return Ok(self.finish_return(&removed, self.convert(&net.before, false)?));
         }
-        let expected = match (convert(&net.after, true)?, &self.history.columns) {
+        let expected = match (self.convert(&net.after, true)?, &self.history.columns) {
             (Some(present), Some(columns)) if self.rules.options.by_column => {
                 return Ok(self.by_column(present, columns));
             }
             (expected, _) => expected,
         };
-        let mut wanted = convert(&net.before, false)?;
+        let mut wanted = self.convert(&net.before, false)?;
+        // The old image has no values for the columns that were added since.
         if let (Some(wanted), Some(present)) = (&mut wanted, &expected)
             && wanted.contains(&None)
         {
@@ -178,6 +174,12 @@ impl ChangedRow<'_> {
         if net.later_unselected.count == 0 || self.rules.overwrite_conflicts {
             return Ok(self.undo(change));
         }
+        Ok(self.conflict_with_later_changes(change))
+    }
+
+    /// Reports a row that unselected transactions have changed since.
+    fn conflict_with_later_changes(&self, change: GuardedChange) -> Action {
+        let net = &self.history.net;
         let verb = if change.expected.is_some() { "changed" } else { "deleted" };
         let count = net.later_unselected.count;
         let last = net.later_unselected.last_commit_ts;
@@ -186,17 +188,26 @@ impl ChangedRow<'_> {
             "{verb} by other transactions since, {times}, last at {} (commit_ts {last})",
             local_time(last.ts())
         );
+        // The report recommends `-by-column` only where that would resolve the conflict.
         let by_column = change
             .expected
             .clone()
             .zip(self.history.columns.as_ref())
             .map(|(present, columns)| self.by_column(present, columns));
-        Ok(self.conflict(
+        self.conflict(
             change,
             &what,
             self.history.later.0.clone(),
             matches!(by_column, Some(Action::Undo(_) | Action::Keep)),
-        ))
+        )
+    }
+
+    /// Converts an image to the present columns of its table.
+    fn convert(&self, image: &Option<Image>, exists: bool) -> Result<Option<Row>, String> {
+        image
+            .as_ref()
+            .map(|image| self.tables.convert_image(self.versions, image, exists))
+            .transpose()
     }
 
     /// The action for an inserted row that somebody else's update has made another row of.

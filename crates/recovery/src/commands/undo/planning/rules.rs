@@ -5,7 +5,7 @@ use crate::selection::undo_options::UndoOptions;
 /// The ways to plan. An interrupted undo knows only how many of its steps are done. So it must
 /// resume with the planner that began it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Planner {
+pub(crate) enum PlanVersion {
     /// For the copy of a table, which has no conflicts and needs no schedule.
     TableCopy,
     /// Version 1 of the digest. It keeps only the net change of each row.
@@ -19,7 +19,7 @@ pub(crate) enum Planner {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rules {
-    pub(crate) planner: Planner,
+    pub(crate) planner: PlanVersion,
     pub(crate) options: UndoOptions,
     pub(crate) overwrite_conflicts: bool,
     /// Skip rows that change while the undo runs.
@@ -30,6 +30,6 @@ pub(crate) struct Rules {
 
 impl Rules {
     pub(crate) fn has_units(self) -> bool {
-        self.planner == Planner::Units
+        self.planner == PlanVersion::Units
     }
 }

@@ -12,7 +12,7 @@ use binlog_types::{CommitTs, TableId};
 use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::rows::halves;
-use super::rules::Planner;
+use super::rules::PlanVersion;
 use crate::error::Error;
 
 /// The stages of an undo, in their order. Units do not depend on each other, so the order only
@@ -31,7 +31,7 @@ const STAGES: [Stage; 4] = [Stage::Deletes, Stage::Updates, Stage::Units, Stage:
 /// How much of its row's change a step makes. If two rows swap unique values, neither can be
 /// updated first. So the undo removes both, and then returns them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Share {
+pub(crate) enum StepKind {
     Whole,
     Removal,
     Return,
@@ -56,7 +56,7 @@ impl IndexSet {
 pub(super) struct Placement {
     /// `None`: the row is a unit by itself.
     pub(super) unit: Option<u64>,
-    /// The update has two steps. See [`Share`].
+    /// The update has two steps. See [`StepKind`].
     pub(super) is_reinserted: bool,
     /// See [`Label::outside_values`].
     pub(super) outside_values: IndexSet,
@@ -91,7 +91,7 @@ pub(crate) struct Label {
     pub(crate) row: u64,
     /// The number of the steps before it. Each copy of a keyless row counts.
     pub(crate) position: u64,
-    pub(crate) share: Share,
+    pub(crate) share: StepKind,
     /// The unique indexes in which the row needs a value that no row of the plan frees.
     pub(crate) outside_values: IndexSet,
     pub(crate) origin: Origin,
@@ -100,7 +100,7 @@ pub(crate) struct Label {
 impl Label {
     /// What happens to the row as a whole, if the step makes `change`.
     pub(crate) fn phase_of_row(&self, change: &GuardedChange) -> Phase {
-        if self.share == Share::Whole { change.phase() } else { Phase::Update }
+        if self.share == StepKind::Whole { change.phase() } else { Phase::Update }
     }
 }
 
@@ -146,7 +146,7 @@ pub(crate) struct Schedule {
     steps: Sorter,
     tables: BTreeMap<TableId, TableRef>,
     reinserted_tables: BTreeSet<TableId>,
-    pub(super) planner: Planner,
+    pub(super) planner: PlanVersion,
     /// The zone of `-app-zone`.
     pub(crate) chosen_zone: Option<WriteZone>,
     pub(crate) counts: StepCounts,
@@ -154,7 +154,7 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    pub(super) fn new(planner: Planner, limits: &MemoryLimits) -> Self {
+    pub(super) fn new(planner: PlanVersion, limits: &MemoryLimits) -> Self {
         Schedule {
             steps: Sorter::new(limits),
             tables: BTreeMap::new(),
@@ -181,7 +181,7 @@ impl Schedule {
             unit: placement.unit.unwrap_or(row as u64),
             row: row as u64,
             position: 0,
-            share: Share::Whole,
+            share: StepKind::Whole,
             outside_values: placement.outside_values,
             origin: Origin {
                 changes: net.selected_count,
@@ -193,7 +193,8 @@ impl Schedule {
             return self.add_step(&Step { label, change });
         }
         self.reinserted_tables.insert(table);
-        for (share, change) in [Share::Removal, Share::Return].into_iter().zip(halves(change)) {
+        for (share, change) in [StepKind::Removal, StepKind::Return].into_iter().zip(halves(change))
+        {
             self.add_step(&Step { label: Label { share, ..label }, change })?;
         }
         Ok(())
@@ -249,9 +250,9 @@ impl Schedule {
 
 impl Step {
     /// How far the step advances the saved progress.
-    pub(super) fn count(&self, planner: Planner) -> u64 {
+    pub(super) fn count(&self, planner: PlanVersion) -> u64 {
         // Earlier releases count a removal and its return as one.
-        let is_free = self.label.share == Share::Removal && planner != Planner::Units;
+        let is_free = self.label.share == StepKind::Removal && planner != PlanVersion::Units;
         if is_free { 0 } else { self.change.copies }
     }
 }
@@ -263,7 +264,7 @@ fn decode(mut key: &[u8], value: &[u8], tables: &BTreeMap<TableId, TableRef>) ->
         unit: key.try_get_u64().ok()?,
         row: value.try_get_u64().ok()?,
         position: 0,
-        share: take_variant(value, &[Share::Whole, Share::Removal, Share::Return])?,
+        share: take_variant(value, &[StepKind::Whole, StepKind::Removal, StepKind::Return])?,
         outside_values: IndexSet(value.try_get_u64().ok()?),
         origin: Origin {
             changes: value.try_get_u64().ok()?,

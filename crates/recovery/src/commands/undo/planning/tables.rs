@@ -22,7 +22,7 @@ use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersio
 use binlog_sink::GuardedChange;
 use binlog_types::{CommitTs, TableId, local_time};
 
-use self::followed_table::{FollowedTable, Reach};
+use self::followed_table::{DdlSupport, FollowedTable};
 use self::lost_tables::LostTable;
 use self::row_keys::RowKeys;
 use self::spellings::tables_with_merged_rows;
@@ -36,7 +36,7 @@ use crate::commands::undo::report::UndoReport;
 /// All tables with selected changes, by id, because their names may change.
 #[derive(Debug, Default)]
 pub(crate) struct FollowedTables {
-    reach: Reach,
+    reach: DdlSupport,
     tables: HashMap<TableId, FollowedTable>,
     /// The next id of each followed table that a new partitioning has given one.
     next_ids: HashMap<TableId, TableId>,
@@ -68,13 +68,13 @@ impl FollowedTables {
     /// Creates an instance that keeps following a keyless table after its columns change. The
     /// caller must convert such rows to the current version before it counts their copies.
     pub(crate) fn with_keyless_rows() -> Self {
-        FollowedTables { reach: Reach::AlteredKeyless, ..FollowedTables::default() }
+        FollowedTables { reach: DdlSupport::AlteredKeyless, ..FollowedTables::default() }
     }
 
     /// Creates an instance that follows rows by [`FollowedTables::keyed_changes`]. The caller must
     /// pass converted rows to [`FollowedTables::fit`] before it writes them.
     pub(crate) fn for_undo() -> Self {
-        FollowedTables { reach: Reach::SameKeys, ..FollowedTables::default() }
+        FollowedTables { reach: DdlSupport::SameKeys, ..FollowedTables::default() }
     }
 
     /// Compares texts by their bytes, as a cluster without the new collations does. Call this
@@ -91,7 +91,7 @@ impl FollowedTables {
     /// Returns true if the undo of a DDL has written this chunk. Its changes only restore what was
     /// there, so the caller must skip them. Call this for each chunk.
     pub(crate) fn take_ddl_undo(&mut self, txn: &Transaction) -> bool {
-        if self.reach != Reach::SameKeys || !self.ddl_undos.include(txn) {
+        if self.reach != DdlSupport::SameKeys || !self.ddl_undos.include(txn) {
             return false;
         }
         for mark in UndoMark::of(txn).filter(|mark| mark.state == DDL_UNDO_FINISHED) {
@@ -175,7 +175,7 @@ impl FollowedTables {
     }
 
     fn add_schema_change(&mut self, change: &SchemaChange, losses: &mut DdlLosses<'_>) {
-        if self.reach == Reach::SameKeys
+        if self.reach == DdlSupport::SameKeys
             && let Some(table) = table_that_loses_columns(change, losses.ddl)
             && self.is_selected(table, losses)
         {
@@ -227,7 +227,7 @@ impl FollowedTables {
     fn alter(&mut self, before: &TableRef, after: &TableRef, ddl: &Ddl) {
         let old_id = before.table.id;
         self.keys.set_version(old_id, &after.table, Some(ddl));
-        if self.reach == Reach::SameKeys
+        if self.reach == DdlSupport::SameKeys
             && after.table.id != old_id
             && let Some(followed) = self.tables.remove(&old_id)
         {
@@ -254,7 +254,7 @@ impl FollowedTables {
 
     fn lose_partitions(&mut self, before: &TableRef, after: &TableRef, losses: &mut DdlLosses<'_>) {
         let cause = "lost partitions";
-        if self.reach != Reach::SameKeys {
+        if self.reach != DdlSupport::SameKeys {
             self.lose(before, cause, losses);
             return self.set_version(after, None);
         }

@@ -38,8 +38,9 @@ type EqualityOf = fn(&Column, Option<u32>) -> Equality;
 
 fn changes_by(change: &GuardedChange, equality_of: EqualityOf) -> Vec<UniqueValueChange> {
     let table = &*change.table.table;
-    let is_other = |index: &Index| index.unique && (!index.primary || is_generated(table, index));
-    if !table.indexes.iter().any(is_other) {
+    let is_secondary_or_generated_unique =
+        |index: &Index| index.unique && (!index.primary || is_generated(table, index));
+    if !table.indexes.iter().any(is_secondary_or_generated_unique) {
         return Vec::new();
     }
     let key = key_index(table);
@@ -60,7 +61,7 @@ fn is_generated(table: &Table, index: &Index) -> bool {
 
 /// What stands for the value of a generated column.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Basis {
+enum GeneratedValue {
     StoredValue,
     Inputs,
 }
@@ -74,14 +75,14 @@ struct UniqueIndex<'a> {
 
 impl UniqueIndex<'_> {
     fn add_changes(&self, change: &GuardedChange, changes: &mut Vec<UniqueValueChange>) {
-        let change_by = |basis| UniqueValueChange {
+        let change_by = |generated| UniqueValueChange {
             index: self.position,
-            lost: change.expected.as_ref().and_then(|row| self.hash(row, basis)),
-            gained: change.wanted.as_ref().and_then(|row| self.hash(row, basis)),
+            lost: change.expected.as_ref().and_then(|row| self.hash(row, generated)),
+            gained: change.wanted.as_ref().and_then(|row| self.hash(row, generated)),
         };
-        let mut stored = change_by(Basis::StoredValue);
+        let mut stored = change_by(GeneratedValue::StoredValue);
         if is_generated(self.table, self.index) {
-            let inputs = change_by(Basis::Inputs);
+            let inputs = change_by(GeneratedValue::Inputs);
             // A row that gets only some columns back still has its present generated values.
             if change.guard == Guard::Columns && inputs.lost != inputs.gained {
                 stored.gained = stored.gained.filter(|_| stored.gained != stored.lost);
@@ -92,16 +93,18 @@ impl UniqueIndex<'_> {
     }
 
     /// `None`: a value is NULL or not known.
-    fn hash(&self, row: &Row, basis: Basis) -> Option<u64> {
+    fn hash(&self, row: &Row, generated: GeneratedValue) -> Option<u64> {
         let mut encoded = Vec::new();
         let mut has_value = false;
         for part in &self.index.columns {
             let column = self.table.columns.get(part.offset)?;
             let equality = (self.equality_of)(column, part.prefix);
-            if !column.is_generated() || basis == Basis::StoredValue && column.generated_stored {
+            if !column.is_generated()
+                || generated == GeneratedValue::StoredValue && column.generated_stored
+            {
                 equality.put(&mut encoded, &column.ty, Some(value_at(row, part.offset)?));
                 has_value = true;
-            } else if basis == Basis::StoredValue {
+            } else if generated == GeneratedValue::StoredValue {
                 return None;
             } else if let Some(text) = self.text_in_one_case(column, row) {
                 equality.put(&mut encoded, &column.ty, Some(&text));
@@ -116,7 +119,7 @@ impl UniqueIndex<'_> {
             }
         }
         let mut hasher = DefaultHasher::new();
-        (self.table.id.0, self.index.id, basis, encoded).hash(&mut hasher);
+        (self.table.id.0, self.index.id, generated, encoded).hash(&mut hasher);
         has_value.then(|| hasher.finish())
     }
 

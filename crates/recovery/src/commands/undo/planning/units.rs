@@ -1,12 +1,13 @@
-//! Ties rows into units, and finds the units that must be left.
+//! Groups rows that depend on each other into units, and finds the units that must be skipped.
 //!
-//! The ties wait in temporary files, where sorting brings their ends together. Memory has only a
-//! forest of disjoint sets, with 24 bytes for each row up to the last one that is tied or left.
+//! This is a union-find. An edge joins a row to a dependency, such as a unique value. The edges
+//! wait in temporary files, where sorting brings those of one dependency together. Memory has only
+//! the forest, with 24 bytes for each row up to the last one that is in a unit or skipped.
 
 use binlog_changes::{MemoryLimits, Sorter};
 use binlog_sink::{GuardedChange, Phase};
 
-use super::changed_rows::{ChangedRows, DecidedRow, Facts, Tie};
+use super::changed_rows::{ChangedRows, DecidedRow, Dependency, StreamContext};
 use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
 use super::unique_values::{UniqueValueChange, unique_byte_changes, unique_value_changes};
@@ -15,7 +16,7 @@ use crate::error::Error;
 
 /// Why a unit is left. If there are several reasons, the report has the last of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Hold {
+pub(super) enum SkipReason {
     ValueWantedTwice,
     PartlySelected,
     SettledByOthers,
@@ -23,34 +24,34 @@ pub(super) enum Hold {
     LeftRow,
 }
 
-impl Hold {
+impl SkipReason {
     pub(super) fn reason(self) -> &'static str {
         match self {
-            Hold::PartlySelected => {
+            SkipReason::PartlySelected => {
                 "its change may be a part of an update whose other part is not selected"
             }
-            Hold::SettledByOthers => {
+            SkipReason::SettledByOthers => {
                 "it changes only together with a row that others have inserted or deleted since"
             }
-            Hold::MovedByOthers => {
+            SkipReason::MovedByOthers => {
                 "others have updated what the mistake made of it; only -with-dependents undoes that"
             }
-            Hold::ValueWantedTwice => {
+            SkipReason::ValueWantedTwice => {
                 "it or a row of its unit wants the same unique value as another row"
             }
-            Hold::LeftRow => LEFT_WITH_UNIT,
+            SkipReason::LeftRow => LEFT_WITH_UNIT,
         }
     }
 }
 
-/// What a row has to do with a tie. The ends of a tie are sorted in this order.
+/// How a row takes part in a dependency. The edges of a dependency are sorted in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
-    /// The row has a change with this tie, or frees this unique value by a delete.
+enum EdgeKind {
+    /// The row has a change with this dependency, or frees this unique value by a delete.
     Member,
     FreesByUpdate,
     Needs,
-    /// Like [`End::Needs`], for a generated value, which may turn out to be NULL.
+    /// Like [`EdgeKind::Needs`], for a generated value, which may turn out to be NULL.
     MayNeed,
 }
 
@@ -62,9 +63,9 @@ struct Node {
     freed: IndexSet,
     /// One of those rows is an update.
     waits_for_update: bool,
-    is_tied: bool,
+    is_in_unit: bool,
     /// In a root, this holds for the unit.
-    hold: Option<Hold>,
+    skip_reason: Option<SkipReason>,
 }
 
 #[derive(Debug, Default)]
@@ -77,50 +78,53 @@ impl Units {
     pub(super) fn find(rows: &mut ChangedRows, limits: &MemoryLimits) -> Result<Self, Error> {
         let ignores_collations = rows.facts.tables.ignores_collations();
         let mut units = Units { nodes: Vec::new(), ignores_collations };
-        if !may_have_ties(&rows.facts) {
+        if !may_have_dependencies(&rows.facts) {
             return Ok(units);
         }
         let overwrites = rows.facts.rules.overwrite_conflicts;
-        let mut ends = Ends(Sorter::new(limits));
+        let mut edges = Edges(Sorter::new(limits));
         rows.for_each(|row| {
-            if let Some(hold) = hold_of(&row, overwrites) {
-                units.node(row.number).hold = Some(hold);
+            if let Some(skip_reason) = skip_reason_of(&row, overwrites) {
+                units.node(row.number).skip_reason = Some(skip_reason);
             }
-            ends.add_row(&row)
+            edges.add_row(&row)
         })?;
-        units.join_ends(&mut ends)?;
-        units.hold_rivals(&mut ends)?;
+        units.join_edges(&mut edges)?;
+        units.skip_duplicate_claims(&mut edges)?;
         Ok(units)
     }
 
-    fn join_ends(&mut self, ends: &mut Ends) -> Result<(), Error> {
-        let mut first: Option<TieEnd> = None;
-        ends.0.for_each::<Error>(|key, value| {
-            let next = TieEnd::decode(key, value).ok_or_else(super::schedule::damaged)?;
-            let Some(first) = first.filter(|first| first.tie == next.tie) else {
-                // If nobody frees a value, needing it ties nothing.
-                first = Some(next).filter(|next| next.end < End::Needs);
+    fn join_edges(&mut self, edges: &mut Edges) -> Result<(), Error> {
+        let mut first: Option<Edge> = None;
+        edges.0.for_each::<Error>(|key, value| {
+            let next = Edge::decode(key, value).ok_or_else(super::schedule::damaged)?;
+            let Some(first) = first.filter(|first| first.dependency == next.dependency) else {
+                // If nobody frees a value, needing it joins no rows.
+                first = Some(next).filter(|next| next.kind < EdgeKind::Needs);
                 return Ok(());
             };
             self.join(first.row, next.row);
-            if next.end >= End::Needs {
+            if next.kind >= EdgeKind::Needs {
                 let node = self.node(next.row);
                 node.freed.insert(next.index);
-                node.waits_for_update |= first.end == End::FreesByUpdate;
+                node.waits_for_update |= first.kind == EdgeKind::FreesByUpdate;
             }
             Ok(())
         })
     }
 
     /// Gives each unique value to the first row that wants it, and leaves the units of the others.
-    fn hold_rivals(&mut self, ends: &mut Ends) -> Result<(), Error> {
+    fn skip_duplicate_claims(&mut self, edges: &mut Edges) -> Result<(), Error> {
         let mut given = None;
-        ends.0.for_each::<Error>(|key, value| {
-            let next = TieEnd::decode(key, value).ok_or_else(super::schedule::damaged)?;
+        edges.0.for_each::<Error>(|key, value| {
+            let next = Edge::decode(key, value).ok_or_else(super::schedule::damaged)?;
             let root = self.root(next.row);
-            let is_held = self.nodes.get(root).is_some_and(|root| root.hold.is_some());
-            if next.end == End::Needs && !is_held && given.replace(next.tie) == Some(next.tie) {
-                self.node(root).hold = Some(Hold::ValueWantedTwice);
+            let is_skipped = self.nodes.get(root).is_some_and(|root| root.skip_reason.is_some());
+            if next.kind == EdgeKind::Needs
+                && !is_skipped
+                && given.replace(next.dependency) == Some(next.dependency)
+            {
+                self.node(root).skip_reason = Some(SkipReason::ValueWantedTwice);
             }
             Ok(())
         })
@@ -153,18 +157,22 @@ impl Units {
         }
         let child = self.node(last);
         child.parent = first;
-        child.is_tied = true;
-        let hold = child.hold;
+        child.is_in_unit = true;
+        let skip_reason = child.skip_reason;
         let root = self.node(first);
-        root.is_tied = true;
-        root.hold = root.hold.max(hold);
+        root.is_in_unit = true;
+        root.skip_reason = root.skip_reason.max(skip_reason);
     }
 
     /// Returns where the change of a row belongs, or why its unit is left.
-    pub(super) fn place(&mut self, row: usize, change: &GuardedChange) -> Result<Placement, Hold> {
+    pub(super) fn place(
+        &mut self,
+        row: usize,
+        change: &GuardedChange,
+    ) -> Result<Placement, SkipReason> {
         let root = self.root(row);
-        if let Some(hold) = self.nodes.get(root).and_then(|root| root.hold) {
-            return Err(hold);
+        if let Some(skip_reason) = self.nodes.get(root).and_then(|root| root.skip_reason) {
+            return Err(skip_reason);
         }
         let node = self.nodes.get(row).copied().unwrap_or_default();
         let mut outside_values = IndexSet::default();
@@ -174,7 +182,7 @@ impl Units {
             }
         }
         Ok(Placement {
-            unit: node.is_tied.then_some(root as u64),
+            unit: node.is_in_unit.then_some(root as u64),
             is_reinserted: node.waits_for_update && can_reinsert(change),
             outside_values,
         })
@@ -185,28 +193,29 @@ fn value_changes(change: &GuardedChange, ignores_collations: bool) -> Vec<Unique
     if ignores_collations { unique_byte_changes(change) } else { unique_value_changes(change) }
 }
 
-fn may_have_ties(facts: &Facts) -> bool {
+fn may_have_dependencies(facts: &StreamContext) -> bool {
     let mut indexes = facts.tables.existing().flat_map(|table| &table.table.indexes);
     indexes.any(|index| index.unique && !index.primary)
         || !facts.split_updates.is_empty()
         || !facts.dependents.is_empty()
 }
 
-fn hold_of(row: &DecidedRow<'_>, overwrites: bool) -> Option<Hold> {
-    let is_partly_selected = |tie: &Tie| matches!(tie, Tie::PartlySelected(_));
+fn skip_reason_of(row: &DecidedRow<'_>, overwrites: bool) -> Option<SkipReason> {
+    let is_partly_selected =
+        |dependency: &Dependency| matches!(dependency, Dependency::PartlySelected(_));
     match row.action {
-        Action::Conflict { .. } | Action::Impossible { .. } => Some(Hold::LeftRow),
-        Action::MovedByOthers => Some(Hold::MovedByOthers),
+        Action::Conflict { .. } | Action::Impossible { .. } => Some(SkipReason::LeftRow),
+        Action::MovedByOthers => Some(SkipReason::MovedByOthers),
         _ if overwrites => None,
-        Action::SettledByOthers => Some(Hold::SettledByOthers),
-        _ => row.ties.iter().any(is_partly_selected).then_some(Hold::PartlySelected),
+        Action::SettledByOthers => Some(SkipReason::SettledByOthers),
+        _ => row.dependencies.iter().any(is_partly_selected).then_some(SkipReason::PartlySelected),
     }
 }
 
-/// Identifies a tie: its kind, and two numbers.
-type TieId = [u8; 17];
+/// Identifies a dependency: its kind, and two numbers.
+type DependencyId = [u8; 17];
 
-fn tie_id(kind: u8, first: u64, second: u64) -> TieId {
+fn dependency_id(kind: u8, first: u64, second: u64) -> DependencyId {
     let mut id = [kind; _];
     id[1..9].copy_from_slice(&first.to_be_bytes());
     id[9..].copy_from_slice(&second.to_be_bytes());
@@ -214,58 +223,72 @@ fn tie_id(kind: u8, first: u64, second: u64) -> TieId {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct TieEnd {
-    tie: TieId,
-    end: End,
+struct Edge {
+    dependency: DependencyId,
+    kind: EdgeKind,
     row: usize,
     /// For a unique value, the position of its index in the table.
     index: usize,
 }
 
-impl TieEnd {
+impl Edge {
     fn decode(key: &[u8], value: &[u8]) -> Option<Self> {
-        let (end, tie) = key.split_last()?;
+        let (kind, dependency) = key.split_last()?;
         let (row, index) = value.split_first_chunk()?;
-        Some(TieEnd {
-            tie: tie.try_into().ok()?,
-            end: *[End::Member, End::FreesByUpdate, End::Needs, End::MayNeed]
-                .get(usize::from(*end))?,
+        Some(Edge {
+            dependency: dependency.try_into().ok()?,
+            kind: *[EdgeKind::Member, EdgeKind::FreesByUpdate, EdgeKind::Needs, EdgeKind::MayNeed]
+                .get(usize::from(*kind))?,
             row: usize::from_be_bytes(*row),
             index: usize::from_be_bytes(index.try_into().ok()?),
         })
     }
 }
 
-struct Ends(Sorter);
+struct Edges(Sorter);
 
-impl Ends {
+impl Edges {
     fn add_row(&mut self, decided: &DecidedRow<'_>) -> Result<(), Error> {
         let row = decided.number;
-        for tie in decided.ties {
-            let tie = match *tie {
-                Tie::Update(link) | Tie::PartlySelected(link) => tie_id(b'u', link, 0),
-                Tie::Dependent(id) => tie_id(b'd', id.commit_ts.raw(), id.start_ts.raw()),
+        for dependency in decided.dependencies {
+            let dependency = match *dependency {
+                Dependency::Update(link) | Dependency::PartlySelected(link) => {
+                    dependency_id(b'u', link, 0)
+                }
+                Dependency::Dependent(id) => {
+                    dependency_id(b'd', id.commit_ts.raw(), id.start_ts.raw())
+                }
             };
-            self.add(TieEnd { tie, end: End::Member, row, index: 0 })?;
+            self.add(Edge { dependency, kind: EdgeKind::Member, row, index: 0 })?;
         }
         let Some(change) = decided.action.change() else { return Ok(()) };
-        let frees = if change.phase() == Phase::Update { End::FreesByUpdate } else { End::Member };
+        let frees = if change.phase() == Phase::Update {
+            EdgeKind::FreesByUpdate
+        } else {
+            EdgeKind::Member
+        };
         for value in value_changes(change, decided.tables.ignores_collations()) {
             let table = &change.table.table;
             let mut columns = table.indexes[value.index].columns.iter();
             let is_generated = columns.any(|column| table.columns[column.offset].is_generated());
-            let needs = if is_generated { End::MayNeed } else { End::Needs };
+            let needs = if is_generated { EdgeKind::MayNeed } else { EdgeKind::Needs };
+            // Two copies of a keyless row would collide with each other, so each claims the value.
             let second_copy = value.gained.filter(|_| change.copies > 1);
-            for (hash, end) in [(value.lost, frees), (value.gained, needs), (second_copy, needs)] {
+            for (hash, kind) in [(value.lost, frees), (value.gained, needs), (second_copy, needs)] {
                 let Some(hash) = hash else { continue };
-                self.add(TieEnd { tie: tie_id(b'v', hash, 0), end, row, index: value.index })?;
+                self.add(Edge {
+                    dependency: dependency_id(b'v', hash, 0),
+                    kind,
+                    row,
+                    index: value.index,
+                })?;
             }
         }
         Ok(())
     }
 
-    fn add(&mut self, TieEnd { tie, end, row, index }: TieEnd) -> Result<(), Error> {
-        let key = [&tie[..], &[end as u8]].concat();
+    fn add(&mut self, Edge { dependency, kind, row, index }: Edge) -> Result<(), Error> {
+        let key = [&dependency[..], &[kind as u8]].concat();
         let value = [row.to_be_bytes(), index.to_be_bytes()];
         Ok(self.0.add(&key, value.as_flattened())?)
     }

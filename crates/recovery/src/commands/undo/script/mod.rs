@@ -15,7 +15,7 @@ use binlog_database::literal::text as text_literal;
 use binlog_sink::{BEGIN_SQL, SESSION_SQL};
 use binlog_types::utc;
 
-use super::planning::parts::{Content, Cut, Part, for_each_part};
+use super::planning::parts::{Content, Part, SplitOptions, for_each_part};
 use super::planning::plan::UndoPlan;
 use super::planning::schedule::{Origin, Stage};
 use crate::error::Error;
@@ -32,7 +32,7 @@ const EXPLANATION: [&str; 2] = [
 /// Up to this many rows, each has a statement of its own, which is easier to read and to edit.
 const MAX_SINGLE_ROWS: u64 = 20;
 
-const CUT: Cut = Cut { server: None, done: 0, max_rows: u64::MAX };
+const CUT: SplitOptions = SplitOptions { server: None, done: 0, max_rows: u64::MAX };
 
 /// Writes the script to `out`. `path` is only used in errors.
 ///

@@ -20,7 +20,7 @@ use binlog_sink::{
 use binlog_types::TableId;
 
 use crate::commands::undo::planning::parts::{Content, Part};
-use crate::commands::undo::planning::schedule::{Label, Share};
+use crate::commands::undo::planning::schedule::{Label, StepKind};
 use crate::commands::undo::report::Conflict;
 use crate::output::masks::Masks;
 
@@ -100,7 +100,7 @@ impl<'a> Statements<'a> {
     /// Counts and names the rows whose units cannot be undone.
     fn count_left_units(&mut self, part: &Part, group: &GuardedGroup) -> io::Result<()> {
         // A row that is removed counts when it returns.
-        let counted = part.choose(group, |label| label.share != Share::Removal);
+        let counted = part.choose(group, |label| label.share != StepKind::Removal);
         for indexes in counted.chunks(ROWS_PER_CHECK) {
             let rows = group.subset(indexes);
             writeln!(self.out, "SET @undo_units = {};", unit_bits(part, &rows))?;
@@ -398,7 +398,7 @@ pub(super) fn hash_list_length(group: &GuardedGroup, prints: &Fingerprints) -> u
 
 /// Names the row's table and key, in at most [`MAX_ROW_NAME`] characters.
 fn short_name(change: &GuardedChange, masks: &Masks) -> String {
-    let mut name = Conflict::of_change(change, "", masks).row;
+    let mut name = Conflict::from_change(change, "", masks).row;
     if let Some((end, _)) = name.char_indices().nth(MAX_ROW_NAME - 1) {
         name.truncate(end);
         name.push('…');

@@ -10,7 +10,7 @@ use binlog_sink::{GuardedGroup, Phase, RowState};
 
 use super::statements::{ROWS_PER_CHECK, hash_list, hash_list_length, unit_variable, zone_bits};
 use crate::commands::undo::planning::parts::Part;
-use crate::commands::undo::planning::schedule::{Label, Share};
+use crate::commands::undo::planning::schedule::{Label, StepKind};
 
 pub(super) fn write_unit_checks(out: &mut dyn Write, part: &Part) -> io::Result<()> {
     if !part.continues_unit() {
@@ -71,7 +71,7 @@ fn check_zones(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Re
 
 fn check_keyed_rows(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Result<()> {
     // A row that returns is checked for its removal.
-    let indexes = part.choose(group, |label| label.share != Share::Return);
+    let indexes = part.choose(group, |label| label.share != StepKind::Return);
     let query = group.state_query(RowState::Expected).filter(|_| !indexes.is_empty());
     let Some(query) = query else { return Ok(()) };
     writeln!(out, "SET @undo_bits = ({query} FOR UPDATE);")?;

@@ -1,5 +1,5 @@
-//! Records the fates of the rows in the side table, so that each old value has the key that its row
-//! has now. The side table holds this state, so memory does not grow with the rows.
+//! Records the key events of the rows in the side table, so that each old value has the key that
+//! its row has now. The side table holds this state, so memory does not grow with the rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use binlog_catalog::{ChangeKind, Chunk, Event, Transaction};
 use binlog_database::names::backtick;
 use binlog_types::{StartTs, TableId};
 
-use super::fates::{self, Fate, ImageColumns, Key, Move, Statements};
+use super::key_events::{self, ImageColumns, Key, KeyEvent, Move, Statements};
 use crate::commands::undo_ddl::batches::is_refusal;
 use crate::commands::undo_ddl::binlogs::{Binlogs, range_of};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
 const KEYS_PER_STATEMENT: usize = 500;
-const FATES_PER_COMMIT: usize = 5000;
+const EVENTS_PER_COMMIT: usize = 5000;
 
 /// Whether [`follow`] may commit the open transaction, and begin the next one.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(super) enum Commits {
     Forbidden,
 }
 
-/// Follows the rows as far as the lineage has followed the table. Needs an open transaction.
+/// Replays row changes into the side table, up to `lineage.position`. Needs an open transaction.
 pub(super) async fn follow(
     run: &mut Run<'_>,
     table: &mut TableUndo,
@@ -40,14 +40,16 @@ pub(super) async fn follow(
     }
     let range = range_of(&run.settings.range, &table.lineage.names, position, Some(through))?;
     let mut binlogs = Box::pin(Binlogs::open(&range)).await?;
-    let mut reader = FateReader::open(table, &mut binlogs).await?;
-    let mut writer = FateWriter::new(table);
+    let mut reader = KeyEventReader::open(table, &mut binlogs).await?;
+    let mut writer = KeyEventWriter::new(table);
     let mut uncommitted = 0;
     while let Some(batch) = binlogs.next().await? {
         for event in &batch.events {
             let Event::Transaction(txn) = event else { continue };
+            // The journal saves only a commit_ts, so a commit must not split the chunks or the
+            // transactions that share one.
             let may_commit = commits == Commits::Allowed && txn.commit_ts > position;
-            if may_commit && uncommitted >= FATES_PER_COMMIT {
+            if may_commit && uncommitted >= EVENTS_PER_COMMIT {
                 writer.flush(&mut run.server).await?;
                 table.entry.followed = position;
                 table.entry.commit(&mut run.server).await?;
@@ -55,13 +57,13 @@ pub(super) async fn follow(
                 uncommitted = 0;
             }
             position = txn.commit_ts;
-            let fates = reader.read(txn).ok_or_else(|| DdlUndoError::InexactCopy {
+            let key_events = reader.read(txn).ok_or_else(|| DdlUndoError::InexactCopy {
                 table: table.name(),
                 why: format!("the binlog at {position} lacks a value of the key"),
             })?;
-            uncommitted += fates.len();
-            for fate in fates {
-                writer.add(&mut run.server, fate, reader.author).await?;
+            uncommitted += key_events.len();
+            for key_event in key_events {
+                writer.add(&mut run.server, key_event, reader.author).await?;
             }
         }
     }
@@ -87,7 +89,7 @@ enum Author {
 }
 
 impl Author {
-    fn of(first_chunk: &Transaction) -> Self {
+    fn from_marks(first_chunk: &Transaction) -> Self {
         match UndoMark::of(first_chunk).next() {
             Some(mark) if mark.id.starts_with(DDL_UNDO_PREFIX) => Author::DdlUndo,
             Some(_) => Author::Undo,
@@ -96,7 +98,7 @@ impl Author {
     }
 }
 
-struct FateReader {
+struct KeyEventReader {
     table_ids: BTreeSet<TableId>,
     columns: ImageColumns,
     statements: Statements,
@@ -108,7 +110,7 @@ struct FateReader {
     author: Author,
 }
 
-impl FateReader {
+impl KeyEventReader {
     async fn open(table: &TableUndo, binlogs: &mut Binlogs) -> Result<Self, Error> {
         let lineage = &table.lineage;
         let mut returned = lineage.columns.clone();
@@ -117,7 +119,7 @@ impl FateReader {
         let is_captured = binlogs.checked.feed.is_captured();
         let old = &table.before.table;
         let compares_contents = is_captured || old.pk_is_handle || old.is_common_handle;
-        let mut reader = FateReader {
+        let mut reader = KeyEventReader {
             table_ids: lineage.ids.clone(),
             columns: ImageColumns { key, returned, compares_contents },
             statements: Statements::default(),
@@ -157,9 +159,9 @@ impl FateReader {
         Ok(())
     }
 
-    fn read(&mut self, txn: &Transaction) -> Option<Vec<Fate>> {
+    fn read(&mut self, txn: &Transaction) -> Option<Vec<KeyEvent>> {
         if self.start_ts.replace(txn.start_ts) != Some(txn.start_ts) {
-            self.author = Author::of(txn);
+            self.author = Author::from_marks(txn);
         }
         let mut changes = Vec::new();
         for change in &txn.changes {
@@ -173,15 +175,15 @@ impl FateReader {
         Some(if !self.is_captured {
             self.statements.add(changes, txn.chunk.through.is_none())
         } else if self.unpaired.contains(&txn.start_ts) {
-            fates::of_unpaired_changes(changes)
+            key_events::from_unpaired_changes(changes)
         } else {
-            fates::of_net_changes(changes)
+            key_events::from_net_changes(changes)
         })
     }
 }
 
-/// Collects the fates between two moves, and writes them with few statements.
-struct FateWriter {
+/// Collects the key events between two moves, and writes them with few statements.
+struct KeyEventWriter {
     side: SideTable,
     /// The quoted columns of the key.
     key_columns: Vec<String>,
@@ -190,43 +192,48 @@ struct FateWriter {
     /// The keys that another row has, or may have.
     taken: BTreeSet<Key>,
     /// The keys whose rows an undo has brought back.
-    revived: BTreeSet<Key>,
+    restored: BTreeSet<Key>,
     moved_rows: usize,
     written: BTreeMap<i64, Vec<Key>>,
     count: usize,
 }
 
-impl FateWriter {
+impl KeyEventWriter {
     fn new(table: &TableUndo) -> Self {
         let key = table.lineage.key_columns();
-        FateWriter {
+        KeyEventWriter {
             side: table.entry.side.clone(),
             key_columns: key.iter().map(|column| backtick(&column.old.name)).collect(),
             deleted: Vec::new(),
             taken: BTreeSet::new(),
-            revived: BTreeSet::new(),
+            restored: BTreeSet::new(),
             moved_rows: 0,
             written: BTreeMap::new(),
             count: 0,
         }
     }
 
-    async fn add(&mut self, server: &mut Server, fate: Fate, author: Author) -> Result<(), Error> {
-        if let Fate::Deleted(key)
-        | Fate::Inserted(key)
-        | Fate::Ambiguous(key)
-        | Fate::Written(key, _) = &fate
-            && self.revived.contains(key)
+    async fn add(
+        &mut self,
+        server: &mut Server,
+        key_event: KeyEvent,
+        author: Author,
+    ) -> Result<(), Error> {
+        if let KeyEvent::Deleted(key)
+        | KeyEvent::Inserted(key)
+        | KeyEvent::Ambiguous(key)
+        | KeyEvent::Written(key, _) = &key_event
+            && self.restored.contains(key)
         {
             self.flush(server).await?;
         }
-        match fate {
-            Fate::Deleted(key) if self.taken.contains(&key) => {}
-            Fate::Deleted(key) => self.deleted.push(key),
-            Fate::Inserted(key) if author != Author::Application => self.revived.extend([key]),
-            Fate::Inserted(key) | Fate::Ambiguous(key) => self.taken.extend([key]),
-            Fate::Written(key, column) => self.written.entry(column).or_default().push(key),
-            Fate::Moved(moves) => {
+        match key_event {
+            KeyEvent::Deleted(key) if self.taken.contains(&key) => {}
+            KeyEvent::Deleted(key) => self.deleted.push(key),
+            KeyEvent::Inserted(key) if author != Author::Application => self.restored.extend([key]),
+            KeyEvent::Inserted(key) | KeyEvent::Ambiguous(key) => self.taken.extend([key]),
+            KeyEvent::Written(key, column) => self.written.entry(column).or_default().push(key),
+            KeyEvent::Moved(moves) => {
                 self.flush(server).await?;
                 self.move_rows(server, &moves).await?;
             }
@@ -252,9 +259,9 @@ impl FateWriter {
         self.update(server, &RowState::Deleted.sql(), &deleted, MAY_RETURN).await?;
         let taken = Vec::from_iter(std::mem::take(&mut self.taken));
         self.take_keys(server, &taken).await?;
-        let revived = Vec::from_iter(std::mem::take(&mut self.revived));
-        self.update(server, &RowState::Waiting.sql(), &revived, &RowState::Deleted.sql()).await?;
-        self.update(server, &RowState::Ambiguous.sql(), &revived, &RowState::Reused.sql()).await
+        let restored = Vec::from_iter(std::mem::take(&mut self.restored));
+        self.update(server, &RowState::Waiting.sql(), &restored, &RowState::Deleted.sql()).await?;
+        self.update(server, &RowState::Ambiguous.sql(), &restored, &RowState::Reused.sql()).await
     }
 
     async fn update(

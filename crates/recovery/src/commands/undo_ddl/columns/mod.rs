@@ -1,10 +1,10 @@
 //! Takes back DROP COLUMN: adds the columns, then their values, and then their indexes.
 //!
-//! `fates` reads from the later binlogs what became of each row, `follow` records that in the side
-//! table, and `values` writes the old values into the rows that are still the same.
+//! `key_events` reads from the later binlogs what became of each row, `follow` records that in the
+//! side table, and `values` writes the old values into the rows that are still the same.
 
-mod fates;
 mod follow;
+mod key_events;
 mod values;
 
 use binlog_catalog::sql::{backtick, tokens};
@@ -27,8 +27,8 @@ pub(super) async fn obstacle(
             return Ok(Some(format!("a later DDL has dropped the column {} again", old.name)));
         };
         let has_returned = lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());
-        let has_namesake = !has_returned && lineage.table.table.column(name).is_some();
-        let is_ours = table.entry.stage == Stage::Returning && !has_namesake;
+        let is_name_taken = !has_returned && lineage.table.table.column(name).is_some();
+        let is_ours = table.entry.stage == Stage::Returning && !is_name_taken;
         if live.column(name).is_some() && !is_ours {
             return Ok(Some(format!(
                 "the name of the column {name} is taken again. Rename that column, and run this \

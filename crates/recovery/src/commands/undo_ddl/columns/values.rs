@@ -34,7 +34,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
         table.entry.begin(&mut run.server).await?;
         Box::pin(follow(run, table, Commits::Allowed)).await?;
         table.entry.commit(&mut run.server).await?;
-        let mut round = Box::pin(Round::open(run, table, locking_rounds > 0)).await?;
+        let mut round = Box::pin(BackfillPass::open(run, table, locking_rounds > 0)).await?;
         for_each_batch(run, table, MAY_RETURN, &mut round).await?;
         let changed = round.changed_rows;
         if changed == 0 {
@@ -76,7 +76,7 @@ struct ReturnedColumn {
 }
 
 /// One pass over the side table.
-struct Round {
+struct BackfillPass {
     key: Vec<ColumnPair>,
     columns: Vec<ReturnedColumn>,
     /// The assignments that keep ON UPDATE columns as they are, by the columns' names.
@@ -89,7 +89,7 @@ struct Round {
     changed_rows: u64,
 }
 
-impl Round {
+impl BackfillPass {
     async fn open(run: &mut Run<'_>, table: &TableUndo, locks_first: bool) -> Result<Self, Error> {
         let live = run.server.describe(&table.lineage.table).await?;
         let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
@@ -115,7 +115,7 @@ impl Round {
         }
         let key = table.lineage.key_columns().into_iter().map(|column| pair_of(&column.old));
         let keep = |c: &Column| (c.name.clone(), format!("l.{0} = l.{0}", backtick(&c.name)));
-        Ok(Round {
+        Ok(BackfillPass {
             key: key.collect::<Result<_, _>>()?,
             columns,
             kept_times: live.columns.iter().filter(|c| c.updates_itself()).map(keep).collect(),
@@ -186,7 +186,7 @@ impl Round {
     }
 }
 
-impl BatchWork for Round {
+impl BatchWork for BackfillPass {
     async fn apply(
         &mut self,
         run: &mut Run<'_>,

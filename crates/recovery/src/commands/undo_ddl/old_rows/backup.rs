@@ -61,8 +61,9 @@ impl BackupSource {
             return Err(unusable(format!("it is from {time}, after the DDL. Use an older one")));
         }
         let writes = Box::pin(SinceBackup::read(run, tables, metadata.tso)).await?;
-        let pasts: Vec<Past> = tables.iter().map(|table| Past::of(table, &writes.ddls)).collect();
-        let mut source = Self::new(run, &pasts, &writes, backup)?;
+        let histories: Vec<NameHistory> =
+            tables.iter().map(|table| NameHistory::trace_back(table, &writes.ddls)).collect();
+        let mut source = Self::new(run, &histories, &writes, backup)?;
         source.restore.range.bounds.cluster = metadata.cluster;
         // Without a key, the check for live data takes a second copy of a row for a foreign change.
         source.restore.overwrite_live = tables
@@ -73,17 +74,17 @@ impl BackupSource {
         let read = tokio::task::spawn_blocking(move || SelectedBackup::read(&dir, &filter, &zone));
         let selected =
             read.await.map_err(|_| Error::ReaderPanicked { position: metadata.tso })??;
-        pasts.iter().try_for_each(|past| past.check(&selected))?;
+        histories.iter().try_for_each(|history| history.check(&selected))?;
         Ok(source)
     }
 
     fn new(
         run: &Run<'_>,
-        pasts: &[Past],
+        histories: &[NameHistory],
         writes: &SinceBackup,
         backup: &BackupToLoad,
     ) -> Result<Self, Error> {
-        let all_names = || pasts.iter().flat_map(|past| &past.names);
+        let all_names = || histories.iter().flat_map(|history| &history.names);
         let names: BTreeSet<QualifiedName> = all_names().cloned().collect();
         let moment = writes.range.through;
         let mut range = range_of(&run.settings.range, &names, writes.range.after, Some(moment))?;
@@ -231,33 +232,34 @@ impl SinceBackup {
 }
 
 /// A table between the backup and the DDL.
-struct Past {
+struct NameHistory {
     /// Its names, from the last to the first.
     names: Vec<QualifiedName>,
     /// Whether the backup must have it.
     is_required: bool,
 }
 
-impl Past {
-    fn of(table: &TableUndo, ddls: &[Ddl]) -> Self {
+impl NameHistory {
+    fn trace_back(table: &TableUndo, ddls: &[Ddl]) -> Self {
         let mut id = table.before.table.id;
         let is_required = table.before.table.kind == TableKind::Table;
-        let mut past = Past { names: vec![QualifiedName::of(&table.before)], is_required };
+        let mut history =
+            NameHistory { names: vec![QualifiedName::of(&table.before)], is_required };
         for change in ddls.iter().rev().flat_map(|ddl| &ddl.changes) {
             match change {
-                SchemaChange::CreateTable(new) if new.table.id == id => past.is_required = false,
+                SchemaChange::CreateTable(new) if new.table.id == id => history.is_required = false,
                 SchemaChange::RenameTable { before, after }
                 | SchemaChange::TruncateTable { before, after }
                 | SchemaChange::AlterTable { before, after }
                     if after.table.id == id =>
                 {
                     id = before.table.id;
-                    past.names.push(QualifiedName::of(before));
+                    history.names.push(QualifiedName::of(before));
                 }
                 _ => {}
             }
         }
-        past
+        history
     }
 
     fn check(&self, backup: &SelectedBackup) -> Result<(), Error> {

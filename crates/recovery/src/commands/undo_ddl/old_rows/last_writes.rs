@@ -135,7 +135,7 @@ impl LastWrites {
             Ok(Ok(checked)) => {
                 self.range = range;
                 self.is_from_tikv = true;
-                self.scan(Binlogs::of(checked, &settings.tables).await?, &[table]).await?;
+                self.scan(Binlogs::from_range(checked, &settings.tables).await?, &[table]).await?;
                 return Ok(true);
             }
             Ok(Err(error)) => format!("{:#}", anyhow::Error::from(error)),

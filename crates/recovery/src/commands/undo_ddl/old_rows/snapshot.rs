@@ -41,6 +41,7 @@ pub(super) async fn find(
     let Some(latest) = read_before_drops(reader, before_commit, &filter).await? else {
         return Ok(None);
     };
+    // Go back in growing steps until the table is intact, and then bisect.
     let mut first_damaged = latest.raw() + 1;
     let mut earlier = latest.raw();
     let mut millis = 1;

@@ -31,7 +31,7 @@ pub(super) async fn obstacle(
     }
     let lineage = &table.lineage;
     let exists = run.server.has_table(&lineage.table.schema, &lineage.table.table.name).await?;
-    let is_ours = table.entry.stage == Stage::Returning && !lineage.has_namesake;
+    let is_ours = table.entry.stage == Stage::Returning && !lineage.is_name_taken;
     let why = match &table.damage {
         Damage::Dropped if lineage.is_recovered => {
             "RECOVER or FLASHBACK has brought it back meanwhile, so you can drop the side table"

@@ -17,7 +17,7 @@ const BY_RANGE: u64 = 1;
 
 /// Missing partitions that one ALTER adds. All names in this file are in lower case.
 #[derive(Debug, PartialEq)]
-struct Hole {
+struct MissingPartitions {
     names: Vec<String>,
     /// The partition into which their range has fallen.
     successor: Option<String>,
@@ -56,12 +56,12 @@ pub(super) async fn obstacle(
     if let Some(name) = lost.iter().find(|name| live.contains(name) && !is_ours(name)) {
         return Ok(Some(format!("the name of the partition {name} is taken again")));
     }
-    let is_taken = holes(table, &live).is_none();
+    let is_taken = gaps(table, &live).is_none();
     Ok(is_taken.then(|| format!("the range of the partitions {} is taken again", lost.join(", "))))
 }
 
 /// Returns `None` if a newer partition has values of a missing one.
-fn holes(table: &TableUndo, live: &[String]) -> Option<Vec<Hole>> {
+fn gaps(table: &TableUndo, live: &[String]) -> Option<Vec<MissingPartitions>> {
     let mut missing = lowercase(table.damage.partitions());
     missing.retain(|name| !live.contains(name));
     let before = &table.before.table;
@@ -73,7 +73,7 @@ fn holes(table: &TableUndo, live: &[String]) -> Option<Vec<Hole>> {
     }
     let taken = listed_values(&table.lineage.table.table, live);
     let is_free = listed_values(before, &missing).iter().all(|value| !taken.contains(value));
-    is_free.then(|| vec![Hole { names: missing, successor: None }])
+    is_free.then(|| vec![MissingPartitions { names: missing, successor: None }])
 }
 
 fn listed_values(table: &Table, names: &[String]) -> Vec<Json> {
@@ -84,8 +84,12 @@ fn listed_values(table: &Table, names: &[String]) -> Vec<Json> {
 }
 
 /// A range is free if its old neighbours are still next to each other.
-fn holes_in_ranges(old: &[String], missing: &[String], live: &[String]) -> Option<Vec<Hole>> {
-    let mut holes = Vec::new();
+fn holes_in_ranges(
+    old: &[String],
+    missing: &[String],
+    live: &[String],
+) -> Option<Vec<MissingPartitions>> {
+    let mut gaps = Vec::new();
     let mut names = Vec::new();
     let mut next_position = 0;
     for name in old {
@@ -97,7 +101,7 @@ fn holes_in_ranges(old: &[String], missing: &[String], live: &[String]) -> Optio
                     return None;
                 }
                 let successor = Some(name.clone());
-                holes.push(Hole { names: std::mem::take(&mut names), successor });
+                gaps.push(MissingPartitions { names: std::mem::take(&mut names), successor });
             }
             next_position = position + 1;
         }
@@ -106,19 +110,19 @@ fn holes_in_ranges(old: &[String], missing: &[String], live: &[String]) -> Optio
         if next_position != live.len() {
             return None;
         }
-        holes.push(Hole { names, successor: None });
+        gaps.push(MissingPartitions { names, successor: None });
     }
-    Some(holes)
+    Some(gaps)
 }
 
 pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let live = live_names(run, table).await?;
     let live_definition = run.server.show_create(&table.lineage.table).await?;
-    for hole in holes(table, &live).unwrap_or_default() {
-        let clause = clause_for(&hole, &table.entry.definition, &live_definition)?;
+    for gap in gaps(table, &live).unwrap_or_default() {
+        let clause = clause_for(&gap, &table.entry.definition, &live_definition)?;
         let Some(refusal) = run.alter(table, &clause).await? else { continue };
-        let names = hole.names.join(", ");
-        match hole.successor {
+        let names = gap.names.join(", ");
+        match gap.successor {
             Some(successor) => table.problems.push(format!(
                 "the partitions {names} are missing, so their rows go into {successor}: {refusal}"
             )),
@@ -128,11 +132,11 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     Ok(())
 }
 
-fn clause_for(hole: &Hole, old: &str, live: &str) -> Result<String, Error> {
+fn clause_for(gap: &MissingPartitions, old: &str, live: &str) -> Result<String, Error> {
     let old = Definition::parse(old)?;
-    let parts: Result<Vec<&str>, Error> = hole.names.iter().map(|p| old.partition(p)).collect();
+    let parts: Result<Vec<&str>, Error> = gap.names.iter().map(|p| old.partition(p)).collect();
     let parts = parts?.join(", ");
-    let Some(successor) = &hole.successor else { return Ok(format!("ADD PARTITION ({parts})")) };
+    let Some(successor) = &gap.successor else { return Ok(format!("ADD PARTITION ({parts})")) };
     let live = Definition::parse(live)?;
     let kept = live.partition(successor)?;
     Ok(format!("REORGANIZE PARTITION {} INTO ({parts}, {kept})", backtick(successor)))
@@ -145,11 +149,12 @@ mod tests {
     #[test]
     fn a_range_is_free_between_its_old_neighbours() {
         let names = |text: &str| text.chars().map(String::from).collect::<Vec<_>>();
-        let holes = |missing, live| holes_in_ranges(&names("abcd"), &names(missing), &names(live));
-        let hole = |lost, next| Hole { names: names(lost), successor: names(next).pop() };
-        assert_eq!(holes("abd", "c"), Some(vec![hole("ab", "c"), hole("d", "")]));
-        assert_eq!(holes("a", "cdx"), Some(vec![hole("a", "c")]));
-        assert_eq!(holes("d", "abcx"), None);
-        assert_eq!(holes("b", "axcd"), None);
+        let gaps = |missing, live| holes_in_ranges(&names("abcd"), &names(missing), &names(live));
+        let gap =
+            |lost, next| MissingPartitions { names: names(lost), successor: names(next).pop() };
+        assert_eq!(gaps("abd", "c"), Some(vec![gap("ab", "c"), gap("d", "")]));
+        assert_eq!(gaps("a", "cdx"), Some(vec![gap("a", "c")]));
+        assert_eq!(gaps("d", "abcx"), None);
+        assert_eq!(gaps("b", "axcd"), None);
     }
 }

@@ -29,7 +29,7 @@ type Product = [i64; 4];
 struct Shop {
     table: TableRef,
     events: Vec<Event>,
-    planner: Planner,
+    planner: PlanVersion,
 }
 
 impl Shop {
@@ -44,7 +44,7 @@ impl Shop {
         Shop {
             table: TableRef { schema: "shop".into(), table: Arc::new(table) },
             events: Vec::new(),
-            planner: Planner::Units,
+            planner: PlanVersion::Units,
         }
     }
 
@@ -130,7 +130,7 @@ impl Shop {
         };
         let settings = UndoSettings { batch_rows, skip_conflicts, ..settings(server) };
         let undo = open(&settings).await.map_err(|error| error.to_string())?;
-        let plan = self.plan(BY_COLUMN, undo.past().earlier_runs, usize::MAX);
+        let plan = self.plan(BY_COLUMN, undo.earlier_run().earlier_runs, usize::MAX);
         let report = undo
             .run(plan, &settings, &Context::default())
             .await
@@ -260,8 +260,8 @@ fn the_report_names_what_depends_on_the_mistake() {
 #[test]
 fn the_digests_are_frozen() {
     let digests = [
-        (Planner::Rows, "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295"),
-        (Planner::Units, "3:a598943e682d81f3d813469e139cf243cca96c10237de2c22cfc91547dc4b0"),
+        (PlanVersion::Rows, "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295"),
+        (PlanVersion::Units, "3:a598943e682d81f3d813469e139cf243cca96c10237de2c22cfc91547dc4b0"),
     ];
     for (planner, digest) in digests {
         for max_bytes in [usize::MAX, 1000] {

@@ -274,7 +274,7 @@ async fn a_generated_column_is_computed_in_the_zone_that_wrote_it() {
 }
 
 /// One user is new, one is gone, and three have passed their emails on.
-fn small_mistake(planner: Planner) -> UndoPlan {
+fn small_mistake(planner: PlanVersion) -> UndoPlan {
     let users = table(1, "users", true);
     let update =
         |id, before, after| ChangeKind::Update { before: row(id, before), after: row(id, after) };
@@ -308,12 +308,12 @@ async fn an_undo_without_units_resumes_in_its_own_order() {
     let settings = UndoSettings { batch_rows: Some(1), ..settings(&server) };
     // The exchange is one transaction, and counts once for each row.
     for done in [1, 4] {
-        let result = run_until(&settings, small_mistake(Planner::Rows), &server, done).await;
+        let result = run_until(&settings, small_mistake(PlanVersion::Rows), &server, done).await;
         assert_eq!(stopped(&result).0, done);
         assert_eq!(count(&server, "shop.users"), 3);
     }
-    assert_eq!(open(&settings).await.unwrap().past().planner, Planner::Rows);
-    run(&settings, small_mistake(Planner::Rows)).await.unwrap();
+    assert_eq!(open(&settings).await.unwrap().earlier_run().planner, PlanVersion::Rows);
+    run(&settings, small_mistake(PlanVersion::Rows)).await.unwrap();
     assert_eq!(server.sql("SELECT * FROM shop.users ORDER BY id").unwrap(), SMALL_BEFORE);
 }
 
@@ -325,7 +325,7 @@ async fn a_frozen_undo_resumes_inside_its_unit() {
     let fixture = fixtures::testdata_dir().join("formats/undo-rows-1.sql");
     server.sql(&std::fs::read_to_string(fixture).unwrap()).unwrap();
     assert_eq!(count(&server, "shop.users"), 1);
-    let report = run(&settings, small_mistake(Planner::Units)).await.unwrap();
+    let report = run(&settings, small_mistake(PlanVersion::Units)).await.unwrap();
     assert_eq!(report.outcome(), "5 rows came back, 0 are left");
     assert_eq!(server.sql("SELECT * FROM shop.users ORDER BY id").unwrap(), SMALL_BEFORE);
     assert_eq!(count(&server, SIDE), 0);

@@ -13,7 +13,7 @@ use crate::commands::undo::planning::fit::fit_columns;
 
 /// Through which DDLs rows are followed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Reach {
+pub(super) enum DdlSupport {
     /// While the columns that identify them keep their ids and types, and no partition is lost.
     /// The digests of interrupted undos depend on this.
     #[default]
@@ -26,7 +26,7 @@ pub(super) enum Reach {
 
 #[derive(Debug)]
 pub(super) struct FollowedTable {
-    reach: Reach,
+    reach: DdlSupport,
     /// The table's version at the first selected change.
     first_version: TableVersion,
     /// The generation of its keys at that time.
@@ -39,10 +39,10 @@ pub(super) struct FollowedTable {
 }
 
 impl FollowedTable {
-    pub(super) fn new(table: &TableRef, reach: Reach, keys: &mut RowKeys) -> Self {
+    pub(super) fn new(table: &TableRef, reach: DdlSupport, keys: &mut RowKeys) -> Self {
         let conversions = match reach {
-            Reach::SameKeys => Conversions::for_undo(&table.table),
-            Reach::SameColumns | Reach::AlteredKeyless => Conversions::new(&table.table),
+            DdlSupport::SameKeys => Conversions::for_undo(&table.table),
+            DdlSupport::SameColumns | DdlSupport::AlteredKeyless => Conversions::new(&table.table),
         };
         FollowedTable {
             reach,
@@ -73,9 +73,9 @@ impl FollowedTable {
         let first = &self.first_version;
         let present = TableVersion::new(table);
         let is_followed = match self.reach {
-            Reach::SameKeys => keys.identity(&table.table).generation == self.first_generation,
-            Reach::AlteredKeyless if first.key.is_none() && present.key.is_none() => true,
-            Reach::AlteredKeyless | Reach::SameColumns => first.same_identity(&present),
+            DdlSupport::SameKeys => keys.identity(&table.table).generation == self.first_generation,
+            DdlSupport::AlteredKeyless if first.key.is_none() && present.key.is_none() => true,
+            DdlSupport::AlteredKeyless | DdlSupport::SameColumns => first.same_identity(&present),
         };
         if !is_followed && self.loss_reason.is_none() {
             self.loss_reason = Some(self.describe_new_identity(&present));
@@ -88,19 +88,19 @@ impl FollowedTable {
         let to = present.key_text();
         let reason = if self.first_version.key.is_none() && present.key.is_none() {
             format!("{name} has no key, and its columns changed, so its rows cannot be found again")
-        } else if from == to && self.reach == Reach::SameKeys {
+        } else if from == to && self.reach == DdlSupport::SameKeys {
             format!("{name}: an ALTER changed the values of its key {to}, or how they compare")
         } else {
             format!("{name}: its key changed from {from} to {to}")
         };
         match self.reach {
-            Reach::AlteredKeyless => reason,
+            DdlSupport::AlteredKeyless => reason,
             _ => format!("{reason}; only changes after that can be undone"),
         }
     }
 
     pub(super) fn fit(&self, change: &mut GuardedChange) -> Result<(), String> {
-        if self.reach != Reach::SameKeys || !self.conversions.is_altered() {
+        if self.reach != DdlSupport::SameKeys || !self.conversions.is_altered() {
             return Ok(());
         }
         fit_columns(change, &self.conversions.altered_columns)?;

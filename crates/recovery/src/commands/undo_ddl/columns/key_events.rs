@@ -21,8 +21,9 @@ pub(super) struct Move {
     pub(super) to: Key,
 }
 
+/// What a later transaction has done to the row with some key.
 #[derive(Debug, PartialEq)]
-pub(super) enum Fate {
+pub(super) enum KeyEvent {
     Deleted(Key),
     /// A new row has this key.
     Inserted(Key),
@@ -100,22 +101,22 @@ impl ImageColumns {
     }
 }
 
-fn add_written(fates: &mut Vec<Fate>, before: &Image, after: &Image) {
+fn add_written(key_events: &mut Vec<KeyEvent>, before: &Image, after: &Image) {
     let changed = after.returned.iter().filter(|value| !before.returned.contains(value));
-    fates.extend(changed.map(|(id, _)| Fate::Written(before.key.clone(), *id)));
+    key_events.extend(changed.map(|(id, _)| KeyEvent::Written(before.key.clone(), *id)));
 }
 
-/// Adds the fates of a change that stands for itself.
-fn add_change(fates: &mut Vec<Fate>, change: Change) {
+/// Adds the key events of a change that stands for itself.
+fn add_change(key_events: &mut Vec<KeyEvent>, change: Change) {
     match (change.before, change.after) {
         (Some(before), Some(after)) => {
-            add_written(fates, &before, &after);
+            add_written(key_events, &before, &after);
             if before.key != after.key {
-                fates.push(Fate::Moved(vec![Move { from: before.key, to: after.key }]));
+                key_events.push(KeyEvent::Moved(vec![Move { from: before.key, to: after.key }]));
             }
         }
-        (Some(before), None) => fates.push(Fate::Deleted(before.key)),
-        (None, after) => fates.extend(after.map(|after| Fate::Inserted(after.key))),
+        (Some(before), None) => key_events.push(KeyEvent::Deleted(before.key)),
+        (None, after) => key_events.extend(after.map(|after| KeyEvent::Inserted(after.key))),
     }
 }
 
@@ -131,28 +132,28 @@ pub(super) struct Statements {
 }
 
 impl Statements {
-    pub(super) fn add(&mut self, changes: Vec<Change>, is_last_chunk: bool) -> Vec<Fate> {
-        let mut fates = Vec::new();
+    pub(super) fn add(&mut self, changes: Vec<Change>, is_last_chunk: bool) -> Vec<KeyEvent> {
+        let mut key_events = Vec::new();
         for mut change in changes {
             match (self.deleted.take(), &change.before, &change.after) {
                 (Some(old), None, Some(new)) if is_same_row(&old, new) => change.before = Some(old),
-                (Some(old), None, _) => fates.push(Fate::Ambiguous(old.key)),
-                (old, ..) => fates.extend(old.map(|old| Fate::Deleted(old.key))),
+                (Some(old), None, _) => key_events.push(KeyEvent::Ambiguous(old.key)),
+                (old, ..) => key_events.extend(old.map(|old| KeyEvent::Deleted(old.key))),
             }
             match change.after {
                 None => self.deleted = change.before,
-                Some(_) => add_change(&mut fates, change),
+                Some(_) => add_change(&mut key_events, change),
             }
         }
         if is_last_chunk {
-            fates.extend(self.deleted.take().map(|old| Fate::Deleted(old.key)));
+            key_events.extend(self.deleted.take().map(|old| KeyEvent::Deleted(old.key)));
         }
-        fates
+        key_events
     }
 }
 
 /// Reads a captured transaction, or a chunk of one that does not both delete and insert.
-pub(super) fn of_net_changes(changes: Vec<Change>) -> Vec<Fate> {
+pub(super) fn from_net_changes(changes: Vec<Change>) -> Vec<KeyEvent> {
     let changes = pair_equal_keys(changes);
     let has_deletes = changes.iter().any(|change| change.after.is_none());
     let has_inserts = changes.iter().any(|change| change.before.is_none());
@@ -164,15 +165,15 @@ pub(super) fn of_net_changes(changes: Vec<Change>) -> Vec<Fate> {
     if (has_deletes && has_inserts) || has_moves {
         return pair_equal_contents(&changes);
     }
-    let mut fates = Vec::new();
-    changes.into_iter().for_each(|change| add_change(&mut fates, change));
-    fates
+    let mut key_events = Vec::new();
+    changes.into_iter().for_each(|change| add_change(&mut key_events, change));
+    key_events
 }
 
 /// Reads a chunk of a captured transaction whose deletes and inserts are too many to pair.
-pub(super) fn of_unpaired_changes(changes: Vec<Change>) -> Vec<Fate> {
+pub(super) fn from_unpaired_changes(changes: Vec<Change>) -> Vec<KeyEvent> {
     let images = changes.into_iter().flat_map(|change| [change.before, change.after]);
-    images.flatten().map(|image| Fate::Ambiguous(image.key)).collect()
+    images.flatten().map(|image| KeyEvent::Ambiguous(image.key)).collect()
 }
 
 /// Capture splits the update of a unique value into a delete and an insert. This joins them again.
@@ -196,7 +197,7 @@ fn pair_equal_keys(changes: Vec<Change>) -> Vec<Change> {
 }
 
 /// Follows each row whose content occurs once before the transaction, and once after it.
-fn pair_equal_contents(changes: &[Change]) -> Vec<Fate> {
+fn pair_equal_contents(changes: &[Change]) -> Vec<KeyEvent> {
     let old_rows = by_content(changes.iter().filter_map(|change| change.before.as_ref()));
     let new_rows = by_content(changes.iter().filter_map(|change| change.after.as_ref()));
     let pair = |image: &Image| {
@@ -206,22 +207,24 @@ fn pair_equal_contents(changes: &[Change]) -> Vec<Fate> {
             _ => None,
         }
     };
-    let mut fates = Vec::new();
+    let mut key_events = Vec::new();
     let mut moves = Vec::new();
     for old in changes.iter().filter_map(|change| change.before.as_ref()) {
         let Some(new) = pair(old) else {
-            fates.push(Fate::Ambiguous(old.key.clone()));
+            key_events.push(KeyEvent::Ambiguous(old.key.clone()));
             continue;
         };
-        add_written(&mut fates, old, new);
+        add_written(&mut key_events, old, new);
         moves.push(Move { from: old.key.clone(), to: new.key.clone() });
     }
     if !moves.is_empty() {
-        fates.push(Fate::Moved(moves));
+        key_events.push(KeyEvent::Moved(moves));
     }
     let new = changes.iter().filter_map(|change| change.after.as_ref());
-    fates.extend(new.filter(|new| pair(new).is_none()).map(|new| Fate::Inserted(new.key.clone())));
-    fates
+    key_events.extend(
+        new.filter(|new| pair(new).is_none()).map(|new| KeyEvent::Inserted(new.key.clone())),
+    );
+    key_events
 }
 
 fn by_content<'a>(images: impl Iterator<Item = &'a Image>) -> HashMap<&'a [u8], Vec<&'a Image>> {
@@ -250,32 +253,34 @@ mod tests {
         vec![id.to_owned()]
     }
 
-    fn moved(pairs: &[(&str, &str)]) -> Fate {
-        Fate::Moved(pairs.iter().map(|(from, to)| Move { from: key(from), to: key(to) }).collect())
+    fn moved(pairs: &[(&str, &str)]) -> KeyEvent {
+        KeyEvent::Moved(
+            pairs.iter().map(|(from, to)| Move { from: key(from), to: key(to) }).collect(),
+        )
     }
 
     #[test]
     fn a_delete_and_its_insert_may_be_in_two_chunks() {
         let mut statements = Statements::default();
-        assert_eq!(statements.add(changes("1a> 2b>"), false), [Fate::Deleted(key("1"))]);
-        let fates = statements.add(changes(">3b 4c>"), true);
-        assert_eq!(fates, [moved(&[("2", "3")]), Fate::Deleted(key("4"))]);
+        assert_eq!(statements.add(changes("1a> 2b>"), false), [KeyEvent::Deleted(key("1"))]);
+        let key_events = statements.add(changes(">3b 4c>"), true);
+        assert_eq!(key_events, [moved(&[("2", "3")]), KeyEvent::Deleted(key("4"))]);
     }
 
     #[test]
     fn a_replaced_row_is_ambiguous() {
         for text in ["1a> >2b", "1> >2"] {
-            let expected = [Fate::Ambiguous(key("1")), Fate::Inserted(key("2"))];
+            let expected = [KeyEvent::Ambiguous(key("1")), KeyEvent::Inserted(key("2"))];
             assert_eq!(Statements::default().add(changes(text), true), expected);
-            assert_eq!(of_net_changes(changes(text)), expected);
+            assert_eq!(from_net_changes(changes(text)), expected);
         }
     }
 
     #[test]
     fn captured_rows_move_together_if_their_contents_tell_them_apart() {
-        assert_eq!(of_net_changes(changes("1a> 2b>2a >3b")), [moved(&[("1", "2"), ("2", "3")])]);
-        assert_eq!(of_net_changes(changes("1a> 2b> >1c")), [Fate::Deleted(key("2"))]);
-        let twins = of_net_changes(changes("1a> 2a> >3a >4a"));
-        assert_eq!(twins[..2], [Fate::Ambiguous(key("1")), Fate::Ambiguous(key("2"))]);
+        assert_eq!(from_net_changes(changes("1a> 2b>2a >3b")), [moved(&[("1", "2"), ("2", "3")])]);
+        assert_eq!(from_net_changes(changes("1a> 2b> >1c")), [KeyEvent::Deleted(key("2"))]);
+        let twins = from_net_changes(changes("1a> 2a> >3a >4a"));
+        assert_eq!(twins[..2], [KeyEvent::Ambiguous(key("1")), KeyEvent::Ambiguous(key("2"))]);
     }
 }
