@@ -12,8 +12,8 @@ use crate::source::failure::Failure;
 const CERTIFICATE_FILE: &str = "mysql-cert.pem";
 const KEY_FILE: &str = "mysql-key.pem";
 
-/// False for a drainer that upgrades from 0.1.0, which offered no TLS. Its clients may lack TLS 1.2,
-/// and do not fall back to a plain connection.
+/// False for a drainer that upgrades from 0.1.0, which offered no TLS. Its clients may lack TLS
+/// 1.2, and do not fall back to a plain connection.
 pub(super) fn is_offered_by_default(data_dir: &Path, binlog_dir: &Path) -> bool {
     data_dir.join(CERTIFICATE_FILE).exists()
         || saved_numbering(binlog_dir) != Some(Numbering::FIRST)

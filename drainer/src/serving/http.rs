@@ -19,7 +19,7 @@ use crate::open_text::{doubt_without_values, without_values};
 use crate::serving::report;
 use crate::source::failure::Failure;
 use crate::table_states::Detail;
-use crate::upkeep::orders;
+use crate::upkeep::requests;
 use crate::upkeep_context::upkeep_context;
 
 type ArcContext = Arc<Context>;
@@ -252,27 +252,27 @@ async fn tables(State(context): State<ArcContext>) -> Response {
 
 async fn copy(State(context): State<ArcContext>, Path(table): Path<String>) -> Response {
     let Some(context) = upkeep_context(&context) else {
-        return order_response("copy", Err(orders::needs_source()));
+        return request_response("copy", Err(requests::needs_source()));
     };
-    order_response("copy", orders::copy(&context, &table).await)
+    request_response("copy", requests::copy(&context, &table).await)
 }
 
 async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
     let Some(context) = upkeep_context(&context) else {
-        return order_response("comparison", Err(orders::needs_source()));
+        return request_response("comparison", Err(requests::needs_source()));
     };
-    order_response(
+    request_response(
         "comparison",
-        orders::compare(&context, table.as_ref().map(|table| table.as_str())).await,
+        requests::compare(&context, table.as_ref().map(|table| table.as_str())).await,
     )
 }
 
 async fn cancel(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
     let table = table.as_ref().map(|table| table.as_str());
     let Some(context) = upkeep_context(&context) else {
-        return order_response("cancellation", Err(orders::needs_source()));
+        return request_response("cancellation", Err(requests::needs_source()));
     };
-    order_response("cancellation", orders::cancel(&context, table))
+    request_response("cancellation", requests::cancel(&context, table))
 }
 
 async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) -> Response {
@@ -285,7 +285,7 @@ async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) ->
     json_response(serde_json::to_string_pretty(&reply))
 }
 
-fn order_response(work: &str, tables: Result<Vec<QualifiedName>, Failure>) -> Response {
+fn request_response(work: &str, tables: Result<Vec<QualifiedName>, Failure>) -> Response {
     let reply = match tables {
         Ok(tables) => Reply {
             message: format!("the {work} is ordered"),

@@ -24,9 +24,9 @@ const MIN_ROOM: usize = 256 << 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Rounds {
-    /// When the schedule last ordered comparisons.
+    /// When the schedule last requested comparisons.
     pub(crate) scheduled_at: CommitTs,
-    /// When comparisons were last ordered for the doubts that name no table.
+    /// When comparisons were last requested for the doubts that name no table.
     pub(crate) swept_at: CommitTs,
     /// Whether those doubts wait for the results.
     pub(crate) is_sweeping: bool,

@@ -1,9 +1,9 @@
-//! The results of copies and comparisons for each table, and the orders that are waiting. Tables
+//! The results of copies and comparisons for each table, and the requests that are waiting. Tables
 //! have their names in the source.
 //!
 //! `state` describes one table, `states` holds them all, and `file` saves them in the data
 //! directory. Losing that file does not harm the replica: the doubts that protect tables are in the
-//! destination. But the orders are gone, and all tables count as never compared.
+//! destination. But the requests are gone, and all tables count as never compared.
 
 mod file;
 mod state;
@@ -22,7 +22,9 @@ use self::file::StateFile;
 use crate::source::failure::Failure;
 
 pub(crate) use self::file::parse_versioned;
-pub(crate) use self::state::{Advice, CompareOrder, CopyOrder, Detail, RepairedRows, TableState};
+pub(crate) use self::state::{
+    Advice, CompareRequest, CopyRequest, Detail, RepairedRows, TableState,
+};
 pub(crate) use self::states::States;
 
 #[derive(Debug)]

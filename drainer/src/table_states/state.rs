@@ -1,4 +1,4 @@
-//! The orders and results of one table.
+//! The requests and results of one table.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_monitor::TableReport;
@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::open_text::without_values;
 
-/// Who has ordered a copy: an operator, or the drainer itself.
+/// Who has requested a copy: an operator, or the drainer itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum CopyOrder {
+pub(crate) enum CopyRequest {
     Operator,
     Repair,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CompareOrder {
+pub(crate) struct CompareRequest {
     /// The comparison must be at this position or a later one.
     pub(crate) at: CommitTs,
     /// Repair the table if it differs.
@@ -37,14 +37,15 @@ pub(crate) struct TableState {
     pub(crate) name: QualifiedName,
     pub(crate) is_view: bool,
 
-    pub(crate) copy: Option<CopyOrder>,
+    pub(crate) copy: Option<CopyRequest>,
     /// The copy's snapshot must be at this position or a later one.
-    pub(crate) copy_ordered_at: CommitTs,
-    /// The commit_ts of the skips that existed when an operator ordered the copy.
+    #[serde(rename = "copy_ordered_at")]
+    pub(crate) copy_requested_at: CommitTs,
+    /// The commit_ts of the skips that existed when an operator requested the copy.
     pub(crate) overridden_skips: Vec<CommitTs>,
     /// Whether an operator's copy waits for a confirmation. `problem` says why.
     pub(crate) is_suspended: bool,
-    pub(crate) comparison: Option<CompareOrder>,
+    pub(crate) comparison: Option<CompareRequest>,
     /// Where the comparison resumes.
     pub(crate) progress: Option<CompareProgress>,
 
@@ -64,10 +65,10 @@ pub(crate) struct TableState {
 
     /// When the drainer last tried to resolve a doubt about the table by a comparison.
     pub(crate) tried_at: CommitTs,
-    /// When the drainer ordered copies of the table by itself, within the last 24 hours.
+    /// When the drainer requested copies of the table by itself, within the last 24 hours.
     pub(crate) repairs: Vec<CommitTs>,
     /// When the source created the table. Set only while a new table waits for its first comparison
-    /// to be ordered.
+    /// to be requested.
     pub(crate) created_at: Option<CommitTs>,
 
     /// The commit_ts of the table's last DDL in this run.
@@ -108,36 +109,36 @@ impl TableState {
         TableState { name: name.clone(), ..TableState::default() }
     }
 
-    /// Orders a comparison. Merges the order with one that is still waiting.
-    pub(crate) fn order_comparison(&mut self, order: CompareOrder) {
+    /// Requests a comparison. Merges the request with one that is still waiting.
+    pub(crate) fn request_comparison(&mut self, request: CompareRequest) {
         let earlier = self.comparison.unwrap_or_default();
-        self.comparison = Some(CompareOrder {
-            at: order.at.max(earlier.at),
-            repairs: order.repairs || earlier.repairs,
+        self.comparison = Some(CompareRequest {
+            at: request.at.max(earlier.at),
+            repairs: request.repairs || earlier.repairs,
         });
     }
 
-    pub(crate) fn order_copy(&mut self, order: CopyOrder, at: CommitTs) {
-        self.copy = Some(order);
-        self.copy_ordered_at = at;
+    pub(crate) fn request_copy(&mut self, request: CopyRequest, at: CommitTs) {
+        self.copy = Some(request);
+        self.copy_requested_at = at;
         self.advice = None;
         self.is_suspended = false;
     }
 
-    /// Ends the order of a copy that has not replaced the table.
+    /// Ends the request of a copy that has not replaced the table.
     pub(crate) fn fail_copy(&mut self, why: &str) {
         self.copy = None;
         self.is_suspended = false;
         self.set_problem(TableReport::NOT_COPIED, why);
     }
 
-    /// Keeps an operator's copy from running until it is ordered again.
+    /// Keeps an operator's copy from running until it is requested again.
     pub(crate) fn suspend_copy(&mut self, why: &str) {
         self.fail_copy(&format!("the order is suspended, because {why}"));
         self.is_suspended = true;
     }
 
-    /// Ends the order of a comparison that has no result.
+    /// Ends the request of a comparison that has no result.
     pub(crate) fn fail_comparison(&mut self, why: &str) {
         self.comparison = None;
         self.set_problem(TableReport::NOT_COMPARED, why);
@@ -155,7 +156,7 @@ impl TableState {
         self.copy_tried_at = self.copy_tried_at.max(now);
     }
 
-    pub(crate) fn has_order(&self) -> bool {
+    pub(crate) fn has_request(&self) -> bool {
         self.copy.is_some() || self.comparison.is_some()
     }
 
@@ -203,7 +204,7 @@ impl TableState {
             activity: self.activity.as_deref().map(shown),
             is_suspended: self.is_suspended,
             awaits_copy: self.copy.is_some(),
-            awaits_comparison: self.comparison.map(|order| order.at),
+            awaits_comparison: self.comparison.map(|request| request.at),
         }
     }
 }

@@ -7,7 +7,7 @@ use binlog_catalog::{Ddl, SchemaChange, Table, TableKind};
 use binlog_types::CommitTs;
 
 use super::file::{Record, Rounds, VERSION};
-use super::state::{CompareOrder, TableState};
+use super::state::{CompareRequest, TableState};
 
 #[derive(Debug, Default)]
 pub(crate) struct States {
@@ -147,8 +147,8 @@ impl States {
                 SchemaChange::AlterTable { before, after }
                     if converts_values(&before.table, &after.table) =>
                 {
-                    let order = CompareOrder { at: ddl.commit_ts, repairs: true };
-                    self.entry(&QualifiedName::of(after)).order_comparison(order);
+                    let request = CompareRequest { at: ddl.commit_ts, repairs: true };
+                    self.entry(&QualifiedName::of(after)).request_comparison(request);
                     needs_save = true;
                 }
                 _ => {}

@@ -17,22 +17,25 @@ pub(super) fn advise(
     doubts: &[Doubt],
     policy: &Policy,
 ) -> Option<Advice> {
-    let command = |name: &str| {
-        let node = shell_word(access.context.node.as_str());
-        let table = shell_word(&state.name.to_string());
-        format!("`binlogctl {name} -node-id {node} -table {table}`")
-    };
-    let copy = command("copy-table");
-    let advice = |reason: &str, mut remedy: String| {
-        if remedy.contains(&copy) && !state.is_view {
-            remedy.push_str(". Unlike a repair, copy-table may not save the old rows");
-        }
-        Some(Advice { reason: reason.to_owned(), remedy })
-    };
+    let mut advice = choose_advice(access, state, doubts, policy)?;
+    if advice.remedy.contains(&command(access, state, "copy-table")) && !state.is_view {
+        advice.remedy.push_str(". Unlike a repair, copy-table may not save the old rows");
+    }
+    Some(advice)
+}
+
+fn choose_advice(
+    access: &Access,
+    state: &TableState,
+    doubts: &[Doubt],
+    policy: &Policy,
+) -> Option<Advice> {
+    let copy = command(access, state, "copy-table");
+
     if state.is_suspended {
         return advice(
             "its copy is suspended, because it may remove rows that you want to keep",
-            format!("{copy} confirms the order, and {} ends it", command("cancel")),
+            format!("{copy} confirms the order, and {} ends it", command(access, state, "cancel")),
         );
     }
     let will_be_repaired = state.comparison.is_some() && policy.protection.is_none();
@@ -45,7 +48,8 @@ pub(super) fn advise(
             format!("{copy} replaces its rows with those of the source"),
         );
     }
-    let retry = if access.settings.repair { command("compare") } else { copy.clone() };
+    let retry =
+        if access.settings.repair { command(access, state, "compare") } else { copy.clone() };
     if let Some(problem) = &state.problem {
         let remedy = if problem.starts_with(TableReport::NOT_COMPARED) {
             format!("To mend the table now, run {retry}")
@@ -70,14 +74,25 @@ pub(super) fn advise(
     advice(&reason, format!("{copy} copies it now"))
 }
 
-/// Returns why nothing is ordered for a table whose last attempt has not failed. `None`: the next
+fn advice(reason: &str, remedy: String) -> Option<Advice> {
+    Some(Advice { reason: reason.to_owned(), remedy })
+}
+
+/// Writes the command `name` of binlogctl for this table.
+fn command(access: &Access, state: &TableState, name: &str) -> String {
+    let node = shell_word(access.context.node.as_str());
+    let table = shell_word(&state.name.to_string());
+    format!("`binlogctl {name} -node-id {node} -table {table}`")
+}
+
+/// Returns why nothing is requested for a table whose last attempt has not failed. `None`: the next
 /// attempt follows in a moment.
 fn reason_to_wait(state: &TableState, doubts: &[Doubt], policy: &Policy) -> Option<String> {
     if doubts.is_empty() {
         return Some(FOUND_DIFFERENCE.to_owned());
     }
     let doubt = doubts.iter().find(|doubt| !repairs::is_due_soon(state, doubt, policy))?;
-    let obstacle = match Remedy::of(doubt.cause) {
+    let obstacle = match Remedy::for_cause(doubt.cause) {
         None => "no repair can end this doubt",
         Some(Remedy::Copy) if !repairs::has_quota(state, policy) => repairs::NO_QUOTA,
         Some(_) if doubt.cause == DoubtCause::Import => "the import may still be running",

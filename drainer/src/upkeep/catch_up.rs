@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::{Event, FilterLists, Start};
+use binlog_catalog::{Event, Start};
 use binlog_database::Session;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
 use binlog_pull::{EventBatch, EventFilter, EventStream, Member, StreamOptions};
@@ -25,7 +25,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Which changes go where.
-pub(super) struct Course {
+pub(super) struct CatchUpPlan {
     /// Names the checkpoint.
     pub(super) id: CommitTs,
     /// The table in the source.
@@ -61,7 +61,7 @@ fn checkpoint_of(schema: &str, id: CommitTs) -> TemporaryCheckpoint {
     TemporaryCheckpoint { schema: schema.to_owned(), name: format!("catch_up_{id}") }
 }
 
-/// Drops the checkpoint of the course `id`.
+/// Drops the checkpoint of the catch-up `id`.
 pub(super) async fn forget(
     session: &mut Session,
     own_schema: &str,
@@ -71,16 +71,16 @@ pub(super) async fn forget(
 }
 
 impl<'a> CatchUp<'a> {
-    pub(super) fn new(access: &'a Access, course: Course) -> Result<Self, Failure> {
+    pub(super) fn new(access: &'a Access, plan: CatchUpPlan) -> Result<Self, Failure> {
         Ok(CatchUp {
             access,
-            route: Routes::new(vec![(course.table.clone(), course.target)])?,
-            table: course.table,
-            checkpoint: checkpoint_of(&access.context.settings.sink.checkpoint_schema, course.id),
+            route: Routes::new(vec![(plan.table.clone(), plan.target)])?,
+            table: plan.table,
+            checkpoint: checkpoint_of(&access.context.settings.sink.checkpoint_schema, plan.id),
             saved_at: Instant::now(),
             sink: None,
             feed: None,
-            position: course.snapshot,
+            position: plan.snapshot,
         })
     }
 
@@ -176,39 +176,20 @@ impl<'a> CatchUp<'a> {
 
     /// Opens a stream of the table's row changes and DDLs.
     fn stream(&self, members: Vec<Member>) -> EventStream {
-        let exact_pattern = |name: &str| format!("~^{}$", regex::escape(name));
         let table = TablePattern {
             database: exact_pattern(&self.table.database),
             table: exact_pattern(&self.table.table),
         };
         let tables = Some(TableSelection { do_tables: vec![table], ..TableSelection::default() });
-        // A leading `~` would turn a name into a regular expression.
-        let plain =
-            |name: &str| if name.starts_with('~') { exact_pattern(name) } else { name.to_owned() };
-        let do_tables = vec![(plain(&self.table.database), plain(&self.table.table))];
-        let needed_tables = FilterLists { do_tables, ..FilterLists::default() };
+
         let options = StreamOptions {
             after: self.position,
             selection: Some(Selection { tables, ..Selection::default() }),
-            needed_tables: Some(needed_tables),
-
+            needed_tables: Some(self.table.lists()),
             memory_budget: MEMORY_BUDGET,
             ..self.access.context.replication.stream_options()
         };
-        let key = self.table.folded();
-        let is_ours =
-            move |database: &str, table: &str| QualifiedName::new(database, table).folded() == key;
-        let wants_table = is_ours.clone();
-        let is_relevant = move |event: &Event| match event {
-            Event::Transaction(transaction) => !transaction.changes.is_empty(),
-            Event::Ddl(ddl) => ddl
-                .changes
-                .iter()
-                .flat_map(|change| change.tables())
-                .any(|table| is_ours(&table.schema, &table.table.name)),
-        };
-        let filter = EventFilter::new(move |event| is_relevant(&event).then_some(event))
-            .with_table_filter(wants_table);
+        let filter = only_table(&self.table);
         EventStream::open_with(options, members, Start::At(self.position), filter)
     }
 
@@ -221,6 +202,30 @@ impl<'a> CatchUp<'a> {
         if let Some(sink) = self.sink {
             // All rows are already durable, so an error does no harm.
             let _ = Box::pin(sink.close()).await;
+        }
+    }
+}
+
+fn exact_pattern(name: &str) -> String {
+    format!("~^{}$", regex::escape(name))
+}
+
+/// Passes only the rows and the DDLs of one table.
+fn only_table(table: &QualifiedName) -> EventFilter {
+    let for_events = table.folded();
+    let for_rows = table.folded();
+    EventFilter::new(move |event| concerns(&event, &for_events).then_some(event)).with_table_filter(
+        move |database, table| QualifiedName::new(database, table).folded() == for_rows,
+    )
+}
+
+fn concerns(event: &Event, folded_name: &QualifiedName) -> bool {
+    match event {
+        // The table filter has removed all other rows.
+        Event::Transaction(transaction) => !transaction.changes.is_empty(),
+        Event::Ddl(ddl) => {
+            let mut tables = ddl.changes.iter().flat_map(|change| change.tables());
+            tables.any(|table| QualifiedName::of(table).folded() == *folded_name)
         }
     }
 }

@@ -33,7 +33,7 @@ pub(crate) trait Replication: fmt::Debug + Send + Sync {
     fn waits_for(&self) -> String;
 
     /// Tells operators why the stream has not started yet.
-    fn set_startup_wait(&self, reason: &str);
+    fn set_startup_wait(&self, reason: String);
 
     /// Notes that the destination has just got rows.
     fn note_applied(&self);
@@ -95,7 +95,7 @@ pub(crate) struct Context {
     pub(crate) replication: Arc<dyn Replication>,
     /// Asks the replication to pause.
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
-    /// The orders and results of each table.
+    /// The requests and results of each table.
     pub(crate) tables: Arc<TableStates>,
     /// How far the first copy is.
     pub(crate) first_copy: Arc<FirstCopyStatus>,

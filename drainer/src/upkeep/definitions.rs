@@ -25,7 +25,7 @@ pub(super) async fn create_all(
     schema: &Schema,
     objects: &[&TableRef],
 ) -> Result<(), Failure> {
-    let mut creator = Creator::open(access, schema.at).await?;
+    let mut creator = ObjectCreator::open(access, schema.at).await?;
     let routes = &access.context.settings.routes;
     for database in &schema.databases {
         // A new TiDB has the empty database `test`, for which few accounts have privileges.
@@ -39,7 +39,7 @@ pub(super) async fn create_all(
                     why,
                     "cannot create a database that gets no tables now"
                 );
-                creator = Creator::open(access, schema.at).await?;
+                creator = ObjectCreator::open(access, schema.at).await?;
             }
             result => result?,
         }
@@ -95,7 +95,7 @@ pub(super) async fn create_copy(
     let mut routes = access.context.settings.routes.pairs();
     routes.retain(|(from, _)| *from != source.folded());
     routes.push((source, copy.clone()));
-    let mut creator = Creator::open(access, reader.position().unwrap_or_default()).await?;
+    let mut creator = ObjectCreator::open(access, reader.position().unwrap_or_default()).await?;
     creator.session.create_database(&copy.database).await?;
     creator.create(reader, &Routes::new(routes)?, table, text).await?;
     creator.close().await
@@ -116,15 +116,15 @@ async fn raise_auto_increment(
 }
 
 /// Creates objects in the destination.
-pub(super) struct Creator {
+pub(super) struct ObjectCreator {
     sink: Sink,
     pub(super) session: Session,
     at: CommitTs,
 }
 
-impl Creator {
+impl ObjectCreator {
     pub(super) async fn open(access: &Access, at: CommitTs) -> Result<Self, Failure> {
-        Ok(Creator {
+        Ok(ObjectCreator {
             sink: Sink::open(&access.destination, access.sink_options()).await?,
             session: access.session().await?,
             at,

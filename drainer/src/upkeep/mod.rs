@@ -1,12 +1,12 @@
 //! Copies, compares and repairs the tables of a replica. docs/design/upkeep.md explains the method.
 //!
-//! An *order* is a request to copy or compare a table. Orders wait in [`crate::table_states`].
+//! A *request* asks to copy or compare a table. Requests wait in [`crate::table_states`].
 //!
-//! - `orders` adds and cancels an operator's orders. `planning` adds the drainer's own: `repairs`
-//!   decides about a table in doubt, and `sweep` about a doubt that names no table. `new_tables`
-//!   puts tables in doubt after a change of the filter.
+//! - `requests` adds and cancels an operator's requests. `planning` adds the drainer's own:
+//!   `repairs` decides about a table in doubt, and `sweep` about a doubt that names no table.
+//!   `new_tables` puts tables in doubt after a change of the filter.
 //! - `permission` says which tables may be changed, and `advice` what helps the others.
-//! - `scheduler` carries the orders out, and `results` records how they have ended.
+//! - `scheduler` carries the requests out, and `results` records how they have ended.
 //! - `first_copy` copies all tables before the replication starts.
 //! - `table_copy` copies one table again, and `catch_up` brings that copy up to date.
 //! - Both kinds of copy check their `privileges`, create tables with `definitions`, and record
@@ -25,13 +25,13 @@ mod definitions;
 mod first_copy;
 mod journal;
 mod new_tables;
-pub(crate) mod orders;
 mod permission;
 mod planning;
 mod position;
 mod privileges;
 mod progress;
 mod repairs;
+pub(crate) mod requests;
 mod results;
 mod row_repair;
 mod saved;
@@ -53,7 +53,6 @@ use binlog_types::CommitTs;
 use self::access::Access;
 use self::journal::{Journal, Selection};
 use self::scheduler::Scheduler;
-use crate::source::Source;
 use crate::source::failure::Failure;
 use crate::upkeep::context::Context;
 
@@ -175,7 +174,7 @@ async fn update_selection(
         }
         reader => reader?.close().await,
     }
-    let selection = Selection::of(&access.context.settings);
+    let selection = Selection::from_settings(&access.context.settings);
     let earlier = journal.selection();
     if earlier.as_ref() == Some(&selection) {
         return Ok(());

@@ -12,7 +12,7 @@ use super::journal::Selection;
 use super::{definitions, privileges};
 use crate::source::failure::Failure;
 use crate::source::schema::stores_rows;
-use crate::table_states::CopyOrder;
+use crate::table_states::CopyRequest;
 
 /// Creates the selected objects that the destination lacks, and puts the new tables in doubt.
 /// `earlier` is the selection of the last run with `-source`.
@@ -77,13 +77,13 @@ pub(super) async fn add(
     Ok(())
 }
 
-/// Keeps repairs, and an older order, away from the rows that a new table has in the destination.
+/// Keeps repairs, and an older request, away from the rows that a new table has in the destination.
 fn protect(access: &Access, name: &QualifiedName, checkpoint: CommitTs) {
     let reason = "it had rows in the destination before it was replicated";
     access.add_doubt(name, checkpoint, DoubtCause::Differs, reason);
     forget_results(access, name);
     access.context.tables.with(name, |state| {
-        if state.copy == Some(CopyOrder::Operator) {
+        if state.copy == Some(CopyRequest::Operator) {
             state.suspend_copy(reason);
         }
     });

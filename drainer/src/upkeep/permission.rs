@@ -1,4 +1,4 @@
-//! The rule "destroy nothing": which tables the drainer may change, and on whose order.
+//! The rule "destroy nothing": which tables the drainer may change, and on whose request.
 //!
 //! The rule rests on the settings and on the doubts, which are saved in the destination. So it also
 //! holds after the data directory is lost.
@@ -8,7 +8,7 @@ use binlog_types::{ByteSize, CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use crate::source::failure::Failure;
-use crate::table_states::{CompareOrder, CopyOrder, TableState};
+use crate::table_states::{CompareRequest, CopyRequest, TableState};
 
 /// Why the drainer must not change a table by itself.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -24,7 +24,7 @@ pub(super) enum Protection {
 pub(super) const FOUND_DIFFERENCE: &str = "a comparison has found a difference";
 
 impl Access {
-    /// Fails if the drainer must not change the table without an operator's order. A writer asks
+    /// Fails if the drainer must not change the table without an operator's request. A writer asks
     /// again inside its pause, because only then are all skips up to its position known.
     pub(super) fn may_change(&self, name: &QualifiedName) -> Result<(), Failure> {
         let doubts = self.doubts_about(name);
@@ -34,37 +34,37 @@ impl Access {
         }
     }
 
-    /// Returns the order to copy a table. Fails if it is cancelled, suspended or not allowed.
-    pub(super) fn may_copy(&self, name: &QualifiedName) -> Result<CopyOrder, Failure> {
+    /// Returns the request to copy a table. Fails if it is cancelled, suspended or not allowed.
+    pub(super) fn may_copy(&self, name: &QualifiedName) -> Result<CopyRequest, Failure> {
         let doubts = self.doubts_about(name);
         let ended = || Failure::Permanent("its order has ended".to_owned());
         let mut states = self.context.tables.lock();
         let state = states.get_mut(name).ok_or_else(ended)?;
         self.suspend_after_skip(state, &doubts);
-        let order = state.copy.ok_or_else(ended)?;
-        if order == CopyOrder::Repair {
+        let request = state.copy.ok_or_else(ended)?;
+        if request == CopyRequest::Repair {
             self.expect_no_protection(state, &doubts)?;
         }
-        Ok(order)
+        Ok(request)
     }
 
     /// Whether a comparison also repairs. With `-repair`, it does so unasked, which saves a second
     /// pass over the table.
-    pub(super) fn may_repair(&self, state: &TableState, order: CompareOrder) -> bool {
+    pub(super) fn may_repair(&self, state: &TableState, request: CompareRequest) -> bool {
         let doubts = self.doubts_about(&state.name);
-        let is_wanted = order.repairs || (self.settings.repair && !state.is_lossy);
+        let is_wanted = request.repairs || (self.settings.repair && !state.is_lossy);
         // A table that is set aside gets no changes, so repaired rows would not stay equal.
         let is_set_aside = doubts.iter().any(|doubt| doubt.cause == DoubtCause::SetAside);
         is_wanted && !is_set_aside && self.protection(state, &doubts).is_none()
     }
 
     pub(super) fn awaits_repair(&self, state: &TableState) -> bool {
-        state.comparison.is_some_and(|order| self.may_repair(state, order))
+        state.comparison.is_some_and(|request| self.may_repair(state, request))
     }
 
     /// The size above which a copy must give up.
-    pub(super) fn copy_limit(&self, order: CopyOrder) -> Option<ByteSize> {
-        (order == CopyOrder::Repair).then_some(self.settings.repair_max_size)
+    pub(super) fn copy_limit(&self, request: CopyRequest) -> Option<ByteSize> {
+        (request == CopyRequest::Repair).then_some(self.settings.repair_max_size)
     }
 
     fn expect_no_protection(&self, state: &TableState, doubts: &[Doubt]) -> Result<(), Failure> {
@@ -107,10 +107,10 @@ impl Access {
         }
     }
 
-    /// Suspends an operator's copy if a change of the table was skipped after the order. The skip
+    /// Suspends an operator's copy if a change of the table was skipped after the request. The skip
     /// may have rescued rows that the copy would remove.
     pub(super) fn suspend_after_skip(&self, state: &mut TableState, doubts: &[Doubt]) {
-        if state.copy != Some(CopyOrder::Operator) {
+        if state.copy != Some(CopyRequest::Operator) {
             return;
         }
         let skipped = self.context.replication.skipped_commits();
@@ -127,7 +127,7 @@ fn known_difference<'a>(state: &TableState, doubts: &'a [Doubt]) -> Option<&'a s
         return Some(&doubt.reason);
     }
     // The difference outlasts `binlogctl trust`. It does not stop the copy that its own comparison
-    // has ordered. A view has no rows to lose.
+    // has requested. A view has no rows to lose.
     (state.differs() && state.copy.is_none() && !state.is_view).then_some(FOUND_DIFFERENCE)
 }
 

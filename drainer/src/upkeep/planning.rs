@@ -1,4 +1,5 @@
-//! Adds the orders that the schedule and the doubts call for, and the advice for the other tables.
+//! Adds the requests that the schedule and the doubts call for, and the advice for the other
+//! tables.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -10,9 +11,9 @@ use tokio::time::{Instant, sleep};
 
 use super::access::{Access, time_between};
 use super::repairs::{self, IMPORT_TIME, Policy, RETRY_WAIT};
-use super::{advice, orders, sweep};
+use super::{advice, requests, sweep};
 use crate::source::failure::Failure;
-use crate::table_states::{Advice, CompareOrder, TableState};
+use crate::table_states::{Advice, CompareRequest, TableState};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long the steps that need a server rest after one has failed.
@@ -62,13 +63,13 @@ async fn compare_on_schedule(access: &Access) -> Result<(), Failure> {
             && states.all().all(|state| state.comparison.is_none())
     };
     if access.settings.compare_every.is_some_and(is_due) {
-        orders::compare(context, None).await?;
+        requests::compare(context, None).await?;
         context.tables.lock().rounds.scheduled_at = now;
     }
     Ok(())
 }
 
-/// Orders a comparison of each table that was created [`IMPORT_TIME`] ago. This finds imports,
+/// Requests a comparison of each table that was created [`IMPORT_TIME`] ago. This finds imports,
 /// because some import tools leave no other trace than their CREATE TABLE.
 ///
 /// A difference may also come from rows that somebody has written to the destination. So the table
@@ -83,13 +84,13 @@ fn compare_new_tables(access: &Access) {
         let is_imported =
             access.doubts_about(&name).iter().any(|doubt| doubt.cause == DoubtCause::Import);
         if state.progress.is_none() && !is_imported && is_watched(access, &name) {
-            state.order_comparison(CompareOrder { at: now, repairs: false });
+            state.request_comparison(CompareRequest { at: now, repairs: false });
         }
     }
 }
 
-/// Orders a comparison of each table in which a DELETE has found no row. Ignores DELETEs up to the
-/// start of this run, because an earlier run may already have applied them.
+/// Requests a comparison of each table in which a DELETE has found no row. Ignores DELETEs up to
+/// the start of this run, because an earlier run may already have applied them.
 fn compare_suspects(access: &Access) {
     let context = &access.context;
     let now = access.position();
@@ -101,10 +102,12 @@ fn compare_suspects(access: &Access) {
         }
         let mut states = context.tables.lock();
         let state = states.entry(&name);
-        if !state.differs() && !state.has_order() && time_between(state.tried_at, now) >= RETRY_WAIT
+        if !state.differs()
+            && !state.has_request()
+            && time_between(state.tried_at, now) >= RETRY_WAIT
         {
             state.tried_at = now;
-            state.order_comparison(CompareOrder { at: now, repairs: false });
+            state.request_comparison(CompareRequest { at: now, repairs: false });
         }
     }
 }
@@ -193,7 +196,7 @@ pub(super) fn policy(
     }
 }
 
-/// Gives a table the order that its `doubts` call for, or else the advice for the operator.
+/// Gives a table the request that its `doubts` call for, or else the advice for the operator.
 pub(super) fn review(
     access: &Access,
     state: &mut TableState,

@@ -6,7 +6,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::time_between;
 use super::permission::Protection;
-use crate::table_states::{CompareOrder, CopyOrder, TableState};
+use crate::table_states::{CompareRequest, CopyRequest, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long an import is assumed to run, because an older BR does not signal its end.
@@ -30,7 +30,7 @@ pub(super) enum Remedy {
 
 impl Remedy {
     /// `None`: only an operator can end the doubt.
-    pub(super) fn of(cause: DoubtCause) -> Option<Self> {
+    pub(super) fn for_cause(cause: DoubtCause) -> Option<Self> {
         match cause {
             DoubtCause::Value
             | DoubtCause::Definition
@@ -57,7 +57,7 @@ pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -
         // copy rules that out, and `is_lossy` says that the doubt stems from a copy.
         DoubtCause::Value => is_lossy,
         DoubtCause::RenamedIntoFilter => true,
-        cause => Remedy::of(cause) == Some(Remedy::Comparison),
+        cause => Remedy::for_cause(cause) == Some(Remedy::Comparison),
     }
 }
 
@@ -79,12 +79,12 @@ pub(super) fn has_quota(state: &TableState, policy: &Policy) -> bool {
     recent.count() < policy.copies_per_day as usize
 }
 
-/// Orders an automatic copy, and counts it against the table's quota.
-pub(super) fn order_copy(state: &mut TableState, now: CommitTs) {
+/// Requests an automatic copy, and counts it against the table's quota.
+pub(super) fn request_copy(state: &mut TableState, now: CommitTs) {
     state.repairs.retain(|at| time_between(*at, now) < DAY);
     state.repairs.push(now);
     state.postpone_repairs(now);
-    state.order_copy(CopyOrder::Repair, now);
+    state.request_copy(CopyRequest::Repair, now);
 }
 
 /// Backs off exponentially: the wait is the age that the doubt had at the last attempt.
@@ -95,7 +95,7 @@ pub(super) fn wait_after(tried_at: CommitTs, doubt: &Doubt, shortest: Duration) 
 /// How long it is until the next attempt to end `doubt`.
 fn time_until_due(state: &TableState, doubt: &Doubt, policy: &Policy) -> Duration {
     // A comparison is no attempt to end a doubt that needs a copy.
-    let tried_at = match Remedy::of(doubt.cause) {
+    let tried_at = match Remedy::for_cause(doubt.cause) {
         Some(Remedy::Copy) if policy.protection.is_none() => state.copy_tried_at,
         _ => state.tried_at,
     };
@@ -104,7 +104,7 @@ fn time_until_due(state: &TableState, doubt: &Doubt, policy: &Policy) -> Duratio
         return Duration::ZERO;
     }
     let has_failed = state.problem.is_some() || state.differs();
-    let shortest = match Remedy::of(doubt.cause) {
+    let shortest = match Remedy::for_cause(doubt.cause) {
         _ if doubt.cause == DoubtCause::Import => IMPORT_TIME,
         Some(Remedy::Comparison) if !has_failed => RECHECK_WAIT,
         _ => RETRY_WAIT,
@@ -117,9 +117,8 @@ fn allowed_remedy(state: &TableState, doubt: &Doubt, policy: &Policy) -> Option<
     match doubt.cause {
         DoubtCause::Value | DoubtCause::Differs if state.is_lossy => None,
         DoubtCause::Import if policy.is_importing => None,
-        cause => {
-            Remedy::of(cause).filter(|remedy| *remedy != Remedy::Copy || has_quota(state, policy))
-        }
+        cause => Remedy::for_cause(cause)
+            .filter(|remedy| *remedy != Remedy::Copy || has_quota(state, policy)),
     }
 }
 
@@ -129,7 +128,7 @@ pub(super) fn is_due_soon(state: &TableState, doubt: &Doubt, policy: &Policy) ->
         && time_until_due(state, doubt, policy) < Duration::from_secs(60)
 }
 
-/// Orders the copy or the comparison that can end the table's `doubts`, if an attempt is due.
+/// Requests the copy or the comparison that can end the table's `doubts`, if an attempt is due.
 pub(super) fn plan(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
     match policy.protection {
         _ if state.copy.is_some() => {}
@@ -137,7 +136,7 @@ pub(super) fn plan(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
         Some(Protection::NeedsRepairFlag(_)) => plan_check(state, doubts, policy),
         Some(Protection::OnPurpose(_) | Protection::RepairsAreOff) => {}
     }
-    state.is_urgent = !doubts.is_empty() && state.comparison.is_some_and(|order| order.repairs);
+    state.is_urgent = !doubts.is_empty() && state.comparison.is_some_and(|request| request.repairs);
 }
 
 fn plan_repair(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
@@ -150,12 +149,12 @@ fn plan_repair(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
         due.map(|doubt| doubt.since).max()
     };
     if newest_due(Remedy::Copy).is_some() {
-        order_copy(state, policy.now);
+        request_copy(state, policy.now);
     } else if let Some(since) = newest_due(Remedy::Comparison) {
         // A later position than the doubt needs would void the progress of a running comparison.
-        let at = if state.has_order() || state.progress.is_some() { since } else { policy.now };
+        let at = if state.has_request() || state.progress.is_some() { since } else { policy.now };
         state.tried_at = policy.now;
-        state.order_comparison(CompareOrder { at, repairs: true });
+        state.request_comparison(CompareRequest { at, repairs: true });
     }
 }
 
@@ -169,7 +168,7 @@ fn plan_check(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
     };
     if state.comparison.is_none() && doubts.iter().any(is_unchecked) {
         state.tried_at = policy.now;
-        state.order_comparison(CompareOrder { at: policy.now, repairs: false });
+        state.request_comparison(CompareRequest { at: policy.now, repairs: false });
     }
 }
 
@@ -222,7 +221,7 @@ mod tests {
         let mut state = TableState { repairs: vec![minute(0); 3], ..TableState::default() };
         for now in [1, 100] {
             plan(&mut state, &doubt(DoubtCause::MissingRows, 0), &policy(now));
-            assert_eq!(state.comparison, Some(CompareOrder { at: minute(1), repairs: true }));
+            assert_eq!(state.comparison, Some(CompareRequest { at: minute(1), repairs: true }));
         }
     }
 
@@ -233,7 +232,7 @@ mod tests {
         let policy = Policy { started_at: minute(5), ..policy(5) };
         plan(&mut state, &doubt(DoubtCause::Differs, 0), &policy);
         plan(&mut state, &doubt(DoubtCause::SetAside, 1), &policy);
-        assert_eq!(state.copy, Some(CopyOrder::Repair));
+        assert_eq!(state.copy, Some(CopyRequest::Repair));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Records how a copy or a comparison has ended, in the table's state and in the doubts.
 //!
-//! A result, the end of its order, and the next order or the advice appear in one step. So the
+//! A result, the end of its request, and the next request or the advice appear in one step. So the
 //! status never shows a table as left alone between its comparison and its copy.
 
 use binlog_catalog::internals::QualifiedName;
@@ -12,25 +12,25 @@ use super::comparing::{Outcome, Verdict};
 use super::permission::FOUND_DIFFERENCE;
 use super::{planning, repairs};
 use crate::source::failure::Failure;
-use crate::table_states::{CompareOrder, CopyOrder, RepairedRows, TableState};
+use crate::table_states::{CompareRequest, CopyRequest, RepairedRows, TableState};
 
 /// A comparison that has ended.
 pub(super) struct Compared {
-    /// The order, as the table's state had it.
-    pub(super) order: CompareOrder,
+    /// The request, as the table's state had it.
+    pub(super) request: CompareRequest,
     /// Whether the comparison was allowed to repair.
     pub(super) may_repair: bool,
     pub(super) result: Result<Verdict, Failure>,
 }
 
 pub(super) async fn record_comparison(access: &Access, name: &QualifiedName, compared: Compared) {
-    let Compared { order, may_repair, result } = compared;
+    let Compared { request, may_repair, result } = compared;
     let as_of = result.as_ref().map_or(access.position(), |verdict| verdict.as_of);
     finish(access, name, as_of, |state, is_importing| {
-        // An order that has arrived meanwhile stays, because it needs a newer snapshot.
-        let is_current = state.comparison == Some(order);
+        // A request that has arrived meanwhile stays, because it needs a newer snapshot.
+        let is_current = state.comparison == Some(request);
         match result {
-            // The order was cancelled.
+            // The request was cancelled.
             _ if state.comparison.is_none() => state.progress = None,
             // A doubt has arrived that may explain the difference, and its repair is next.
             Ok(_) if !may_repair && access.awaits_repair(state) => state.progress = None,
@@ -45,12 +45,12 @@ pub(super) async fn record_comparison(access: &Access, name: &QualifiedName, com
     .await;
 }
 
-/// Records the end of the copy that was ordered at `ordered_at`. A swap records its own success,
-/// because a later run may have to finish it.
+/// Records the end of the copy that was requested at `requested_at`. A swap records its own
+/// success, because a later run may have to finish it.
 pub(super) async fn record_copy(
     access: &Access,
     name: &QualifiedName,
-    ordered_at: CommitTs,
+    requested_at: CommitTs,
     result: Result<(), Failure>,
 ) {
     finish(access, name, access.position(), |state, _| match result {
@@ -60,10 +60,10 @@ pub(super) async fn record_copy(
             state.is_suspended = false;
         }
         Err(failure) => {
-            if state.copy != Some(CopyOrder::Operator) && state.differs() {
+            if state.copy != Some(CopyRequest::Operator) && state.differs() {
                 add_difference(access, state);
             }
-            if state.copy.is_some() && state.copy_ordered_at == ordered_at {
+            if state.copy.is_some() && state.copy_requested_at == requested_at {
                 state.postpone_repairs(access.position());
                 state.fail_copy(&failure.to_string());
             }
@@ -84,7 +84,7 @@ async fn finish(
     let changed_at = tables.with(name, |state| state.changed_at);
     let is_importing = access.is_importing(&access.doubts_about(name), as_of).await;
     tables.with(name, |state| {
-        // After a DDL, the name may belong to another table. The order then runs again.
+        // After a DDL, the name may belong to another table. The request then runs again.
         if Some(state.changed_at) == changed_at {
             record(state, is_importing);
             planning::review(access, state, access.doubts_about(name), is_importing);
@@ -123,7 +123,7 @@ fn record_verdict(
             return record_equality(access, state, as_of, is_importing);
         }
         Outcome::Differs { refusal } => state.refusal = refusal,
-        Outcome::NeedsCopy if may_repair => order_copy_within_limits(access, state),
+        Outcome::NeedsCopy if may_repair => request_copy_within_limits(access, state),
         Outcome::NeedsCopy => {}
     }
     if let Some(reason) = access.reason_to_differ(&state.name, &doubts) {
@@ -135,7 +135,7 @@ fn record_verdict(
         state.tried_at = state.tried_at.max(as_of);
     }
     // Without -repair, the doubt would forbid the repair that is under way.
-    if access.settings.repair || state.copy != Some(CopyOrder::Repair) {
+    if access.settings.repair || state.copy != Some(CopyRequest::Repair) {
         add_difference(access, state);
     }
 }
@@ -152,13 +152,13 @@ fn record_equality(access: &Access, state: &mut TableState, as_of: CommitTs, is_
     access.doubts.settle(&target.to_string(), as_of, is_resolved);
 }
 
-fn order_copy_within_limits(access: &Access, state: &mut TableState) {
+fn request_copy_within_limits(access: &Access, state: &mut TableState) {
     let policy = planning::policy(access, state, &access.doubts_about(&state.name), false);
     if state.copy.is_some() || policy.protection.is_some() {
         return;
     }
     if repairs::has_quota(state, &policy) {
-        repairs::order_copy(state, policy.now);
+        repairs::request_copy(state, policy.now);
     } else {
         state.fail_copy(repairs::NO_QUOTA);
     }

@@ -1,7 +1,7 @@
 //! Repairs the rows in which a comparison has found a difference, in batches that fit a pause.
 
 mod attempt;
-mod setback;
+mod batch_failure;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use binlog_types::{Backoff, CommitTs};
 use tokio::time::{Instant, sleep};
 
 use self::attempt::{Attempt, SMALL_BATCH_KEYS, SavedTable};
-use self::setback::Setback;
+use self::batch_failure::BatchFailure;
 use super::access::Access;
 use crate::source::failure::Failure;
 
@@ -95,7 +95,7 @@ impl RowRepair {
             }
             let batch = match Box::pin(self.repair_first(table, defined_at, part)).await {
                 Ok(batch) => batch,
-                Err(setback) => return Box::pin(self.give_up(table, setback)).await,
+                Err(batch_failure) => return Box::pin(self.give_up(table, batch_failure)).await,
             };
             let (tried, rest) = part.split_at(batch.length);
             parts.push(rest);
@@ -137,7 +137,7 @@ impl RowRepair {
         table: &TablePair,
         defined_at: CommitTs,
         keys: &[Vec<Value>],
-    ) -> Result<Batch, Setback> {
+    ) -> Result<Batch, BatchFailure> {
         let deadline = Instant::now() + PATIENCE;
         let mut backoff = Backoff::new(FIRST_WAIT, MAX_WAIT);
         let mut timeouts = 0;
@@ -158,38 +158,44 @@ impl RowRepair {
                     self.batch_keys = MAX_BATCH_KEYS.min(self.batch_keys + count.div_ceil(8));
                     return Ok(Batch { length: count, refusal: None });
                 }
-                Err(Setback::RowRefused(why)) => {
+                Err(BatchFailure::RowRefused(why)) => {
                     return Ok(Batch { length: count, refusal: Some(why) });
                 }
-                Err(Setback::TooLarge) if count > 1 => self.batch_keys = count / 2,
-                Err(Setback::TooSlow) if count > 1 && Instant::now() < deadline => {
+                Err(BatchFailure::TooLarge) if count > 1 => self.batch_keys = count / 2,
+                Err(BatchFailure::TooSlow) if count > 1 && Instant::now() < deadline => {
                     self.batch_keys = SMALL_BATCH_KEYS.min(count / 2);
                 }
-                Err(why @ (Setback::TooSlow | Setback::Failed(Failure::Transient(_))))
-                    if Instant::now() < deadline =>
-                {
-                    timeouts = if matches!(why, Setback::TooSlow) { timeouts + 1 } else { 0 };
+                Err(
+                    why @ (BatchFailure::TooSlow | BatchFailure::Failed(Failure::Transient(_))),
+                ) if Instant::now() < deadline => {
+                    timeouts = if matches!(why, BatchFailure::TooSlow) { timeouts + 1 } else { 0 };
                     tracing::info!(table = %self.name, %why, "trying the repair again");
                     sleep(backoff.next_pause()).await;
                 }
-                Err(setback) => return Err(setback),
+                Err(batch_failure) => return Err(batch_failure),
             }
         }
     }
 
-    async fn give_up(&self, table: &TablePair, setback: Setback) -> Result<RepairOutcome, Failure> {
-        let why = setback.to_string();
-        match setback {
-            Setback::TooLarge | Setback::NeedsCopy(_) => Ok(RepairOutcome::NeedsCopy(why)),
-            Setback::TooSlow => Err(Failure::Transient(why)),
-            Setback::Denied(_) => {
+    async fn give_up(
+        &self,
+        table: &TablePair,
+        batch_failure: BatchFailure,
+    ) -> Result<RepairOutcome, Failure> {
+        let why = batch_failure.to_string();
+        match batch_failure {
+            BatchFailure::TooLarge | BatchFailure::NeedsCopy(_) => {
+                Ok(RepairOutcome::NeedsCopy(why))
+            }
+            BatchFailure::TooSlow => Err(Failure::Transient(why)),
+            BatchFailure::Denied(_) => {
                 let advice = self.advice_on_grants(table).await?;
                 Ok(RepairOutcome::Refused(advice.unwrap_or(why)))
             }
-            Setback::RowRefused(_) | Setback::Failed(Failure::Permanent(_)) => {
+            BatchFailure::RowRefused(_) | BatchFailure::Failed(Failure::Permanent(_)) => {
                 Ok(RepairOutcome::Refused(why))
             }
-            Setback::Failed(failure) => Err(failure),
+            BatchFailure::Failed(failure) => Err(failure),
         }
     }
 

@@ -1,8 +1,8 @@
-//! Carries out the orders of several tables at once, with at most one task for each table.
+//! Carries out the requests of several tables at once, with at most one task for each table.
 //!
 //! Copies and comparisons have separate slots. A comparison saves its progress, so it gives up its
 //! slot to the repair of a table in doubt, and its table to a copy. A copy is never interrupted
-//! from here, because it may be in its swap. It ends by itself when its order is gone.
+//! from here, because it may be in its swap. It ends by itself when its request is gone.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,15 +23,15 @@ use super::journal::Journal;
 use super::results::{self, Compared};
 use super::{table_copy, views};
 use crate::leases::Lease;
-use crate::table_states::{CompareOrder, States, TableState};
+use crate::table_states::{CompareRequest, States, TableState};
 
 const MAX_COPIES: usize = 4;
 const MAX_COMPARISONS: usize = 4;
-/// How often all states are searched for orders.
+/// How often all states are searched for requests.
 const SCAN_INTERVAL: Duration = Duration::from_millis(200);
-/// How many orders of each kind a scan queues. They last until the next scan.
+/// How many requests of each kind a scan queues. They last until the next scan.
 const QUEUE_LENGTH: usize = 256;
-/// The time between two attempts to remove the copies that have no order.
+/// The time between two attempts to remove the copies that have no request.
 const DISCARD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A running task.
@@ -112,17 +112,17 @@ impl Scheduler {
         let context = Arc::clone(&self.access.context);
         let states = context.tables.lock();
         let waiting =
-            states.all().filter(|state| state.has_order() && !self.is_running(&state.name));
+            states.all().filter(|state| state.has_request() && !self.is_running(&state.name));
         let (mut copies, mut comparisons): (Vec<_>, Vec<_>) =
             waiting.partition(|state| state.copy.is_some());
         copies.sort_by_cached_key(|state| {
             let can_resume = self.inherited.contains_key(&state.name.folded());
-            (Reverse(can_resume), state.copy_ordered_at)
+            (Reverse(can_resume), state.copy_requested_at)
         });
-        // The newest order goes first, because an operator may be waiting for its result.
+        // The newest request goes first, because an operator may be waiting for its result.
         comparisons.sort_by_key(|state| {
-            let ordered_at = state.comparison.map(|order| order.at);
-            Reverse((state.is_urgent, ordered_at, state.progress.is_some()))
+            let requested_at = state.comparison.map(|request| request.at);
+            Reverse((state.is_urgent, requested_at, state.progress.is_some()))
         });
         self.interrupt_comparisons(
             &states,
@@ -136,12 +136,12 @@ impl Scheduler {
         self.running.contains_key(&name.folded())
     }
 
-    /// Removes the copies whose order is lost, or that could not remove themselves.
+    /// Removes the copies whose request is lost, or that could not remove themselves.
     fn discard_orphans(&mut self) {
         for copy in self.journal.copies() {
             let name = copy.table;
-            let order = self.access.context.tables.lock().get(&name).and_then(|state| state.copy);
-            if order.is_some() || self.is_running(&name) {
+            let request = self.access.context.tables.lock().get(&name).and_then(|state| state.copy);
+            if request.is_some() || self.is_running(&name) {
                 continue;
             }
             let journal = Arc::clone(&self.journal);
@@ -210,20 +210,20 @@ impl Scheduler {
         };
         state.activity = Some(format!("copying {name}"));
         self.running.insert(name.folded(), Task::Copy);
-        let job = CopyJob { name, is_view: state.is_view, ordered_at: state.copy_ordered_at };
+        let job = CopyJob { name, is_view: state.is_view, requested_at: state.copy_requested_at };
         self.tasks.spawn(job.run(Arc::clone(&self.access), Arc::clone(&self.journal)));
     }
 
     fn start_comparison(&mut self, name: QualifiedName) {
         let mut states = self.access.context.tables.lock();
         let Some(state) = states.get_mut(&name) else { return };
-        let Some(order) = state.comparison else { return };
+        let Some(request) = state.comparison else { return };
         state.activity = Some(format!("comparing {name}"));
-        let may_repair = self.access.may_repair(state, order);
+        let may_repair = self.access.may_repair(state, request);
         let interrupt = CancellationToken::new();
         self.running
             .insert(name.folded(), Task::Comparison { may_repair, interrupt: interrupt.clone() });
-        let job = CompareJob { name, order, may_repair, interrupt };
+        let job = CompareJob { name, request, may_repair, interrupt };
         self.tasks.spawn(job.run(Arc::clone(&self.access), self.snapshots.clone()));
     }
 }
@@ -235,7 +235,7 @@ fn queue_of(sorted: &[&TableState]) -> Vec<QualifiedName> {
 struct CopyJob {
     name: QualifiedName,
     is_view: bool,
-    ordered_at: CommitTs,
+    requested_at: CommitTs,
 }
 
 impl CopyJob {
@@ -245,25 +245,25 @@ impl CopyJob {
         } else {
             Box::pin(table_copy::run(&access, &journal, &self.name)).await
         };
-        results::record_copy(&access, &self.name, self.ordered_at, result).await;
+        results::record_copy(&access, &self.name, self.requested_at, result).await;
         self.name
     }
 }
 
 struct CompareJob {
     name: QualifiedName,
-    order: CompareOrder,
+    request: CompareRequest,
     may_repair: bool,
     interrupt: CancellationToken,
 }
 
 impl CompareJob {
     async fn run(self, access: Arc<Access>, snapshots: Snapshots) -> QualifiedName {
-        let CompareJob { name, order, may_repair, interrupt } = self;
-        let allowed = CompareOrder { repairs: may_repair, ..order };
+        let CompareJob { name, request, may_repair, interrupt } = self;
+        let allowed = CompareRequest { repairs: may_repair, ..request };
         let comparison = Box::pin(comparing::run(&access, &snapshots, &name, allowed));
         if let Some(result) = interrupt.run_until_cancelled(comparison).await {
-            results::record_comparison(&access, &name, Compared { order, may_repair, result })
+            results::record_comparison(&access, &name, Compared { request, may_repair, result })
                 .await;
         }
         name

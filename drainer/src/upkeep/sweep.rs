@@ -1,8 +1,8 @@
 //! Ends the doubts that name no table, such as `*.*` after an import.
 //!
-//! A *sweep* orders a comparison of each table that such a doubt covers. The doubt stays until all
-//! have a result, and then passes to the tables that are not equal. So a sweep needs no room in the
-//! list of doubts, however many tables there are.
+//! A *sweep* requests a comparison of each table that such a doubt covers. The doubt stays until
+//! all have a result, and then passes to the tables that are not equal. So a sweep needs no room in
+//! the list of doubts, however many tables there are.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_types::{CommitTs, Doubt, DoubtCause};
@@ -11,10 +11,10 @@ use super::access::{Access, time_between};
 use super::permission::Protection;
 use super::repairs::{RETRY_WAIT, ends_if_equal, wait_after};
 use crate::source::failure::Failure;
-use crate::table_states::{CompareOrder, TableState};
+use crate::table_states::{CompareRequest, TableState};
 
 /// If more tables than this stay unequal, the doubt stays as it is, and is swept again later.
-const MAX_HEIRS: usize = 2000;
+const MAX_UNSETTLED_TABLES: usize = 2000;
 
 /// Begins a sweep if one is due, or ends the running one if its tables are done.
 pub(super) async fn advance(access: &Access, is_importing: bool) -> Result<(), Failure> {
@@ -79,7 +79,7 @@ async fn begin(access: &Access, doubts: &[Doubt], now: CommitTs) -> Result<(), F
         let state = states.entry(&name);
         // A skip does not stop a comparison. It stops the repair, when the table's turn comes.
         if !matches!(access.protection(state, &[]), Some(Protection::OnPurpose(_))) {
-            state.order_comparison(CompareOrder { at: now, repairs: true });
+            state.request_comparison(CompareRequest { at: now, repairs: true });
         }
     }
     states.rounds.swept_at = now;
@@ -115,10 +115,8 @@ async fn finish(
     swept_at: CommitTs,
 ) -> Result<(), Failure> {
     let tables = &access.context.tables;
-    let is_pending = |state: &TableState| {
-        state.copy.is_some() || (state.has_order() && state.checked_as_of() < Some(swept_at))
-    };
-    if tables.lock().all().any(is_pending) {
+
+    if tables.lock().all().any(|state| is_pending(state, swept_at)) {
         return Ok(());
     }
     let has_imported = access.is_importing(&doubts, swept_at).await;
@@ -129,28 +127,28 @@ async fn finish(
     });
     for doubt in &doubts {
         let position = access.context.replication.applied_through();
-        let mut heirs = covered_tables(access, doubt, position).await?;
+        let mut unsettled_tables = covered_tables(access, doubt, position).await?;
         // The names are valid unless a DDL has followed `position`. The lock keeps further DDLs
         // from reaching the sink meanwhile.
         let states = tables.lock();
         if states.last_ddl > position {
             return Ok(());
         }
-        heirs.retain(|name| states.get(name).and_then(TableState::sound_as_of) < Some(swept_at));
+        unsettled_tables
+            .retain(|name| states.get(name).and_then(TableState::sound_as_of) < Some(swept_at));
         // A known difference already needs a comparison or a copy to end.
-        let is_named =
-            |known: &Doubt| known.cause == DoubtCause::Differs && known.table != Doubt::ANY;
-        heirs.retain(|name| !access.doubts_about(name).iter().any(is_named));
-        if heirs.len() > MAX_HEIRS {
+        unsettled_tables.retain(|name| !access.doubts_about(name).iter().any(is_known_difference));
+        if unsettled_tables.len() > MAX_UNSETTLED_TABLES {
             tracing::warn!(
-                tables = heirs.len(),
+                tables = unsettled_tables.len(),
                 "{} stays in doubt, because too many tables are not equal. `binlogctl compare` \
                  names them",
                 doubt.name()
             );
             continue;
         }
-        for name in heirs {
+        // The wide doubt can end once each table that it may still concern has one of its own.
+        for name in unsettled_tables {
             access.add_doubt(&name, position, doubt.cause, &doubt.reason);
         }
         access.doubts.settle(&doubt.name(), swept_at, |other| other.cause == doubt.cause);
@@ -158,6 +156,15 @@ async fn finish(
     access.doubts.save().await?;
     tables.lock().rounds.is_sweeping = false;
     Ok(())
+}
+
+/// Whether the sweep that began at `swept_at` still waits for this table.
+fn is_pending(state: &TableState, swept_at: CommitTs) -> bool {
+    state.copy.is_some() || (state.has_request() && state.checked_as_of() < Some(swept_at))
+}
+
+fn is_known_difference(doubt: &Doubt) -> bool {
+    doubt.cause == DoubtCause::Differs && doubt.table != Doubt::ANY
 }
 
 #[cfg(test)]

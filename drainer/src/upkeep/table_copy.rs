@@ -50,8 +50,8 @@ pub(super) async fn run(
         )));
     }
     access.context.tables.with(name, |state| {
-        // Keep an order that has arrived after the swap.
-        if state.copied_as_of >= Some(state.copy_ordered_at) {
+        // Keep a request that has arrived after the swap.
+        if state.copied_as_of >= Some(state.copy_requested_at) {
             state.copy = None;
             state.problem = None;
         }
@@ -83,27 +83,27 @@ impl<'a> Copier<'a> {
             tracing::warn!(table = %self.name, %failure, "trying the copy again");
             let activity = format!("trying the copy again: {failure}");
             self.access.context.tables.with(self.name, |state| state.activity = Some(activity));
-            self.while_ordered(sleep(delay)).await?;
+            self.while_requested(sleep(delay)).await?;
         }
     }
 
-    async fn while_ordered<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
+    async fn while_requested<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
         while_ok(|| self.access.may_copy(self.name).map(drop), work).await
     }
 
     async fn attempt(&mut self) -> Result<Vec<String>, Failure> {
         let Copier { access, journal, name, .. } = *self;
-        // An import just before the order has left no binlog, so an older snapshot will not do.
+        // An import just before the request has left no binlog, so an older snapshot will not do.
         let times =
-            access.context.tables.with(name, |state| (state.copy_ordered_at, state.changed_at));
-        let (ordered_at, changed_at) = times.unwrap_or_default();
-        let earlier = journal.copy_of(name).filter(|copy| copy.snapshot >= ordered_at);
+            access.context.tables.with(name, |state| (state.copy_requested_at, state.changed_at));
+        let (requested_at, changed_at) = times.unwrap_or_default();
+        let earlier = journal.copy_of(name).filter(|copy| copy.snapshot >= requested_at);
         if earlier.as_ref().is_some_and(TableCopy::is_swapped) {
             return journal.end(name).await;
         }
         // The destination may need hours for a DDL of the table, which voids any earlier snapshot.
-        let earliest = ordered_at.max(changed_at).max(access.started_at);
-        self.while_ordered(access.wait_until_applied(earliest)).await??;
+        let earliest = requested_at.max(changed_at).max(access.started_at);
+        self.while_requested(access.wait_until_applied(earliest)).await??;
         // Until the journal has the copy, this keeps the binlogs after its snapshot.
         let kept_binlogs =
             access.context.kept_binlogs.take(access.context.replication.applied_through());
@@ -127,7 +127,7 @@ impl<'a> Copier<'a> {
         {
             return Ok(None);
         }
-        copy.order = access.may_copy(name)?;
+        copy.request = access.may_copy(name)?;
         let table = if copy.needs_versions() {
             if self.keep_versions(copy.snapshot).await? > copy.snapshot {
                 return Err(Failure::snapshot_collected());
@@ -155,14 +155,14 @@ impl<'a> Copier<'a> {
         journal.discard(name).await?;
         // If GC has passed that position, the snapshot is a later one.
         let snapshot = self.keep_versions(access.context.replication.applied_through()).await?;
-        self.while_ordered(access.wait_until_applied(snapshot)).await??;
+        self.while_requested(access.wait_until_applied(snapshot)).await??;
         let table = self.table_at(snapshot).await?;
         let copy = TableCopy {
             id: access.now().await?,
             snapshot,
             table: QualifiedName::of(&table.source),
             target: QualifiedName::of(&table.target),
-            order: access.may_copy(name)?,
+            request: access.may_copy(name)?,
             stage: Stage::Creating,
             blueprint: Blueprint::default(),
             fill_doubts: None,

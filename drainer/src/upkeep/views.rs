@@ -13,7 +13,7 @@ use binlog_types::{CommitTs, DoubtCause};
 use tokio::time::sleep;
 
 use super::access::Access;
-use super::definitions::{Creator, definition};
+use super::definitions::{ObjectCreator, definition};
 use super::position::reach;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
@@ -105,28 +105,18 @@ async fn attempt(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     let mut reader = access.reader_at(position).await?;
     let wanted = find(&schema, name)?;
 
-    // Also retry the other views that the destination has refused, because this view may read them.
-    let doubts = access.doubts.list();
-    let was_refused = |view: &TableRef| {
-        let target = routes.target(&QualifiedName::of(view));
-        doubts.iter().any(|doubt| doubt.cause == DoubtCause::View && target.is_affected_by(doubt))
-    };
-    let is_wanted = |view: &TableRef| view.table.id == wanted.table.id;
-    let mut views = schema.views();
-    views.retain(|view| {
-        is_wanted(view)
-            || (was_refused(view) && access.may_change(&QualifiedName::of(view)).is_ok())
-    });
+    let views = views_to_create(access, &schema, wanted);
     let mut statements = Vec::new();
     for view in creation_order(&views) {
         match definition(&mut reader, &schema, view).await {
-            Err(Failure::Permanent(_)) if !is_wanted(view) => {}
+            Err(Failure::Permanent(_)) if view.table.id != wanted.table.id => {}
             text => statements.push((view, text?.replacen("CREATE ", "CREATE OR REPLACE ", 1))),
         }
     }
 
-    let mut creator = Creator::open(access, position).await?;
+    let mut creator = ObjectCreator::open(access, position).await?;
     let pause = access.pause().await;
+    // Check again: the replication has run until this pause.
     access.may_copy(name)?;
     if context.tables.lock().last_ddl > position {
         return Err(Failure::changed_by_ddl());
@@ -140,7 +130,7 @@ async fn attempt(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
         let target = routes.target(&QualifiedName::of(view));
         match refusals.iter().find(|doubt| target.is_affected_by(doubt)) {
             None => record_creation(access, view, position),
-            Some(doubt) if is_wanted(view) => {
+            Some(doubt) if view.table.id == wanted.table.id => {
                 result = Err(Failure::Permanent(doubt.reason.clone()))
             }
             Some(_) => {}
@@ -152,6 +142,25 @@ async fn attempt(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     creator.close().await.and(result)
 }
 
+/// Returns `wanted`, and the other views that the destination has refused, because it may read
+/// them.
+fn views_to_create<'a>(
+    access: &Access,
+    schema: &'a Schema,
+    wanted: &TableRef,
+) -> Vec<&'a TableRef> {
+    let mut refusals = access.doubts.list();
+    refusals.retain(|doubt| doubt.cause == DoubtCause::View);
+    let mut views = schema.views();
+    views.retain(|view| {
+        let name = QualifiedName::of(view);
+        let target = access.context.settings.routes.target(&name);
+        let was_refused = refusals.iter().any(|doubt| target.is_affected_by(doubt));
+        view.table.id == wanted.table.id || (was_refused && access.may_change(&name).is_ok())
+    });
+    views
+}
+
 fn record_creation(access: &Access, view: &TableRef, position: CommitTs) {
     let name = QualifiedName::of(view);
     tracing::info!(view = %name, %position, "created the view again");
@@ -161,8 +170,8 @@ fn record_creation(access: &Access, view: &TableRef, position: CommitTs) {
         |_| true,
     );
     access.context.tables.with(&name, |state| {
-        // Keep an order that has arrived meanwhile.
-        if position >= state.copy_ordered_at {
+        // Keep a request that has arrived meanwhile.
+        if position >= state.copy_requested_at {
             state.copy = None;
         }
         state.copied_as_of = Some(position);

@@ -1,17 +1,17 @@
 //! Compares a table in the source and in the destination, while both are written.
 //! docs/design/comparing.md explains the method.
 //!
-//! - `snapshots` lends connections at an exact position to the `subject`, which is the table.
-//!   `idle_readers` keeps those to the source from one snapshot to the next.
-//! - `pipeline` runs the ranges, and `ledger` repairs and saves what they find.
+//! - `snapshots` lends connections at an exact position to the `compared_table`, which is the
+//!   table. `idle_readers` keeps those to the source from one snapshot to the next.
+//! - `pipeline` runs the ranges, and `totals` repairs and saves what they find.
 //! - `whole_table` compares a table that has no ranges.
 //! - `verdict` has the results.
 
+mod compared_table;
 mod idle_readers;
-mod ledger;
 mod pipeline;
 mod snapshots;
-mod subject;
+mod totals;
 mod verdict;
 mod whole_table;
 
@@ -22,9 +22,9 @@ use binlog_snapshot::Comparison;
 use binlog_types::{Backoff, CommitTs};
 use tokio::time::sleep;
 
-use self::ledger::Ledger;
+use self::compared_table::ComparedTable;
 pub(super) use self::snapshots::Snapshots;
-use self::subject::Subject;
+use self::totals::RangeTotals;
 use self::verdict::Interruption;
 pub(super) use self::verdict::{Outcome, Verdict};
 use binlog_catalog::internals::QualifiedName;
@@ -33,25 +33,25 @@ use super::access::Access;
 use super::row_repair::RowRepair;
 use super::{position, views};
 use crate::source::failure::Failure;
-use crate::table_states::CompareOrder;
+use crate::table_states::CompareRequest;
 
 /// A comparison fails after this many attempts that come no further than an earlier one.
 const MAX_ATTEMPTS: u32 = 5;
 /// The limit if the comparison has given way, or if an outage would cost it its finished ranges.
 const MAX_PATIENT_ATTEMPTS: u32 = 60;
 
-/// Compares a table or a view, and repairs single rows if the order says so. The future may be
+/// Compares a table or a view, and repairs single rows if the request says so. The future may be
 /// dropped at any time: the next call resumes after the saved ranges.
 pub(super) async fn run(
     access: &Arc<Access>,
     snapshots: &Snapshots,
     name: &QualifiedName,
-    order: CompareOrder,
+    request: CompareRequest,
 ) -> Result<Verdict, Failure> {
     let mut repair = RowRepair::new(access, name);
     let mut attempts = Attempts::after(0);
     loop {
-        let why = match Box::pin(attempt(access, snapshots, name, order, &mut repair)).await {
+        let why = match Box::pin(attempt(access, snapshots, name, request, &mut repair)).await {
             Ok(verdict) => return Ok(verdict),
             Err(why) => why,
         };
@@ -101,34 +101,38 @@ async fn attempt(
     access: &Arc<Access>,
     snapshots: &Snapshots,
     name: &QualifiedName,
-    order: CompareOrder,
+    request: CompareRequest,
     repair: &mut RowRepair,
 ) -> Result<Verdict, Interruption> {
     if access.context.tables.with(name, |state| state.is_view) == Some(true) {
-        return Ok(Box::pin(compare_view(access, name, order.at)).await?);
+        return Ok(Box::pin(compare_view(access, name, request.at)).await?);
     }
-    let subject = Box::pin(Subject::find(access, snapshots, name, order.at)).await?;
+    let compared_table = Box::pin(ComparedTable::find(access, snapshots, name, request.at)).await?;
     let result = tokio::select! {
-        result = Box::pin(compare_table(&subject, order, repair)) => result,
-        failed = Box::pin(subject.show_progress()) => failed.map_err(Interruption::from),
+        result = Box::pin(compare_table(&compared_table, request, repair)) => result,
+        failed = Box::pin(compared_table.show_progress()) => failed.map_err(Interruption::from),
     };
     // A DDL makes any result meaningless, also an error.
-    subject.expect_unchanged()?;
+    compared_table.expect_unchanged()?;
     result
 }
 
 async fn compare_table(
-    subject: &Subject<'_>,
-    order: CompareOrder,
+    compared_table: &ComparedTable<'_>,
+    request: CompareRequest,
     repair: &mut RowRepair,
 ) -> Result<Verdict, Interruption> {
-    match subject.plan().await? {
+    match compared_table.plan().await? {
         Comparison::ByRanges(comparison) => {
-            let ledger = Ledger::open(subject, &comparison, order, repair);
-            pipeline::compare(subject, comparison, ledger).await
+            let totals = RangeTotals::open(compared_table, &comparison, request, repair);
+            pipeline::compare(compared_table, comparison, totals).await
         }
-        Comparison::BySums(comparison) => Box::pin(whole_table::compare(subject, comparison)).await,
-        Comparison::WrongDefinition(why) => Ok(Verdict::on_whole(subject.defined_at, vec![why])),
+        Comparison::BySums(comparison) => {
+            Box::pin(whole_table::compare(compared_table, comparison)).await
+        }
+        Comparison::WrongDefinition(why) => {
+            Ok(Verdict::on_whole(compared_table.defined_at, vec![why]))
+        }
     }
 }
 

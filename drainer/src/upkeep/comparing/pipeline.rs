@@ -9,9 +9,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::ledger::Ledger;
+use super::compared_table::ComparedTable;
 use super::snapshots::{LANES, Lane};
-use super::subject::Subject;
+use super::totals::RangeTotals;
 use super::verdict::{Interruption, Verdict};
 use crate::source::failure::Failure;
 
@@ -26,12 +26,12 @@ type RunningRange = JoinHandle<Result<ComparedRange, Interruption>>;
 
 /// What the last finished range has taken.
 #[derive(Clone, Copy, Default)]
-struct Effort {
+struct RangeCost {
     rows: u64,
     time: Duration,
 }
 
-impl Effort {
+impl RangeCost {
     fn next_rows(self) -> u64 {
         let growth = RANGE_TIME.div_duration_f64(self.time).min(MAX_GROWTH);
         MIN_RANGE_ROWS.max((self.rows as f64 * growth) as u64)
@@ -39,35 +39,35 @@ impl Effort {
 }
 
 pub(super) async fn compare(
-    subject: &Subject<'_>,
+    compared_table: &ComparedTable<'_>,
     mut comparison: RangeComparison,
-    mut ledger: Ledger<'_>,
+    mut totals: RangeTotals<'_>,
 ) -> Result<Verdict, Interruption> {
-    comparison.seek(ledger.progress());
-    while comparison.has_next() && !ledger.needs_copy() {
+    comparison.seek(totals.progress());
+    while comparison.has_next() && !totals.needs_copy() {
         let (sender, receiver) = mpsc::channel(LANES - 1);
-        let starting = Box::pin(start_ranges(subject, &mut comparison, sender));
-        let collecting = Box::pin(collect_ranges(&mut ledger, receiver));
+        let starting = Box::pin(start_ranges(compared_table, &mut comparison, sender));
+        let collecting = Box::pin(collect_ranges(&mut totals, receiver));
         // Each ends when the other has. A failed read must not cut a repair short.
         let (started, collected) = tokio::join!(starting, collecting);
         collected?;
         started?;
-        comparison.seek(ledger.progress());
+        comparison.seek(totals.progress());
     }
-    Ok(Box::pin(ledger.close()).await?)
+    Ok(Box::pin(totals.close()).await?)
 }
 
 async fn start_ranges(
-    subject: &Subject<'_>,
+    compared_table: &ComparedTable<'_>,
     comparison: &mut RangeComparison,
     running: mpsc::Sender<RunningRange>,
 ) -> Result<(), Interruption> {
-    let pace = subject.access.pace();
-    let last_effort = Arc::new(Mutex::new(Effort::default()));
+    let pace = compared_table.access.pace();
+    let last_effort = Arc::new(Mutex::new(RangeCost::default()));
     while comparison.has_next()
         && let Ok(slot) = running.reserve().await
     {
-        let mut lane = subject.lane().await?;
+        let mut lane = compared_table.lane().await?;
         let last = *last_effort.lock();
         let max_rows = last.next_rows().min(pace.step_rows());
         let began = Instant::now();
@@ -83,25 +83,25 @@ async fn finish_range(
     range: HalfReadRange,
     mut lane: Lane,
     began: Instant,
-    last_effort: Arc<Mutex<Effort>>,
+    last_effort: Arc<Mutex<RangeCost>>,
 ) -> Result<ComparedRange, Interruption> {
     let rows = range.rows();
     let deadline = lane.deadline();
     let compared = deadline.limit(Box::pin(range.finish(&mut lane.sides))).await?;
     Box::pin(lane.give_back()).await?;
-    *last_effort.lock() = Effort { rows, time: began.elapsed() };
+    *last_effort.lock() = RangeCost { rows, time: began.elapsed() };
     Ok(compared)
 }
 
 async fn collect_ranges(
-    ledger: &mut Ledger<'_>,
+    totals: &mut RangeTotals<'_>,
     mut running: mpsc::Receiver<RunningRange>,
 ) -> Result<(), Interruption> {
     while let Some(task) = running.recv().await {
         let range = task.await.map_err(|error| Failure::Permanent(error.to_string()))??;
         let is_given_up = range.is_given_up;
-        ledger.add(range).await?;
-        if is_given_up || ledger.needs_copy() {
+        totals.add(range).await?;
+        if is_given_up || totals.needs_copy() {
             break;
         }
     }

@@ -45,7 +45,8 @@ pub(crate) struct Snapshots {
     sources: IdleReaders,
     /// Stays locked while a snapshot is opened.
     newest: Arc<tokio::sync::Mutex<Weak<Snapshot>>>,
-    /// A table cannot use the snapshots that were opened before this time. By [`QualifiedName::folded`].
+    /// A table cannot use the snapshots that were opened before this time. By
+    /// [`QualifiedName::folded`].
     outdated: Arc<Mutex<BTreeMap<QualifiedName, Instant>>>,
 }
 
@@ -59,7 +60,7 @@ struct Snapshot {
     _versions: GcHold,
 }
 
-/// The last event that a table's snapshot must show: its order, a DDL or a copy.
+/// The last event that a table's snapshot must show: its request, a DDL or a copy.
 #[derive(Clone, Copy)]
 pub(super) struct Since {
     pub(super) position: CommitTs,

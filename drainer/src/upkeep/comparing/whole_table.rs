@@ -6,8 +6,8 @@ use binlog_database::Session;
 use binlog_snapshot::SumComparison;
 use tokio::time::sleep;
 
+use super::compared_table::ComparedTable;
 use super::snapshots::takes_locks;
-use super::subject::Subject;
 use super::verdict::{Interruption, Verdict};
 use crate::source::failure::Failure;
 use crate::upkeep::access::Access;
@@ -20,17 +20,17 @@ const BLOCKED_CONNECTIONS: &str = "SELECT COUNT(*) FROM information_schema.proce
     AND (state LIKE 'Waiting for % lock' OR state = 'Waiting for table flush')";
 
 pub(super) async fn compare(
-    subject: &Subject<'_>,
+    compared_table: &ComparedTable<'_>,
     comparison: SumComparison,
 ) -> Result<Verdict, Interruption> {
-    let mut lane = subject.lane().await?;
+    let mut lane = compared_table.lane().await?;
     let position = lane.position();
-    let pace = subject.access.pace();
+    let pace = compared_table.access.pace();
     let may_block = takes_locks(&lane.sides.replica);
     let mut watcher = None;
     let findings = tokio::select! {
-        findings = comparison.run(&mut lane.sides, &pace, &subject.rows) => findings?,
-        blocked = wait_until_blocked(subject.access, &mut watcher), if may_block => {
+        findings = comparison.run(&mut lane.sides, &pace, &compared_table.rows) => findings?,
+        blocked = wait_until_blocked(compared_table.access, &mut watcher), if may_block => {
             blocked?;
             return Err(Interruption::GaveWay("the drainer waits for a lock in the destination"));
         }

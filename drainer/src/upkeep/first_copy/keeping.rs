@@ -11,7 +11,7 @@ use super::{hold, leftovers, survey};
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 use crate::upkeep::access::Access;
-use crate::upkeep::catch_up::{self, CatchUp, Course};
+use crate::upkeep::catch_up::{self, CatchUp, CatchUpPlan};
 use crate::upkeep::context::Context;
 use crate::upkeep::journal::Journal;
 use crate::upkeep::journal::first::{Claim, Content, Finished, FirstCopy};
@@ -72,8 +72,8 @@ pub(super) async fn advance_all(
             copy.claims[index].content = Content::Finished(finished.clone());
             journal.save_first_copy(Some(copy.clone())).await?;
             let Claim { table, target, .. } = claim.clone();
-            let course = Course { id, table, target, snapshot: finished.as_of };
-            let outcome = Box::pin(advance(access, &claim, course, schema.at)).await?;
+            let plan = CatchUpPlan { id, table, target, snapshot: finished.as_of };
+            let outcome = Box::pin(advance(access, &claim, plan, schema.at)).await?;
             cost.add(started_at.elapsed());
             outcome
         };
@@ -121,22 +121,26 @@ fn is_still_selected(access: &Access, schema: &Schema, claim: &Claim) -> bool {
 async fn advance(
     access: &Access,
     claim: &Claim,
-    course: Course,
+    plan: CatchUpPlan,
     snapshot: CommitTs,
 ) -> Result<Outcome, Failure> {
     access
         .context
         .replication
-        .set_startup_wait(&format!("the first copy: it brings {} up to date", claim.table));
-    match apply_changes(access, course, snapshot).await {
+        .set_startup_wait(format!("the first copy: it brings {} up to date", claim.table));
+    match apply_changes(access, plan, snapshot).await {
         Ok(()) => compare_counts(access, claim, snapshot).await,
         Err(Failure::Outdated(why) | Failure::Permanent(why)) => Ok(Outcome::Lost(why)),
         Err(passing) => Err(passing),
     }
 }
 
-async fn apply_changes(access: &Access, course: Course, through: CommitTs) -> Result<(), Failure> {
-    let mut catch_up = CatchUp::new(access, course)?;
+async fn apply_changes(
+    access: &Access,
+    plan: CatchUpPlan,
+    through: CommitTs,
+) -> Result<(), Failure> {
+    let mut catch_up = CatchUp::new(access, plan)?;
     catch_up.resume().await?;
     let advanced = catch_up.advance(through).await;
     let doubt = catch_up.doubts().pop();

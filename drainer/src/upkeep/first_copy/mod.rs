@@ -20,7 +20,7 @@ use binlog_snapshot::Fill;
 use binlog_types::{Backoff, CommitTs};
 use tokio::time::sleep;
 
-use self::survey::Survey;
+use self::survey::CopyPlan;
 use super::access::{Access, POLL_INTERVAL};
 use super::journal::first::{Content, FirstCopy};
 use super::journal::{Journal, Selection};
@@ -48,7 +48,7 @@ pub(super) async fn check_access(access: &Access) -> Result<Schema, Failure> {
 pub(super) async fn prepare(access: &Access, journal: &Journal) -> Result<(), Failure> {
     let schema = check_access(access).await?;
     if journal.first_copy().is_none() {
-        Survey::of(access, &schema, &[]).await?;
+        CopyPlan::read(access, &schema, &[]).await?;
     }
     Ok(())
 }
@@ -57,7 +57,7 @@ pub(super) async fn prepare(access: &Access, journal: &Journal) -> Result<(), Fa
 pub(super) async fn run(access: &Access, journal: &Journal) -> Result<(), Failure> {
     let context = &access.context;
     while context.replication.members().is_empty() {
-        context.replication.set_startup_wait("no pump is registered");
+        context.replication.set_startup_wait("no pump is registered".to_owned());
         sleep(POLL_INTERVAL).await;
     }
     let snapshot = copy_patiently(access, journal).await?;
@@ -132,7 +132,7 @@ async fn copy_patiently(access: &Access, journal: &Journal) -> Result<CommitTs, 
             Ok(snapshot) => return Ok(snapshot),
             Err(Failure::Transient(why) | Failure::Full(why)) => {
                 tracing::warn!(why, "the first copy waits");
-                access.context.replication.set_startup_wait(&format!("the first copy: {why}"));
+                access.context.replication.set_startup_wait(format!("the first copy: {why}"));
                 sleep(backoff.next_pause()).await;
             }
             Err(Failure::Outdated(why)) if snapshots < MAX_SNAPSHOTS => {
@@ -156,7 +156,8 @@ async fn attempt(
     given_up: Option<CommitTs>,
 ) -> Result<CommitTs, Failure> {
     let mut copy = journal.first_copy().unwrap_or_default();
-    let has_same_selection = journal.selection() == Some(Selection::of(&access.context.settings));
+    let has_same_selection =
+        journal.selection() == Some(Selection::from_settings(&access.context.settings));
     let schema = if copy.has_tables && has_same_selection && Some(copy.snapshot) != given_up {
         hold::expect_snapshot(access, copy.snapshot).await?;
         let schema = access.schema(copy.snapshot).await?;
@@ -191,13 +192,13 @@ async fn begin(
     leftovers::remove(access, journal, copy, |content| !matches!(content, Content::Finished(_)))
         .await?;
 
-    let Survey { missing, claims } = Survey::of(access, &schema, &copy.claims).await?;
+    let CopyPlan { missing, claims } = CopyPlan::read(access, &schema, &copy.claims).await?;
     copy.snapshot = snapshot;
     copy.claims.extend(claims);
     journal.save_first_copy(Some(copy.clone())).await?;
-    journal.save_selection(Selection::of(&access.context.settings)).await?;
+    journal.save_selection(Selection::from_settings(&access.context.settings)).await?;
     tracing::info!(%snapshot, tables = missing.len(), "the first copy creates the tables");
-    access.context.replication.set_startup_wait("the first copy: it creates the tables");
+    access.context.replication.set_startup_wait("the first copy: it creates the tables".to_owned());
     let missing = creation_order(&missing);
     let mut groups = Vec::from_iter(missing.chunks(OBJECTS_PER_RENEWAL));
     if groups.is_empty() {

@@ -14,22 +14,22 @@ use crate::upkeep::journal::first::{Claim, Content, FirstCopy};
 
 /// What a first copy has to do.
 #[derive(Default)]
-pub(super) struct Survey<'a> {
+pub(super) struct CopyPlan<'a> {
     /// The objects that it must create.
     pub(super) missing: Vec<&'a TableRef>,
     pub(super) claims: Vec<Claim>,
 }
 
-impl<'a> Survey<'a> {
+impl<'a> CopyPlan<'a> {
     /// Leaves out the tables that are `kept`. Fails if another one to be filled already has rows.
-    pub(super) async fn of(
+    pub(super) async fn read(
         access: &Access,
         schema: &'a Schema,
         kept: &[Claim],
     ) -> Result<Self, Failure> {
         let kept = BTreeSet::from_iter(kept.iter().map(|claim| &claim.table));
         let mut session = access.session().await?;
-        let mut survey = Survey::default();
+        let mut survey = CopyPlan::default();
         let mut filled = Vec::new();
         for object in schema.objects.values() {
             let table = QualifiedName::of(object);

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::entry::{Stage, TableCopy};
 use crate::source::failure::Failure;
-use crate::table_states::CompareOrder;
+use crate::table_states::CompareRequest;
 use crate::upkeep::catch_up;
 use crate::upkeep::context::Context;
 
@@ -37,8 +37,9 @@ pub(super) async fn run(
         publish(context, copy, &report).await?;
         if !is_confirmed {
             // A TiDB server that learned of the rename late may have written to the old table.
-            let order = CompareOrder { at: context.replication.applied_through(), repairs: true };
-            context.tables.with(&copy.table, |state| state.order_comparison(order));
+            let request =
+                CompareRequest { at: context.replication.applied_through(), repairs: true };
+            context.tables.with(&copy.table, |state| state.request_comparison(request));
             context.tables.save()?;
         }
     }

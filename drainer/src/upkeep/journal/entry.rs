@@ -5,7 +5,7 @@ use binlog_snapshot::{Blueprint, Swap};
 use binlog_types::{CommitTs, Doubt};
 use serde::{Deserialize, Serialize};
 
-use crate::table_states::CopyOrder;
+use crate::table_states::CopyRequest;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct TableCopy {
@@ -17,7 +17,8 @@ pub(crate) struct TableCopy {
     pub(crate) table: QualifiedName,
     /// The table's name in the destination.
     pub(crate) target: QualifiedName,
-    pub(crate) order: CopyOrder,
+    #[serde(rename = "order")]
+    pub(crate) request: CopyRequest,
     pub(crate) stage: Stage,
     #[serde(default)]
     pub(crate) blueprint: Blueprint,

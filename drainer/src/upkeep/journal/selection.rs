@@ -18,7 +18,7 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    pub(crate) fn of(settings: &Settings) -> Self {
+    pub(crate) fn from_settings(settings: &Settings) -> Self {
         let FilterLists { do_dbs, do_tables, ignore_dbs, ignore_tables } =
             settings.table_filter.lists().clone();
         Selection {

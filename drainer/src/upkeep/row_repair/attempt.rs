@@ -8,7 +8,7 @@ use binlog_snapshot::{Repair, RepairedRows, SavedRows, Side, TablePair};
 use binlog_types::CommitTs;
 use tokio::time::{Instant, timeout};
 
-use super::setback::Setback;
+use super::batch_failure::BatchFailure;
 use crate::pause::{Pause, PauseOutcome};
 use crate::source::failure::Failure;
 use crate::upkeep::access::Access;
@@ -52,7 +52,7 @@ impl Attempt<'_> {
     pub(super) async fn run(
         &self,
         saved: &mut Option<SavedTable>,
-    ) -> Result<RepairedRows, Setback> {
+    ) -> Result<RepairedRows, BatchFailure> {
         let mut prepared = Box::pin(self.prepare()).await?;
         self.update_saved_table(&mut prepared.repair, saved).await?;
         let saved = saved.as_ref().map(|table| &table.rows);
@@ -61,13 +61,13 @@ impl Attempt<'_> {
         let limit = prepared.pause_limit;
         let written = timeout(limit, Box::pin(self.write(&mut prepared, &pause, saved))).await;
         let Prepared { source, repair, .. } = prepared;
-        let rows = match written.unwrap_or(Err(Setback::TooSlow)) {
+        let rows = match written.unwrap_or(Err(BatchFailure::TooSlow)) {
             Ok(rows) => rows,
-            Err(setback) => {
+            Err(batch_failure) => {
                 // No COMMIT was sent, so the replication can go on.
                 drop(pause);
                 Box::pin(repair.abandon()).await;
-                return Err(setback);
+                return Err(batch_failure);
             }
         };
         let saved_in = saved.map(|saved| saved.quoted_name().to_owned());
@@ -79,7 +79,7 @@ impl Attempt<'_> {
         Ok(rows)
     }
 
-    async fn prepare(&self) -> Result<Prepared, Setback> {
+    async fn prepare(&self) -> Result<Prepared, BatchFailure> {
         let Attempt { access, table, keys, .. } = *self;
         self.expect_permission()?;
         let versions = position::reach(access, self.defined_at).await?;
@@ -87,7 +87,7 @@ impl Attempt<'_> {
         let started_at = Instant::now();
         self.pin(&mut source, versions.at()).await?;
         let preparing = Repair::prepare(&access.destination, table, &mut source, keys);
-        let repair = timeout(PREPARE_LIMIT, preparing).await.map_err(|_| Setback::TooSlow)?;
+        let repair = timeout(PREPARE_LIMIT, preparing).await.map_err(|_| BatchFailure::TooSlow)?;
         let pause_limit = self.pause_limit(started_at.elapsed());
         // A DDL of the stream may have changed the destination's table meanwhile.
         position::expect_unchanged(&access.context, self.name, self.defined_at)?;
@@ -106,7 +106,7 @@ impl Attempt<'_> {
         &self,
         repair: &mut Repair,
         table: &mut Option<SavedTable>,
-    ) -> Result<(), Setback> {
+    ) -> Result<(), BatchFailure> {
         let filling_time = saved::filling_time(self.access.settings.repair_keep);
         if let Some(SavedTable { rows, created_at }) = table
             && (created_at.elapsed() > filling_time || !repair.can_save_in(rows).await?)
@@ -130,18 +130,18 @@ impl Attempt<'_> {
         Prepared { source, repair, .. }: &mut Prepared,
         pause: &Pause,
         saved: Option<&SavedRows>,
-    ) -> Result<RepairedRows, Setback> {
+    ) -> Result<RepairedRows, BatchFailure> {
         self.expect_permission()?;
         self.pin(source, pause.position).await?;
         let written = repair.write(source, pause.position, pause.writer.as_deref(), saved).await;
-        written.map_err(Setback::of_write)
+        written.map_err(BatchFailure::from_write_error)
     }
 
-    fn expect_permission(&self) -> Result<(), Setback> {
+    fn expect_permission(&self) -> Result<(), BatchFailure> {
         self.access.may_change(self.name)?;
         let target = &self.table.target;
         if self.access.doubts.is_set_aside(&target.schema, &target.table.name) {
-            return Err(Setback::NeedsCopy("it is set aside".to_owned()));
+            return Err(BatchFailure::NeedsCopy("it is set aside".to_owned()));
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ const MAX_SNAPSHOTS: u32 = 5;
 
 /// How far a copy has come. A later step is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Reached {
+pub(super) enum CopyStep {
     Rows(u64),
     Position(CommitTs),
     /// The copy has caught up. That it follows the replication from then on is no progress.
@@ -21,7 +21,7 @@ pub(super) enum Reached {
 }
 
 pub(super) struct Attempts {
-    reached: Reached,
+    reached: CopyStep,
     failures: u32,
     snapshots: u32,
     backoff: Backoff,
@@ -30,11 +30,11 @@ pub(super) struct Attempts {
 impl Attempts {
     pub(super) fn new() -> Self {
         let backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(15));
-        Attempts { reached: Reached::Rows(0), failures: 0, snapshots: 0, backoff }
+        Attempts { reached: CopyStep::Rows(0), failures: 0, snapshots: 0, backoff }
     }
 
     /// Forgets the failures, if the copy has come further than before.
-    pub(super) fn note(&mut self, reached: Reached) {
+    pub(super) fn note(&mut self, reached: CopyStep) {
         if reached > self.reached {
             *self = Attempts { reached, snapshots: self.snapshots, ..Attempts::new() };
         }
@@ -48,7 +48,7 @@ impl Attempts {
             Failure::Transient(_) => self.failures += 1,
             Failure::Outdated(_) => {
                 self.snapshots += 1;
-                self.reached = Reached::Rows(0);
+                self.reached = CopyStep::Rows(0);
             }
         }
         let may_go_on = self.failures < MAX_FAILURES && self.snapshots < MAX_SNAPSHOTS;
@@ -64,7 +64,7 @@ mod tests {
     fn retries(failure: &Failure, rows: impl Fn(u64) -> u64) -> usize {
         let mut attempts = Attempts::new();
         let goes_on = |number: &u64| {
-            attempts.note(Reached::Rows(rows(*number)));
+            attempts.note(CopyStep::Rows(rows(*number)));
             attempts.delay_after(failure).is_some()
         };
         (0..100).take_while(goes_on).count()

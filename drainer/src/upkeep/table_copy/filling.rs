@@ -9,11 +9,11 @@ use binlog_snapshot::{
 };
 use binlog_types::{ByteSize, CommitTs, DoubtCause, Ts};
 
-use super::attempts::{Attempts, Reached};
+use super::attempts::{Attempts, CopyStep};
 use super::job::Job;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
-use crate::table_states::CopyOrder;
+use crate::table_states::CopyRequest;
 use crate::upkeep::access::SIDE_WRITERS;
 use crate::upkeep::journal::Stage;
 use crate::upkeep::progress::Progress;
@@ -33,7 +33,7 @@ pub(super) async fn run(job: &mut Job<'_>, attempts: &mut Attempts) -> Result<()
     let resumed = job.copy.stage == Stage::Filling;
     if !resumed {
         // The statistics save a futile copy. New tables lack them, so the fill counts, too.
-        if let Some(limit) = job.access.copy_limit(job.copy.order)
+        if let Some(limit) = job.access.copy_limit(job.copy.request)
             && size.bytes > limit.0
         {
             let size = ByteSize(size.bytes);
@@ -75,7 +75,7 @@ async fn adapt(job: &Job<'_>, source: &SourceDefinitions) -> Result<Blueprint, F
     let mut session = SwapSession::open(&job.access.destination).await?;
     let blueprint = Blueprint::adapt(&mut session, copy, &job.replica, source).await?;
     for what in &blueprint.lost {
-        if job.copy.order == CopyOrder::Repair {
+        if job.copy.request == CopyRequest::Repair {
             return Err(Failure::Permanent(format!("a copy would lose the destination's {what}")));
         }
         tracing::warn!(table = %job.copy.table, "only the replaced table will keep the {what}");
@@ -129,7 +129,7 @@ async fn fill(
         writers: SIDE_WRITERS,
         shares_destination: true,
         pace: job.access.copy_pace(),
-        max_bytes: job.access.copy_limit(job.copy.order).map(|limit| limit.0),
+        max_bytes: job.access.copy_limit(job.copy.request).map(|limit| limit.0),
         ..job.access.fill(job.copy.snapshot)
     };
     let work =
@@ -137,7 +137,7 @@ async fn fill(
     let title = format!("copying {}", job.copy.table);
     let progress = Progress { title, rows: &fill.rows, expected_rows };
     let doubts = progress.watch(work, |text| job.show(&text)).await;
-    attempts.note(Reached::Rows(fill.rows.load(Ordering::Relaxed)));
+    attempts.note(CopyStep::Rows(fill.rows.load(Ordering::Relaxed)));
     job.copy.fill_doubts = Some(doubts?);
     job.copy.stage = Stage::CatchingUp;
     job.journal.save(&job.copy).await

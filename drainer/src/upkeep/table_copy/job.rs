@@ -31,12 +31,13 @@ impl<'a> Job<'a> {
         Job { access, journal, copy, filled, replica: table.target }
     }
 
-    /// Shows `activity`. Fails if a DDL has changed the table, or the order no longer stands.
+    /// Shows `activity`. Fails if a DDL has changed the table, or the request no longer stands.
     pub(super) fn show(&self, activity: &str) -> Result<(), Failure> {
         let TableCopy { table, snapshot, .. } = &self.copy;
         report_activity(&self.access.context, table, *snapshot, activity.to_owned())?;
         self.access.may_copy(table)?;
-        if self.access.context.tables.with(table, |state| state.copy_ordered_at) > Some(*snapshot) {
+        if self.access.context.tables.with(table, |state| state.copy_requested_at) > Some(*snapshot)
+        {
             return Err(Failure::Outdated("a later order has replaced its order".to_owned()));
         }
         Ok(())

@@ -9,7 +9,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 use tokio::time::sleep;
 
 use crate::source::failure::Failure;
-use crate::table_states::CopyOrder;
+use crate::table_states::CopyRequest;
 use crate::upkeep::context::Context;
 use crate::upkeep::journal::{Journal, Stage, TableCopy};
 
@@ -86,7 +86,7 @@ async fn replace_doubts(
     let QualifiedName { database, table } = &copy.target;
     // An import may still be running. Only a later comparison ends its doubt.
     let is_resolved = |doubt: &Doubt| {
-        copy.order == CopyOrder::Operator
+        copy.request == CopyRequest::Operator
             || !matches!(doubt.cause, DoubtCause::Import | DoubtCause::Other)
     };
     doubts.settle(&copy.target.to_string(), position, is_resolved);

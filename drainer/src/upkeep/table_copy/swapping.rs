@@ -7,13 +7,13 @@ use binlog_snapshot::{Keep, SwapError, SwapPlanner, SwapSession};
 use binlog_types::Backoff;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::attempts::{Attempts, Reached};
+use super::attempts::{Attempts, CopyStep};
 use super::job::Job;
 use super::renaming;
 use crate::pause::{Pause, PauseOutcome};
 use crate::source::failure::Failure;
-use crate::table_states::CopyOrder;
-use crate::upkeep::catch_up::{CatchUp, Course};
+use crate::table_states::CopyRequest;
+use crate::upkeep::catch_up::{CatchUp, CatchUpPlan};
 use crate::upkeep::journal::Stage;
 use crate::upkeep::saved;
 
@@ -32,23 +32,23 @@ const KEYS_TIME: Duration = Duration::from_millis(150);
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// Why one try has not swapped the tables.
-enum Setback {
+enum SwapFailure {
     /// Contains what the swap waits for.
     Wait(String),
     Failed(Failure),
 }
 
-impl From<Failure> for Setback {
+impl From<Failure> for SwapFailure {
     fn from(failure: Failure) -> Self {
-        Setback::Failed(failure)
+        SwapFailure::Failed(failure)
     }
 }
 
-impl From<SwapError> for Setback {
+impl From<SwapError> for SwapFailure {
     fn from(error: SwapError) -> Self {
         match error {
-            SwapError::Busy(what) => Setback::Wait(what),
-            error => Setback::Failed(error.into()),
+            SwapError::Busy(what) => SwapFailure::Wait(what),
+            error => SwapFailure::Failed(error.into()),
         }
     }
 }
@@ -62,7 +62,7 @@ struct Swapper<'a> {
 
 /// Replaces the table, and ends the journal's entry. Returns what could not be kept.
 pub(super) async fn run(job: &Job<'_>, attempts: &mut Attempts) -> Result<Vec<String>, Failure> {
-    let course = Course {
+    let plan = CatchUpPlan {
         id: job.copy.id,
         table: job.copy.table.clone(),
         target: job.copy.temporary_name(),
@@ -70,7 +70,7 @@ pub(super) async fn run(job: &Job<'_>, attempts: &mut Attempts) -> Result<Vec<St
     };
     let mut swapper = Swapper {
         job,
-        catch_up: CatchUp::new(job.access, course)?,
+        catch_up: CatchUp::new(job.access, plan)?,
         attempts,
         preparation_time: FIRST_PREPARATION_TIME,
     };
@@ -87,8 +87,8 @@ impl Swapper<'_> {
         loop {
             let what = match Box::pin(self.try_once()).await {
                 Ok(problems) => return Ok(problems),
-                Err(Setback::Failed(failure)) => return Err(failure),
-                Err(Setback::Wait(what)) => what,
+                Err(SwapFailure::Failed(failure)) => return Err(failure),
+                Err(SwapFailure::Wait(what)) => what,
             };
             if waits_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
                 return Err(Failure::Permanent(format!("its copy has waited an hour for {what}")));
@@ -99,7 +99,7 @@ impl Swapper<'_> {
         }
     }
 
-    async fn try_once(&mut self) -> Result<Vec<String>, Setback> {
+    async fn try_once(&mut self) -> Result<Vec<String>, SwapFailure> {
         let job = self.job;
         let copy = &job.filled.target;
         let mut session =
@@ -145,18 +145,18 @@ impl Swapper<'_> {
                 self.catch_up.advance(self.job.access.context.replication.applied_through()),
             );
             let result = self.job.watch(CATCHING_UP, round).await?;
-            self.attempts.note(Reached::Position(self.catch_up.position()));
+            self.attempts.note(CopyStep::Position(self.catch_up.position()));
             result?;
             if started_at.elapsed() < SHORT_ROUND {
                 break;
             }
         }
-        self.attempts.note(Reached::Replication);
+        self.attempts.note(CopyStep::Replication);
         Ok(())
     }
 
     /// Catches up with the paused replication. Ends the pause if that takes too long.
-    async fn last_round(&mut self, pause: Pause, deadline: Instant) -> Result<Pause, Setback> {
+    async fn last_round(&mut self, pause: Pause, deadline: Instant) -> Result<Pause, SwapFailure> {
         let mut round = Box::pin(self.catch_up.advance(pause.position));
         if let Ok(result) = timeout_at(deadline, &mut round).await {
             result?;
@@ -167,9 +167,9 @@ impl Swapper<'_> {
         Err(self.too_slow())
     }
 
-    fn too_slow(&mut self) -> Setback {
+    fn too_slow(&mut self) -> SwapFailure {
         self.preparation_time = (self.preparation_time * 3 / 2).min(MAX_PREPARATION_TIME);
-        Setback::Wait("a moment in which the destination is fast enough for a pause".to_owned())
+        SwapFailure::Wait("a moment in which the destination is fast enough for a pause".to_owned())
     }
 
     async fn keep(&mut self) -> Result<Keep, Failure> {
@@ -177,18 +177,18 @@ impl Swapper<'_> {
         Ok(Keep {
             database: access.context.settings.sink.checkpoint_schema.clone(),
             name: saved::table_name(&copy.target, access.now().await?),
-            for_its_rows: copy.order == CopyOrder::Repair,
+            for_its_rows: copy.request == CopyRequest::Repair,
         })
     }
 
     /// A plan would miss a foreign key that the swap of a parent or a child is just moving.
-    fn expect_settled_keys(&self) -> Result<(), Setback> {
+    fn expect_settled_keys(&self) -> Result<(), SwapFailure> {
         let target = &self.job.copy.target;
         for other in self.job.journal.copies() {
             if let Stage::Swapped { swap, .. } = &other.stage
                 && swap.moves_key_of(&target.database, &target.table)
             {
-                return Err(Setback::Wait(format!("the swap of {}", other.table)));
+                return Err(SwapFailure::Wait(format!("the swap of {}", other.table)));
             }
         }
         Ok(())
@@ -201,7 +201,7 @@ async fn rename(
     pause: Pause,
     stage: Stage,
     session: SwapSession,
-) -> Result<Pause, Setback> {
+) -> Result<Pause, SwapFailure> {
     let copy = job.copy.at_stage(stage);
     pause.set_outcome(PauseOutcome::Unknown);
     let renamed = async {

@@ -9,7 +9,7 @@ use crate::source::failure::Failure;
 const ACCESS_DENIED: [u32; 4] = [1044, 1142, 1143, 8121];
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Setback {
+pub(super) enum BatchFailure {
     #[error("{}", RepairError::TooLarge)]
     TooLarge,
     #[error("the repair does not fit a short pause: a server is slow, or somebody holds a lock")]
@@ -25,26 +25,26 @@ pub(super) enum Setback {
     Failed(#[from] Failure),
 }
 
-impl Setback {
+impl BatchFailure {
     /// Classifies an error of the transaction. Preparing has read the same rows, so a lasting error
     /// most likely comes from a value, a constraint or a trigger.
-    pub(super) fn of_write(error: RepairError) -> Self {
+    pub(super) fn from_write_error(error: RepairError) -> Self {
         match error.into() {
-            Setback::Failed(Failure::Permanent(why)) => Setback::RowRefused(why),
+            BatchFailure::Failed(Failure::Permanent(why)) => BatchFailure::RowRefused(why),
             other => other,
         }
     }
 }
 
-impl From<RepairError> for Setback {
+impl From<RepairError> for BatchFailure {
     fn from(error: RepairError) -> Self {
         let why = error.to_string();
         if error.cause().and_then(server_code).is_some_and(|code| ACCESS_DENIED.contains(&code)) {
-            return Setback::Denied(why);
+            return BatchFailure::Denied(why);
         }
         match error {
-            RepairError::TooLarge => Setback::TooLarge,
-            RepairError::NeedsCopy(_) => Setback::NeedsCopy(why),
+            RepairError::TooLarge => BatchFailure::TooLarge,
+            RepairError::NeedsCopy(_) => BatchFailure::NeedsCopy(why),
             RepairError::Refused(_) => Failure::Permanent(why).into(),
             RepairError::Unprepared => Failure::Transient(why).into(),
             RepairError::Read(error) => Failure::from(error).into(),

@@ -10,10 +10,10 @@ use binlog_snapshot::{CompareProgress, ComparedRange, RangeComparison};
 use binlog_types::CommitTs;
 use tokio::time::Instant;
 
-use super::subject::Subject;
+use super::compared_table::ComparedTable;
 use super::verdict::{Outcome, Verdict};
 use crate::source::failure::Failure;
-use crate::table_states::CompareOrder;
+use crate::table_states::CompareRequest;
 use crate::upkeep::row_repair::{RepairOutcome, RowRepair};
 use crate::upkeep::{planning, repairs};
 
@@ -25,8 +25,8 @@ const FEW_ROWS: u64 = 1000;
 /// After this many refused batches in a row, the rest of the table is only compared.
 const MAX_REFUSALS: u32 = 10;
 
-pub(super) struct Ledger<'a> {
-    subject: &'a Subject<'a>,
+pub(super) struct RangeTotals<'a> {
+    compared_table: &'a ComparedTable<'a>,
     progress: CompareProgress,
     saved_at: Instant,
     /// `None` if no row is to be repaired.
@@ -36,19 +36,19 @@ pub(super) struct Ledger<'a> {
     reason_to_copy: Option<String>,
 }
 
-impl<'a> Ledger<'a> {
+impl<'a> RangeTotals<'a> {
     /// Continues the saved progress, or begins anew if that is void.
     pub(super) fn open(
-        subject: &'a Subject<'a>,
+        compared_table: &'a ComparedTable<'a>,
         comparison: &RangeComparison,
-        order: CompareOrder,
+        request: CompareRequest,
         repair: &'a mut RowRepair,
     ) -> Self {
-        let name = subject.name;
-        let mut progress = comparison.beginning(subject.defined_at);
-        let saved = subject.access.context.tables.with(name, |state| state.progress.clone());
+        let name = compared_table.name;
+        let mut progress = comparison.beginning(compared_table.defined_at);
+        let saved = compared_table.access.context.tables.with(name, |state| state.progress.clone());
         if let Some(saved) = saved.flatten() {
-            match resume(subject, comparison, order, &saved) {
+            match resume(compared_table, comparison, request, &saved) {
                 Err(why) => {
                     tracing::info!(table = %name, why, "the comparison begins again");
                     progress.repaired_rows = saved.repaired_rows;
@@ -59,18 +59,18 @@ impl<'a> Ledger<'a> {
                 }
             }
         }
-        let mut ledger = Ledger {
-            subject,
+        let mut totals = RangeTotals {
+            compared_table,
             progress,
             saved_at: Instant::now(),
-            repair: order.repairs.then_some(repair),
+            repair: request.repairs.then_some(repair),
             waiting_keys: Vec::new(),
             refusals: 0,
             reason_to_copy: None,
         };
-        subject.rows.store(ledger.progress.rows(), Ordering::Relaxed);
-        ledger.save();
-        ledger
+        compared_table.rows.store(totals.progress.rows(), Ordering::Relaxed);
+        totals.save();
+        totals
     }
 
     pub(super) fn progress(&self) -> &CompareProgress {
@@ -83,12 +83,12 @@ impl<'a> Ledger<'a> {
 
     /// Adds the next range.
     pub(super) async fn add(&mut self, range: ComparedRange) -> Result<(), Failure> {
-        self.subject.expect_unchanged()?;
-        if has_doubt_after(self.subject, self.progress.as_of) {
+        self.compared_table.expect_unchanged()?;
+        if has_doubt_after(self.compared_table, self.progress.as_of) {
             return Err(Failure::Outdated("the table has a new doubt".to_owned()));
         }
         range.add_to(&mut self.progress);
-        self.subject.rows.store(self.progress.rows(), Ordering::Relaxed);
+        self.compared_table.rows.store(self.progress.rows(), Ordering::Relaxed);
         if self.repair.is_some() {
             self.reason_to_copy = self.find_reason_to_copy(&range).await?;
             self.waiting_keys.extend(range.wrong_keys);
@@ -132,9 +132,9 @@ impl<'a> Ledger<'a> {
     }
 
     fn save(&mut self) {
-        let Subject { access, name, defined_at, .. } = self.subject;
+        let ComparedTable { access, name, defined_at, .. } = self.compared_table;
         access.context.tables.with(name, |state| {
-            // After a DDL, the name may be another table's. After a cancel, there is no order.
+            // After a DDL, the name may be another table's. After a cancel, there is no request.
             if state.changed_at <= *defined_at && state.comparison.is_some() {
                 state.progress = Some(self.progress.clone());
             }
@@ -152,8 +152,8 @@ impl<'a> Ledger<'a> {
         // The last condition keeps damage at the start of a large table from deciding alone.
         let is_mostly_wrong = wrong > FEW_ROWS
             && wrong > compared / 2
-            && is_copy_promising(self.subject)
-            && wrong > self.subject.expected_rows().await? / 10;
+            && is_copy_promising(self.compared_table)
+            && wrong > self.compared_table.expected_rows().await? / 10;
         Ok(is_mostly_wrong.then(|| format!("{wrong} of the first {compared} rows differ")))
     }
 
@@ -162,7 +162,7 @@ impl<'a> Ledger<'a> {
             return Ok(());
         }
         let Some(repair) = &mut self.repair else { return Ok(()) };
-        let Subject { snapshots, name, table, defined_at, .. } = self.subject;
+        let ComparedTable { snapshots, name, table, defined_at, .. } = self.compared_table;
         let keys = std::mem::take(&mut self.waiting_keys);
         let written_before = repair.written_rows();
         let outcome = Box::pin(repair.run(table, *defined_at, keys)).await;
@@ -191,7 +191,7 @@ impl<'a> Ledger<'a> {
     /// Saves the count at once, because another attempt would find these rows equal.
     fn count_repaired_rows(&mut self, rows: u64) {
         self.progress.repaired_rows += rows;
-        self.subject.access.context.tables.with(self.subject.name, |state| {
+        self.compared_table.access.context.tables.with(self.compared_table.name, |state| {
             if let Some(saved) = &mut state.progress {
                 saved.repaired_rows = self.progress.repaired_rows;
             }
@@ -201,36 +201,39 @@ impl<'a> Ledger<'a> {
 
 /// Whether the table may get an automatic copy, and its last one has not failed. Otherwise single
 /// rows are the only way, however many differ.
-fn is_copy_promising(Subject { access, name, .. }: &Subject<'_>) -> bool {
+fn is_copy_promising(ComparedTable { access, name, .. }: &ComparedTable<'_>) -> bool {
     let doubts = access.doubts_about(name);
     access.context.tables.lock().get(name).is_some_and(|state| {
-        let last_ordered_at = state.repairs.last().copied();
-        last_ordered_at <= state.copied_as_of
+        let last_requested_at = state.repairs.last().copied();
+        last_requested_at <= state.copied_as_of
             && repairs::has_quota(state, &planning::policy(access, state, &doubts, false))
     })
 }
 
 /// Whether the replication has reached a doubt about the table that began after `as_of`. If the
 /// cause of an older one recurs, the comparison goes on, but its result does not end that doubt.
-fn has_doubt_after(Subject { access, name, .. }: &Subject<'_>, as_of: CommitTs) -> bool {
+fn has_doubt_after(
+    ComparedTable { access, name, .. }: &ComparedTable<'_>,
+    as_of: CommitTs,
+) -> bool {
     let applied = access.context.replication.applied_through();
     access.doubts_about(name).iter().any(|doubt| as_of < doubt.since && doubt.since <= applied)
 }
 
 /// Returns the progress with which to go on, or why `saved` is void.
 fn resume(
-    subject: &Subject<'_>,
+    compared_table: &ComparedTable<'_>,
     comparison: &RangeComparison,
-    order: CompareOrder,
+    request: CompareRequest,
     saved: &CompareProgress,
 ) -> Result<CompareProgress, &'static str> {
     let progress =
         comparison.resume(saved).ok_or("a DDL has changed the table's rows, columns or key")?;
-    if saved.as_of < order.at {
+    if saved.as_of < request.at {
         Err("a newer request has arrived")
-    } else if has_doubt_after(subject, saved.as_of) {
+    } else if has_doubt_after(compared_table, saved.as_of) {
         Err("a doubt may concern the compared rows")
-    } else if order.repairs && saved.has_skipped_repairs && saved.refusal.is_none() {
+    } else if request.repairs && saved.has_skipped_repairs && saved.refusal.is_none() {
         Err("the wrong rows are now to be repaired")
     } else {
         Ok(progress)

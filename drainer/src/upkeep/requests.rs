@@ -1,4 +1,4 @@
-//! Takes the orders of `binlogctl copy-table`, `compare` and `cancel`. They survive a restart.
+//! Takes the requests of `binlogctl copy-table`, `compare` and `cancel`. They survive a restart.
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{TableKind, TableRef};
@@ -10,7 +10,7 @@ use super::permission::skips_in;
 use crate::source::Source;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
-use crate::table_states::{CompareOrder, CopyOrder, States, TableState};
+use crate::table_states::{CompareRequest, CopyRequest, States, TableState};
 use crate::upkeep::context::Context;
 
 const CANCELLED: &str = "an operator has cancelled the order";
@@ -61,7 +61,7 @@ fn state_of<'a>(states: &'a mut States, object: &TableRef) -> &'a mut TableState
     state
 }
 
-/// Orders a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
+/// Requests a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
 pub(crate) async fn copy(context: &Context, table: &str) -> Result<Vec<QualifiedName>, Failure> {
     let schema = current_schema(context).await?;
     let object = find(&objects(context, &schema), table)?;
@@ -75,7 +75,7 @@ pub(crate) async fn copy(context: &Context, table: &str) -> Result<Vec<Qualified
              ends that copy"
         ));
     }
-    state.order_copy(CopyOrder::Operator, schema.at);
+    state.request_copy(CopyRequest::Operator, schema.at);
     state.overridden_skips = skips;
     drop(states);
     context.tables.save()?;
@@ -90,7 +90,7 @@ fn known_skips(context: &Context, name: &QualifiedName) -> Vec<CommitTs> {
     skips_in(&doubts).chain(context.replication.skipped_commits()).collect()
 }
 
-/// Orders a comparison of one table or view. Without `table`, selects all whose row changes no
+/// Requests a comparison of one table or view. Without `table`, selects all whose row changes no
 /// event rule skips. Returns the selected names.
 pub(crate) async fn compare(
     context: &Context,
@@ -105,9 +105,9 @@ pub(crate) async fn compare(
             objects.retain(|object| !rules.leaves_out_changes(&object.schema, &object.table.name))
         }
     }
-    let order = CompareOrder { at: schema.at, repairs: false };
+    let request = CompareRequest { at: schema.at, repairs: false };
     for object in &objects {
-        state_of(&mut context.tables.lock(), object).order_comparison(order);
+        state_of(&mut context.tables.lock(), object).request_comparison(request);
     }
     let names = objects.into_iter().map(QualifiedName::of).collect();
     forget_unselected(&mut context.tables.lock(), &schema);
@@ -126,10 +126,10 @@ fn forget_unselected(states: &mut States, schema: &Schema) {
 }
 
 fn is_cancellable(state: &TableState) -> bool {
-    state.has_order() || state.is_suspended
+    state.has_request() || state.is_suspended
 }
 
-/// Ends the orders of one table, or of all. Returns the tables that had one. Their work stops a
+/// Ends the requests of one table, or of all. Returns the tables that had one. Their work stops a
 /// moment later, when their `activity` ends. Needs neither the source nor the destination.
 pub(crate) fn cancel(
     context: &Context,

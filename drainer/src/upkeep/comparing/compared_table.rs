@@ -20,7 +20,7 @@ use crate::upkeep::progress::{Progress, report_activity};
 /// A table that is compared within this time needs no estimate of its size.
 const SHOW_AFTER: Duration = Duration::from_millis(200);
 
-pub(super) struct Subject<'a> {
+pub(super) struct ComparedTable<'a> {
     pub(super) access: &'a Arc<Access>,
     pub(super) snapshots: &'a Snapshots,
     pub(super) name: &'a QualifiedName,
@@ -33,7 +33,7 @@ pub(super) struct Subject<'a> {
     expected_rows: OnceCell<u64>,
 }
 
-impl<'a> Subject<'a> {
+impl<'a> ComparedTable<'a> {
     /// Reads the table's definition at `earliest` or later.
     pub(super) async fn find(
         access: &'a Arc<Access>,
@@ -53,7 +53,7 @@ impl<'a> Subject<'a> {
         let defined_at = lane.position();
         lane.give_back().await?;
         let schema = access.schema_at(defined_at).await?;
-        Ok(Subject {
+        Ok(ComparedTable {
             access,
             snapshots,
             name,
