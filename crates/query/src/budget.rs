@@ -115,7 +115,7 @@ impl Lease<'_> {
     }
 
     /// Counts `item`, and returns it.
-    pub(crate) fn hold<T: Footprint>(&mut self, item: T) -> SqlResult<T> {
+    pub(crate) fn hold<T: MemorySize>(&mut self, item: T) -> SqlResult<T> {
         self.add(item.footprint())?;
         Ok(item)
     }
@@ -133,7 +133,7 @@ impl Drop for Lease<'_> {
 }
 
 /// Something whose memory is counted.
-pub(crate) trait Footprint: Sized {
+pub(crate) trait MemorySize: Sized {
     fn heap_bytes(&self) -> usize;
 
     fn footprint(&self) -> usize {
@@ -141,7 +141,7 @@ pub(crate) trait Footprint: Sized {
     }
 }
 
-impl Footprint for Value {
+impl MemorySize for Value {
     fn heap_bytes(&self) -> usize {
         match self {
             Value::Decimal(text) | Value::Text(text) => text.capacity(),
@@ -151,7 +151,7 @@ impl Footprint for Value {
     }
 }
 
-impl Footprint for Option<Vec<u8>> {
+impl MemorySize for Option<Vec<u8>> {
     fn heap_bytes(&self) -> usize {
         self.as_ref().map_or(0, Vec::capacity)
     }

@@ -8,7 +8,7 @@ use crate::budget::Lease;
 use crate::error::SqlResult;
 use crate::result::{Relation, Type, Value};
 use crate::scalar::comparison::{Comparison, Key};
-use crate::term::{BlockId, Cursor, Scene, Shape, Term};
+use crate::term::{BlockId, Cursor, EvalContext, Shape, Term};
 use crate::tree::Limit;
 
 pub(crate) type TableId = usize;
@@ -35,16 +35,16 @@ pub(crate) enum Table {
 /// One SELECT.
 #[derive(Default)]
 pub(crate) struct Block {
-    pub(crate) from: Product,
-    pub(crate) group_by: Vec<Keyed>,
+    pub(crate) from: FromWhere,
+    pub(crate) group_by: Vec<SortKey>,
     pub(crate) aggregates: Vec<Aggregation>,
     /// Its row has the values of `aggregates` for the current group.
     pub(crate) totals: Cursor,
     pub(crate) having: Option<Term>,
     pub(crate) outputs: Vec<Term>,
     /// Empty without DISTINCT.
-    pub(crate) distinct: Vec<Keyed>,
-    pub(crate) order_by: Vec<Keyed>,
+    pub(crate) distinct: Vec<SortKey>,
+    pub(crate) order_by: Vec<SortKey>,
     pub(crate) limit: Option<Limit>,
     /// The cursors of enclosing blocks that this one reads.
     pub(crate) outer: BTreeSet<Cursor>,
@@ -58,14 +58,14 @@ impl Block {
 
 /// FROM and WHERE: the combinations of rows for which all conditions hold.
 #[derive(Default)]
-pub(crate) struct Product {
+pub(crate) struct FromWhere {
     pub(crate) required: Vec<Cursor>,
     /// The right sides of LEFT JOINs. ON is among their conditions.
-    pub(crate) optional: Vec<Product>,
+    pub(crate) optional: Vec<FromWhere>,
     pub(crate) conditions: Vec<Term>,
 }
 
-impl Product {
+impl FromWhere {
     pub(crate) fn require(&mut self, condition: &Term) {
         match &condition.shape {
             Shape::And(parts) => parts.iter().for_each(|part| self.require(part)),
@@ -80,32 +80,32 @@ impl Product {
 
 /// A term by which rows are told apart or sorted.
 #[derive(Clone)]
-pub(crate) struct Keyed {
+pub(crate) struct SortKey {
     pub(crate) term: Term,
     pub(crate) comparison: Comparison,
     pub(crate) descending: bool,
 }
 
-impl Keyed {
+impl SortKey {
     /// Tells values apart as they are shown, without the hidden digits of a quotient.
     pub(crate) fn new(term: &Term) -> Self {
-        let shown = Term::lazy(term.ty, from_ref(term), |args, scene| args[0].value(scene));
-        Keyed { term: shown, comparison: Comparison::within(term.ty), descending: false }
+        let shown = Term::lazy(term.ty, from_ref(term), |args, eval| args[0].value(eval));
+        SortKey { term: shown, comparison: Comparison::within(term.ty), descending: false }
     }
 
-    pub(crate) fn key(&self, scene: &dyn Scene) -> SqlResult<Key> {
-        self.term.key(self.comparison, scene)
+    pub(crate) fn key(&self, eval: &dyn EvalContext) -> SqlResult<Key> {
+        self.term.key(self.comparison, eval)
     }
 }
 
 pub(crate) fn keys_of(
-    terms: &[Keyed],
-    scene: &dyn Scene,
+    terms: &[SortKey],
+    eval: &dyn EvalContext,
     lease: &mut Lease<'_>,
 ) -> SqlResult<Vec<Key>> {
     let mut keys = Vec::with_capacity(terms.len());
     for term in terms {
-        keys.push(lease.hold(term.key(scene)?)?);
+        keys.push(lease.hold(term.key(eval)?)?);
     }
     Ok(keys)
 }
@@ -117,8 +117,8 @@ pub(crate) struct Aggregation {
     /// Rows for which this is NULL do not count.
     pub(crate) input: Term,
     /// Empty without DISTINCT.
-    pub(crate) distinct: Vec<Keyed>,
-    pub(crate) order_by: Vec<Keyed>,
+    pub(crate) distinct: Vec<SortKey>,
+    pub(crate) order_by: Vec<SortKey>,
     /// Computes the result from the inputs of a group.
     pub(crate) reduce: Reduce,
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::budget::{Budget, Footprint, Lease};
+use crate::budget::{Budget, Lease, MemorySize};
 use crate::error::{SqlError, SqlResult};
 use crate::result::{Type, Value, flag};
 use crate::scalar::comparison::{Comparison, Key};
@@ -17,7 +17,7 @@ pub(crate) type BlockId = usize;
 pub(crate) type Rows = Vec<Vec<Value>>;
 
 /// What a term reads while it is evaluated.
-pub(crate) trait Scene {
+pub(crate) trait EvalContext {
     /// Returns a value of the cursor's current row.
     fn read(&self, cursor: Cursor, column: usize) -> Value;
     /// Runs a subquery for the current rows, and returns at most `wanted` rows of its result.
@@ -36,7 +36,7 @@ pub(crate) enum Coercibility {
     Literal,
 }
 
-type Evaluate = dyn Fn(&dyn Scene) -> SqlResult<Value> + Send + Sync;
+type Evaluate = dyn Fn(&dyn EvalContext) -> SqlResult<Value> + Send + Sync;
 
 /// An expression that is ready to be evaluated. It is cheap to clone.
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl Term {
     pub(crate) fn new(
         ty: Type,
         cursors: BTreeSet<Cursor>,
-        evaluate: impl Fn(&dyn Scene) -> SqlResult<Value> + Send + Sync + 'static,
+        evaluate: impl Fn(&dyn EvalContext) -> SqlResult<Value> + Send + Sync + 'static,
     ) -> Self {
         Term {
             ty,
@@ -90,7 +90,7 @@ impl Term {
     }
 
     pub(crate) fn column(cursor: Cursor, column: usize, ty: Type) -> Self {
-        let term = Term::new(ty, [cursor].into(), move |scene| Ok(scene.read(cursor, column)));
+        let term = Term::new(ty, [cursor].into(), move |eval| Ok(eval.read(cursor, column)));
         Term { shape: Shape::Column(cursor, column), ..term.coercible(Coercibility::Column) }
     }
 
@@ -103,12 +103,12 @@ impl Term {
     pub(crate) fn lazy(
         ty: Type,
         args: &[Term],
-        function: impl Fn(&[Term], &dyn Scene) -> SqlResult<Value> + Send + Sync + 'static,
+        function: impl Fn(&[Term], &dyn EvalContext) -> SqlResult<Value> + Send + Sync + 'static,
     ) -> Self {
         let ty = ty.with_if(flag::NOT_NULL, args.iter().all(Term::is_never_null));
         let args = args.to_vec();
         let is_recoded = args.iter().any(|arg| arg.is_recoded) && ty.is_recoded();
-        Term { is_recoded, ..Term::new(ty, cursors_of(&args), move |scene| function(&args, scene)) }
+        Term { is_recoded, ..Term::new(ty, cursors_of(&args), move |eval| function(&args, eval)) }
     }
 
     /// A function that is NULL if one of its arguments is.
@@ -117,9 +117,9 @@ impl Term {
         args: &[Term],
         function: impl Fn(&[Value]) -> SqlResult<Value> + Send + Sync + 'static,
     ) -> Self {
-        Term::lazy(ty, args, move |args, scene| {
-            let mut lease = scene.budget().lease();
-            let values = values_of(args, scene, &mut lease)?;
+        Term::lazy(ty, args, move |args, eval| {
+            let mut lease = eval.budget().lease();
+            let values = values_of(args, eval, &mut lease)?;
             if values.iter().any(Value::is_null) { Ok(Value::Null) } else { function(&values) }
         })
     }
@@ -158,14 +158,14 @@ impl Term {
     }
 
     /// Like [`Term::value`], but a quotient has more digits than its type shows.
-    pub(crate) fn unrounded(&self, scene: &dyn Scene) -> SqlResult<Value> {
-        let value = scene.budget().nested(1, || (self.evaluate)(scene))?;
-        scene.budget().work(value.footprint())?;
+    pub(crate) fn unrounded(&self, eval: &dyn EvalContext) -> SqlResult<Value> {
+        let value = eval.budget().nested(1, || (self.evaluate)(eval))?;
+        eval.budget().work(value.footprint())?;
         Ok(value)
     }
 
-    pub(crate) fn value(&self, scene: &dyn Scene) -> SqlResult<Value> {
-        let value = self.unrounded(scene)?;
+    pub(crate) fn value(&self, eval: &dyn EvalContext) -> SqlResult<Value> {
+        let value = self.unrounded(eval)?;
         if let Value::Decimal(text) = &value
             && self.ty.class() == Class::Decimal
             && text
@@ -178,20 +178,20 @@ impl Term {
     }
 
     /// The value for arithmetic.
-    pub(crate) fn number(&self, scene: &dyn Scene) -> SqlResult<Value> {
-        Ok(self.unrounded(scene)?.into_number(self.ty))
+    pub(crate) fn number(&self, eval: &dyn EvalContext) -> SqlResult<Value> {
+        Ok(self.unrounded(eval)?.into_number(self.ty))
     }
 
-    pub(crate) fn truth(&self, scene: &dyn Scene) -> SqlResult<Option<bool>> {
-        Ok(self.number(scene)?.truth())
+    pub(crate) fn truth(&self, eval: &dyn EvalContext) -> SqlResult<Option<bool>> {
+        Ok(self.number(eval)?.truth())
     }
 
-    pub(crate) fn holds(&self, scene: &dyn Scene) -> SqlResult<bool> {
-        Ok(self.truth(scene)? == Some(true))
+    pub(crate) fn holds(&self, eval: &dyn EvalContext) -> SqlResult<bool> {
+        Ok(self.truth(eval)? == Some(true))
     }
 
-    pub(crate) fn key(&self, comparison: Comparison, scene: &dyn Scene) -> SqlResult<Key> {
-        comparison.key(self.unrounded(scene)?, self.ty)
+    pub(crate) fn key(&self, comparison: Comparison, eval: &dyn EvalContext) -> SqlResult<Key> {
+        comparison.key(self.unrounded(eval)?, self.ty)
     }
 }
 
@@ -201,17 +201,17 @@ pub(crate) fn cursors_of<'a>(terms: impl IntoIterator<Item = &'a Term>) -> BTree
 
 pub(crate) fn values_of(
     terms: &[Term],
-    scene: &dyn Scene,
+    eval: &dyn EvalContext,
     lease: &mut Lease<'_>,
 ) -> SqlResult<Vec<Value>> {
     let mut values = Vec::with_capacity(terms.len());
     for term in terms {
-        values.push(lease.hold(term.value(scene)?)?);
+        values.push(lease.hold(term.value(eval)?)?);
     }
     Ok(values)
 }
 
-impl Footprint for Term {
+impl MemorySize for Term {
     /// An estimate, without the arguments.
     fn heap_bytes(&self) -> usize {
         256 + 16 * self.cursors.len() + self.as_constant().map_or(0, Value::footprint)

@@ -8,7 +8,7 @@ use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::packed::unpack_json;
 use binlog_catalog::{Table, TableKind, TableRef};
 use binlog_query::charset::Collation;
-use binlog_query::schema::{Definer, Needs, Schema};
+use binlog_query::schema::{Definer, RequiredMetadata, Schema};
 use binlog_query::{SqlError, SqlResult};
 use binlog_sink::mysql_binlog::Definitions;
 use binlog_types::{TableId, Ts};
@@ -59,7 +59,7 @@ impl Catalog {
     }
 
     /// Returns the tables of TiDB that a statement reads or describes.
-    pub(super) fn concerned(&self, needs: &Needs) -> Vec<&TableRef> {
+    pub(super) fn concerned(&self, needs: &RequiredMetadata) -> Vec<&TableRef> {
         needs.tables(&self.schema).iter().filter_map(|table| self.sources.get(&table.id)).collect()
     }
 }

@@ -20,15 +20,19 @@ use crate::term::Term;
 const SUM_DIGITS: u32 = 22;
 
 /// What an aggregate takes from each row, and what it makes of that.
-pub(crate) struct Reducer {
+pub(crate) struct Accumulator {
     pub(crate) ty: Type,
     pub(crate) input: Term,
     pub(crate) reduce: Reduce,
 }
 
-pub(crate) fn bind(call: Call<'_>, separator: &str, budget: &Arc<Budget>) -> SqlResult<Reducer> {
+pub(crate) fn bind(
+    call: Call<'_>,
+    separator: &str,
+    budget: &Arc<Budget>,
+) -> SqlResult<Accumulator> {
     match (call.name, call.args) {
-        ("count", _) => Ok(Reducer {
+        ("count", _) => Ok(Accumulator {
             ty: Type::BIGINT.with(flag::NOT_NULL),
             input: call.strict(Type::BOOLEAN, |_| Ok(true.into()))?,
             reduce: Box::new(|values| Ok(Value::Int(values.len() as i64))),
@@ -49,14 +53,14 @@ pub(crate) fn bind(call: Call<'_>, separator: &str, budget: &Arc<Budget>) -> Sql
     }
 }
 
-fn extreme(input: &Term, wanted: Ordering) -> Reducer {
+fn extreme(input: &Term, wanted: Ordering) -> Accumulator {
     let ty = input.ty.computed();
     let comparison = Comparison::within(ty);
     let reduce = move |values: Vec<Value>| choice::best(&values, ty, comparison, wanted);
-    Reducer { ty, input: input.clone(), reduce: Box::new(reduce) }
+    Accumulator { ty, input: input.clone(), reduce: Box::new(reduce) }
 }
 
-fn sum(call: Call<'_>) -> SqlResult<Reducer> {
+fn sum(call: Call<'_>) -> SqlResult<Accumulator> {
     let is_average = call.name == "avg";
     let from = call.args[0].ty.numeric();
     let added_digits = call.division_digits()?;
@@ -82,11 +86,11 @@ fn sum(call: Call<'_>) -> SqlResult<Reducer> {
     };
     // Quotients are added with all their digits.
     let input = numbers::numeric(call, ty.with_decimals(MAX_SCALE), |it, _| Ok(it.clone()));
-    Ok(Reducer { ty, input, reduce: Box::new(reduce) })
+    Ok(Accumulator { ty, input, reduce: Box::new(reduce) })
 }
 
-fn bits(call: Call<'_>, neutral: u64, operation: fn(u64, u64) -> u64) -> SqlResult<Reducer> {
-    Ok(Reducer {
+fn bits(call: Call<'_>, neutral: u64, operation: fn(u64, u64) -> u64) -> SqlResult<Accumulator> {
+    Ok(Accumulator {
         ty: Type::UNSIGNED.with(flag::NOT_NULL),
         input: numbers::bitwise(call, |bits, _| bits)?,
         reduce: Box::new(move |values| {
@@ -95,7 +99,7 @@ fn bits(call: Call<'_>, neutral: u64, operation: fn(u64, u64) -> u64) -> SqlResu
     })
 }
 
-fn group_concat(call: Call<'_>, separator: String, budget: Arc<Budget>) -> SqlResult<Reducer> {
+fn group_concat(call: Call<'_>, separator: String, budget: Arc<Budget>) -> SqlResult<Accumulator> {
     let input = strings::concat(call)?;
     let limit: u32 = call.context.setting("group_concat_max_len")?.parse().unwrap_or(u32::MAX);
     let code = if limit <= 512 { tp::VAR_STRING } else { tp::LONG_BLOB };
@@ -123,5 +127,5 @@ fn group_concat(call: Call<'_>, separator: String, budget: Arc<Budget>) -> SqlRe
             false => bytes.into(),
         })
     };
-    Ok(Reducer { ty, input, reduce: Box::new(reduce) })
+    Ok(Accumulator { ty, input, reduce: Box::new(reduce) })
 }

@@ -38,7 +38,7 @@ impl Function {
     }
 
     /// For a function whose type does not depend on those of its arguments.
-    pub(super) const fn of_any_types(self) -> Self {
+    pub(super) const fn with_any_types(self) -> Self {
         Function { needs_types: false, ..self }
     }
 
@@ -85,7 +85,7 @@ pub(crate) struct Call<'a> {
 
 /// The type of a result, and how firmly it keeps its collation.
 #[derive(Clone, Copy)]
-pub(crate) struct Common {
+pub(crate) struct ResultType {
     pub(crate) ty: Type,
     pub(crate) coercibility: Coercibility,
 }
@@ -151,10 +151,11 @@ impl<'a> Call<'a> {
 
     /// Chooses among the collations of the arguments. Of the type, only the collation counts.
     /// <https://dev.mysql.com/doc/refman/8.0/en/charset-collation-coercibility.html>
-    pub(super) fn common_collation(self) -> SqlResult<Common> {
+    pub(super) fn common_collation(self) -> SqlResult<ResultType> {
         let strings = self.args.iter().filter(|arg| arg.ty.class() == Class::String);
-        let mut strings = strings.map(|arg| Common { ty: arg.ty, coercibility: arg.coercibility });
-        let first = strings.next().unwrap_or(Common {
+        let mut strings =
+            strings.map(|arg| ResultType { ty: arg.ty, coercibility: arg.coercibility });
+        let first = strings.next().unwrap_or(ResultType {
             ty: Type::varchar(0, self.collation),
             coercibility: Coercibility::Literal,
         });
@@ -180,8 +181,8 @@ impl<'a> Call<'a> {
 
     pub(super) fn text_rules(self) -> SqlResult<TextRules> {
         match self.common_collation()? {
-            Common { coercibility: Coercibility::Mixed, .. } => Err(self.illegal_mix()),
-            Common { ty, .. } => Ok(TextRules::of(ty)),
+            ResultType { coercibility: Coercibility::Mixed, .. } => Err(self.illegal_mix()),
+            ResultType { ty, .. } => Ok(TextRules::for_type(ty)),
         }
     }
 
@@ -192,10 +193,10 @@ impl<'a> Call<'a> {
     }
 
     /// The type of a result that is one of the arguments.
-    pub(crate) fn common_type(self) -> SqlResult<Common> {
+    pub(crate) fn common_type(self) -> SqlResult<ResultType> {
         let types = self.with_known_types()?.types();
         if let Some(ty) = Type::common(&types) {
-            return Ok(Common { ty, coercibility: Coercibility::Literal });
+            return Ok(ResultType { ty, coercibility: Coercibility::Literal });
         }
         let common = self.common_collation()?;
         let length = types.iter().map(|ty| length_in(*ty, common.ty)).max().unwrap_or(0);
@@ -203,7 +204,7 @@ impl<'a> Call<'a> {
         let is_fixed = types.iter().all(|ty| matches!(ty.code, tp::STRING | tp::NULL));
         let blob = [tp::LONG_BLOB, tp::MEDIUM_BLOB, tp::BLOB].into_iter().find(|code| has(*code));
         let code = blob.unwrap_or(if is_fixed { tp::STRING } else { tp::VAR_STRING });
-        Ok(Common { ty: Type { code, ..Type::string(length, common.ty.collation) }, ..common })
+        Ok(ResultType { ty: Type { code, ..Type::string(length, common.ty.collation) }, ..common })
     }
 }
 
@@ -212,7 +213,7 @@ pub(super) fn length_in(ty: Type, result: Type) -> u32 {
     if result.is_text() { ty.length } else { ty.max_bytes() }
 }
 
-fn prevailing(a: Common, b: Common) -> Option<Common> {
+fn prevailing(a: ResultType, b: ResultType) -> Option<ResultType> {
     let repertoire = |ty: Type| match ty.charset().name() {
         "binary" => 4,
         "utf8mb4" => 3,
@@ -232,7 +233,7 @@ fn prevailing(a: Common, b: Common) -> Option<Common> {
         _ if b.ty.has_bin_collation() => Some(b),
         _ => {
             let bin = a.ty.bin_collation()?;
-            Some(Common { ty: Type::varchar(0, bin), coercibility: Coercibility::Mixed })
+            Some(ResultType { ty: Type::varchar(0, bin), coercibility: Coercibility::Mixed })
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use std::cmp::Ordering;
 
-use super::call::{Call, Common, Function, MANY};
+use super::call::{Call, Function, MANY, ResultType};
 use super::predicates;
 use crate::error::SqlResult;
 use crate::result::{Type, Value};
 use crate::scalar::comparison::Comparison;
 use crate::scalar::types::Class;
-use crate::term::{Scene, Term};
+use crate::term::{EvalContext, Term};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("if", 3..=3, case),
@@ -23,35 +23,35 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// The value of `result` in the type `ty`. A DECIMAL keeps the digits that it has, as in MySQL.
-fn chosen(result: &Term, ty: Type, scene: &dyn Scene) -> SqlResult<Value> {
+fn chosen(result: &Term, ty: Type, eval: &dyn EvalContext) -> SqlResult<Value> {
     match ty.class() {
         Class::Decimal => {
-            Ok(result.number(scene)?.text().map_or(Value::Null, |text| Value::Decimal(text.into())))
+            Ok(result.number(eval)?.text().map_or(Value::Null, |text| Value::Decimal(text.into())))
         }
-        Class::Double => result.number(scene)?.convert(ty),
-        _ => result.value(scene)?.convert(ty),
+        Class::Double => result.number(eval)?.convert(ty),
+        _ => result.value(eval)?.convert(ty),
     }
 }
 
 /// The arguments are pairs of a condition and a result, and then the result of ELSE.
 pub(crate) fn case(call: Call<'_>) -> SqlResult<Term> {
     let results = Vec::from_iter(call.args.chunks(2).filter_map(<[Term]>::last).cloned());
-    let Common { ty, coercibility } = call.on(&results).common_type()?;
-    let term = Term::lazy(ty, call.args, move |args, scene| {
+    let ResultType { ty, coercibility } = call.on(&results).common_type()?;
+    let term = Term::lazy(ty, call.args, move |args, eval| {
         for branch in args.chunks_exact(2) {
-            if branch[0].holds(scene)? {
-                return chosen(&branch[1], ty, scene);
+            if branch[0].holds(eval)? {
+                return chosen(&branch[1], ty, eval);
             }
         }
-        chosen(&args[args.len() - 1], ty, scene)
+        chosen(&args[args.len() - 1], ty, eval)
     });
     Ok(term.coercible(coercibility).never_null_if(results.iter().all(Term::is_never_null)))
 }
 
 fn coalesce(call: Call<'_>) -> SqlResult<Term> {
-    let Common { ty, coercibility } = call.common_type()?;
-    let term = Term::lazy(ty, call.args, move |args, scene| {
-        let first = args.iter().map(|arg| chosen(arg, ty, scene)).find(|it| *it != Ok(Value::Null));
+    let ResultType { ty, coercibility } = call.common_type()?;
+    let term = Term::lazy(ty, call.args, move |args, eval| {
+        let first = args.iter().map(|arg| chosen(arg, ty, eval)).find(|it| *it != Ok(Value::Null));
         match first.transpose()?.unwrap_or_default() {
             // Unlike CASE, it pads with zeros.
             number @ Value::Decimal(_) if number.to_decimal()?.scale < ty.decimals.into() => {
@@ -65,16 +65,16 @@ fn coalesce(call: Call<'_>) -> SqlResult<Term> {
 
 fn null_if(call: Call<'_>) -> SqlResult<Term> {
     let comparison = call.comparison()?;
-    let term = Term::lazy(call.args[0].ty.computed(), call.args, move |args, scene| {
-        let value = args[0].unrounded(scene)?;
+    let term = Term::lazy(call.args[0].ty.computed(), call.args, move |args, eval| {
+        let value = args[0].unrounded(eval)?;
         let key = comparison.key(value.clone(), args[0].ty)?;
-        Ok(if key == args[1].key(comparison, scene)? { Value::Null } else { value })
+        Ok(if key == args[1].key(comparison, eval)? { Value::Null } else { value })
     });
     Ok(term.coercible(call.args[0].coercibility).nullable())
 }
 
 fn extreme(call: Call<'_>, wanted: Ordering) -> SqlResult<Term> {
-    let Common { ty, coercibility } = call.common_type()?;
+    let ResultType { ty, coercibility } = call.common_type()?;
     let has_date = call.args.iter().any(|arg| arg.ty.class() == Class::Date);
     if has_date && ty.class() != Class::Date {
         return Err(call.unsupported());
@@ -103,12 +103,12 @@ pub(super) fn best(
 
 fn element(call: Call<'_>) -> SqlResult<Term> {
     let elements = &call.args[1..];
-    let Common { ty, coercibility } = call.on(elements).common_collation()?;
+    let ResultType { ty, coercibility } = call.on(elements).common_collation()?;
     let ty = Type::string(elements.iter().map(|it| it.ty.length).max().unwrap_or(0), ty.collation);
-    let term = Term::lazy(ty, call.args, move |args, scene| {
-        let position = args[0].number(scene)?.to_count();
+    let term = Term::lazy(ty, call.args, move |args, eval| {
+        let position = args[0].number(eval)?.to_count();
         let chosen = args.get(position).filter(|_| position > 0);
-        chosen.map_or(Ok(Value::Null), |chosen| chosen.value(scene)?.convert(ty))
+        chosen.map_or(Ok(Value::Null), |chosen| chosen.value(eval)?.convert(ty))
     });
     Ok(term.coercible(coercibility).nullable())
 }

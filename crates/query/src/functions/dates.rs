@@ -30,18 +30,22 @@ pub(super) const FUNCTIONS: &[Function] = &[
         extract(call.on(&call.args[1..]), constant_text(call, 0)?, |signed| signed)
     }),
     Function::new("time_to_sec", 1..=1, |call| {
-        of_times(call, Type::integer(10), |values| Some(time(&values[0])? / SECOND))
+        temporal_function(call, Type::integer(10), |values| Some(time(&values[0])? / SECOND))
     }),
     Function::new("sec_to_time", 1..=1, |call| {
         let ty = Type::temporal(tp::DURATION, call.args[0].ty.decimals);
-        of_times(call, ty, move |values| Some(print_time(seconds(&values[0]), ty.decimals)))
+        temporal_function(call, ty, move |values| {
+            Some(print_time(seconds(&values[0]), ty.decimals))
+        })
     })
     .with_numbers(&[0]),
     Function::new("timediff", 2..=2, time_difference),
     Function::new("datediff", 2..=2, |call| {
         expect_dates(call)?;
         let day = |value: &Value| Some(to_micros(date_time(value)?).div_euclid(DAY));
-        of_times(call, Type::integer(9), move |values| Some(day(&values[0])? - day(&values[1])?))
+        temporal_function(call, Type::integer(9), move |values| {
+            Some(day(&values[0])? - day(&values[1])?)
+        })
     }),
     Function::new("timestampdiff", 3..=3, difference_in_units),
     Function::new("date_add date_sub", 3..=3, add_interval).with_numbers(&[1]),
@@ -57,7 +61,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// Like [`Call::partial`], but fails where NULL may only mean that we cannot read an argument.
-fn of_times<T: Into<Value>>(
+fn temporal_function<T: Into<Value>>(
     call: Call<'_>,
     ty: Type,
     function: impl Fn(&[Value]) -> Option<T> + Send + Sync + 'static,
@@ -123,7 +127,7 @@ fn unit(call: Call<'_>, index: usize) -> SqlResult<Unit> {
 
 fn extract(call: Call<'_>, part: &str, finish: fn(i64) -> i64) -> SqlResult<Term> {
     let reading = |length, read: fn(&Value) -> Option<i64>| {
-        of_times(call, Type::integer(length), move |values| read(&values[0]).map(finish))
+        temporal_function(call, Type::integer(length), move |values| read(&values[0]).map(finish))
     };
     if !matches!(part, "HOUR" | "MINUTE" | "SECOND") {
         expect_dates(call)?;
@@ -144,7 +148,7 @@ fn time_difference(call: Call<'_>) -> SqlResult<Term> {
         return Err(call.unsupported());
     }
     let ty = Type::temporal(tp::DURATION, decimals(call, 0).max(decimals(call, 1)));
-    of_times(call, ty, move |values| {
+    temporal_function(call, ty, move |values| {
         let micros = match (duration(&values[0]), duration(&values[1])) {
             (None, None) => to_micros(date_time(&values[0])?) - to_micros(date_time(&values[1])?),
             (end, start) => end? - start?,
@@ -159,7 +163,7 @@ fn difference_in_units(call: Call<'_>) -> SqlResult<Term> {
         let month = |at: DateTime| i64::from(at.year()) * 12 + i64::from(at.month());
         month(end) - month(start) - i64::from((end.day(), end.time()) < (start.day(), start.time()))
     };
-    of_times(call, Type::BIGINT, move |values| {
+    temporal_function(call, Type::BIGINT, move |values| {
         let (start, end) = (date_time(&values[1])?, date_time(&values[2])?);
         Some(match unit {
             Unit::Micros(micros) => (to_micros(end) - to_micros(start)) / micros,
@@ -185,18 +189,9 @@ fn add_interval(call: Call<'_>) -> SqlResult<Term> {
         }
         _ => Type { code: tp::STRING, ..Type::string(29, call.collation) },
     };
-    of_times(call, ty, move |values| {
+    temporal_function(call, ty, move |values| {
         let start = date_time(&values[0])?;
-        let times =
-            |size: i64| i64::try_from(values[1].to_integer() * i128::from(sign * size)).ok();
-        let after = |micros: i64| from_micros(to_micros(start).checked_add(micros)?);
-        let end = match unit {
-            Unit::Micros(SECOND) => after(seconds(&values[1]).checked_mul(sign)?)?,
-            Unit::Micros(size) => after(times(size)?)?,
-            Unit::Months(size) => {
-                start.checked_add(Span::new().try_months(times(size)?).ok()?).ok()?
-            }
-        };
+        let end = shifted(start, unit, sign, &values[1])?;
         if ty.class() == Class::Date {
             return print(end, ty);
         }
@@ -205,6 +200,20 @@ fn add_interval(call: Call<'_>) -> SqlResult<Term> {
         let decimals = if end.subsec_nanosecond() == 0 { 0 } else { 6 };
         print(end, Type::temporal(if is_date { tp::DATE } else { tp::DATETIME }, decimals))
     })
+}
+
+/// Adds `sign` times `amount` units. `None`: the result is out of range.
+fn shifted(start: DateTime, unit: Unit, sign: i64, amount: &Value) -> Option<DateTime> {
+    let (Unit::Micros(size) | Unit::Months(size)) = unit;
+    let count = match unit {
+        // Only seconds keep their fraction.
+        Unit::Micros(SECOND) => seconds(amount).checked_mul(sign)?,
+        _ => i64::try_from(amount.to_integer() * i128::from(sign * size)).ok()?,
+    };
+    match unit {
+        Unit::Micros(_) => from_micros(to_micros(start).checked_add(count)?),
+        Unit::Months(_) => start.checked_add(Span::new().try_months(count).ok()?).ok(),
+    }
 }
 
 /// The moment of a local time, if MySQL converts it. A time that clocks skip means the gap's end.
@@ -237,7 +246,7 @@ fn from_unix_time(call: Call<'_>) -> SqlResult<Term> {
     }
     let zone = call.zone()?;
     let ty = Type::temporal(tp::DATETIME, call.args[0].ty.decimals);
-    of_times(call, ty, move |values| {
+    temporal_function(call, ty, move |values| {
         let micros = Some(seconds(&values[0])).filter(|micros| UNIX_TIMES.contains(micros))?;
         print(zone.to_datetime(Timestamp::from_microsecond(micros).ok()?), ty)
     })
@@ -246,7 +255,7 @@ fn from_unix_time(call: Call<'_>) -> SqlResult<Term> {
 fn convert_zone(call: Call<'_>) -> SqlResult<Term> {
     expect_dates(call)?;
     let ty = Type::temporal(tp::DATETIME, decimals(call, 0));
-    of_times(call, ty, move |values| {
+    temporal_function(call, ty, move |values| {
         let zone = |index: usize| time_zone(&values[index].text()?).ok();
         let (at, from, to) = (date_time(&values[0])?, zone(1)?, zone(2)?);
         print(moment(at, &from).map_or(at, |moment| to.to_datetime(moment)), ty)
@@ -292,7 +301,7 @@ fn format(call: Call<'_>) -> SqlResult<Term> {
     if call.args[0].ty.class() == Class::Time || length > u16::MAX.into() {
         return Err(call.unsupported());
     }
-    of_times(call, Type::string(length, call.collation), move |values| {
+    temporal_function(call, Type::string(length, call.collation), move |values| {
         let text = jiff::fmt::strtime::format(&pattern, date_time(&values[0])?);
         text.ok().filter(|text| !text.is_empty())
     })
@@ -309,7 +318,7 @@ fn format_time(call: Call<'_>) -> SqlResult<Term> {
         return Err(call.unsupported());
     }
     let ty = Type::string(1 + GROWTH * u32::from(length), call.collation);
-    of_times(call, ty, move |values| spell_time(&pattern, time(&values[0])?))
+    temporal_function(call, ty, move |values| spell_time(&pattern, time(&values[0])?))
 }
 
 /// Returns `None` if the pattern has a field that we lack.

@@ -11,4 +11,4 @@ pub(super) const FUNCTIONS: &[Function] = &[Function::new("json_extract", 2..=MA
     let lack = call.unsupported();
     call.strict(ty, move |_| Err(lack.clone())).map(Term::nullable)
 })
-.of_any_types()];
+.with_any_types()];

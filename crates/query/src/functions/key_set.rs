@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use crate::error::SqlResult;
 use crate::result::Value;
 use crate::scalar::comparison::{Comparison, Key};
-use crate::term::{Scene, Term};
+use crate::term::{EvalContext, Term};
 
 /// Rows of keys.
 pub(super) struct KeySet {
@@ -21,17 +21,17 @@ impl KeySet {
     }
 
     /// Whether the set has `row`. NULL if that depends on what a NULL stands for.
-    pub(super) fn has(&self, row: &[Term], scene: &dyn Scene) -> SqlResult<Value> {
-        let mut lease = scene.budget().lease();
+    pub(super) fn has(&self, row: &[Term], eval: &dyn EvalContext) -> SqlResult<Value> {
+        let mut lease = eval.budget().lease();
         let keys = row.iter().zip(&self.comparisons);
-        let keys = keys.map(|(term, by)| lease.hold(term.key(*by, scene)?));
+        let keys = keys.map(|(term, by)| lease.hold(term.key(*by, eval)?));
         let keys = keys.collect::<SqlResult<Vec<Key>>>()?;
         if self.complete.contains(&keys) {
             return Ok(true.into());
         }
         let complete = keys.contains(&None).then_some(&self.complete);
         for other in self.with_null.iter().chain(complete.into_iter().flatten()) {
-            scene.budget().work(keys.len())?;
+            eval.budget().work(keys.len())?;
             if keys.iter().zip(other).all(|(a, b)| a.is_none() || b.is_none() || a == b) {
                 return Ok(Value::Null);
             }

@@ -47,9 +47,9 @@ pub(super) fn numeric(
     ty: Type,
     function: impl Fn(&Value, &Value) -> SqlResult<Value> + Send + Sync + 'static,
 ) -> Term {
-    Term::lazy(ty, call.args, move |args, scene| {
-        let a = args[0].number(scene)?;
-        let b = args.get(1).map_or(Ok(Value::Int(0)), |arg| arg.number(scene))?;
+    Term::lazy(ty, call.args, move |args, eval| {
+        let a = args[0].number(eval)?;
+        let b = args.get(1).map_or(Ok(Value::Int(0)), |arg| arg.number(eval))?;
         if a.is_null() || b.is_null() { Ok(Value::Null) } else { function(&a, &b) }
     })
 }

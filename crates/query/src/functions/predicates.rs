@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::call::Call;
 use super::key_set::KeySet;
-use crate::budget::{Budget, Footprint as _};
+use crate::budget::{Budget, MemorySize as _};
 use crate::error::{SqlError, SqlResult};
 use crate::result::{Type, Value};
 use crate::scalar::comparison::Comparison;
@@ -15,10 +15,10 @@ use crate::tree::BinaryOp;
 
 /// AND if FALSE is `decisive`, and OR if TRUE is.
 fn connect(args: &[Term], decisive: bool) -> Term {
-    Term::lazy(Type::BOOLEAN, args, move |args, scene| {
+    Term::lazy(Type::BOOLEAN, args, move |args, eval| {
         let mut result = Some(!decisive);
         for arg in args {
-            match arg.truth(scene)? {
+            match arg.truth(eval)? {
                 Some(truth) if truth == decisive => return Ok(decisive.into()),
                 Some(_) => {}
                 None => result = None,
@@ -37,17 +37,17 @@ pub(crate) fn or(args: &[Term]) -> Term {
 }
 
 pub(crate) fn xor(args: &[Term]) -> Term {
-    Term::lazy(Type::BOOLEAN, args, |args, scene| {
-        Ok(args[0].truth(scene)?.zip(args[1].truth(scene)?).map(|(a, b)| a != b).into())
+    Term::lazy(Type::BOOLEAN, args, |args, eval| {
+        Ok(args[0].truth(eval)?.zip(args[1].truth(eval)?).map(|(a, b)| a != b).into())
     })
 }
 
 pub(crate) fn not(args: &[Term]) -> Term {
-    Term::lazy(Type::BOOLEAN, args, |args, scene| Ok(args[0].truth(scene)?.map(|it| !it).into()))
+    Term::lazy(Type::BOOLEAN, args, |args, eval| Ok(args[0].truth(eval)?.map(|it| !it).into()))
 }
 
 pub(crate) fn is(args: &[Term], truth: Option<bool>) -> Term {
-    Term::lazy(Type::BOOLEAN, args, move |args, scene| Ok((args[0].truth(scene)? == truth).into()))
+    Term::lazy(Type::BOOLEAN, args, move |args, eval| Ok((args[0].truth(eval)? == truth).into()))
         .never_null()
 }
 
@@ -91,10 +91,10 @@ pub(crate) fn compare(call: Call<'_>, op: BinaryOp, right: &[Term]) -> SqlResult
 
 /// Tests the order of the two halves of `args`. The first pair that is not equal decides.
 fn ordered(args: &[Term], comparisons: Vec<Comparison>, accepts: fn(Ordering) -> bool) -> Term {
-    Term::lazy(Type::BOOLEAN, args, move |args, scene| {
+    Term::lazy(Type::BOOLEAN, args, move |args, eval| {
         let (left, right) = args.split_at(comparisons.len());
         for (index, by) in comparisons.iter().enumerate() {
-            match left[index].key(*by, scene)?.zip(right[index].key(*by, scene)?) {
+            match left[index].key(*by, eval)?.zip(right[index].key(*by, eval)?) {
                 Some((a, b)) if a == b => {}
                 keys => return Ok(keys.map(|(a, b)| accepts(a.cmp(&b))).into()),
             }
@@ -108,18 +108,18 @@ fn equal(pair: [Term; 2], by: Comparison) -> Term {
 }
 
 fn null_safe_equal(pair: [Term; 2], by: Comparison) -> Term {
-    let term = Term::lazy(Type::BOOLEAN, &pair, move |pair, scene| {
-        Ok((pair[0].key(by, scene)? == pair[1].key(by, scene)?).into())
+    let term = Term::lazy(Type::BOOLEAN, &pair, move |pair, eval| {
+        Ok((pair[0].key(by, eval)? == pair[1].key(by, eval)?).into())
     });
     term.never_null()
 }
 
 pub(crate) fn between(call: Call<'_>) -> SqlResult<Term> {
     let by = call.comparison()?;
-    Ok(Term::lazy(Type::BOOLEAN, call.args, move |args, scene| {
-        let Some(key) = args[0].key(by, scene)? else { return Ok(Value::Null) };
-        let above = args[1].key(by, scene)?.map(|low| low <= key);
-        let below = args[2].key(by, scene)?.map(|high| key <= high);
+    Ok(Term::lazy(Type::BOOLEAN, call.args, move |args, eval| {
+        let Some(key) = args[0].key(by, eval)? else { return Ok(Value::Null) };
+        let above = args[1].key(by, eval)?.map(|low| low <= key);
+        let below = args[2].key(by, eval)?.map(|high| key <= high);
         Ok(if [above, below].contains(&Some(false)) { Some(false) } else { above.and(below) }
             .into())
     }))
@@ -149,7 +149,7 @@ pub(crate) fn in_list(call: Call<'_>, list: &[Vec<Term>], budget: &Budget) -> Sq
     }
     if let Some(by) = usual {
         let set = KeySet::new(constants, by);
-        tests.push(Term::lazy(Type::BOOLEAN, call.args, move |row, scene| set.has(row, scene)));
+        tests.push(Term::lazy(Type::BOOLEAN, call.args, move |row, eval| set.has(row, eval)));
     }
     Ok(or(&tests))
 }

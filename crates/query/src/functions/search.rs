@@ -47,13 +47,13 @@ fn search(
     ty: Type,
     function: impl Fn(&[Value], &Budget) -> SqlResult<Value> + Send + Sync + 'static,
 ) -> SqlResult<Term> {
-    Ok(Term::lazy(ty, call.args, move |args, scene| {
-        let mut lease = scene.budget().lease();
-        let values = values_of(args, scene, &mut lease)?;
+    Ok(Term::lazy(ty, call.args, move |args, eval| {
+        let mut lease = eval.budget().lease();
+        let values = values_of(args, eval, &mut lease)?;
         if values.contains(&Value::Null) {
             Ok(Value::Null)
         } else {
-            function(&values, scene.budget())
+            function(&values, eval.budget())
         }
     }))
 }
@@ -83,10 +83,10 @@ fn locate(call: Call<'_>) -> SqlResult<Term> {
 
 fn field(call: Call<'_>) -> SqlResult<Term> {
     let by = call.comparison()?;
-    let term = Term::lazy(Type::integer(3), call.args, move |args, scene| {
-        let wanted = args[0].key(by, scene)?;
+    let term = Term::lazy(Type::integer(3), call.args, move |args, eval| {
+        let wanted = args[0].key(by, eval)?;
         for (position, arg) in args.iter().enumerate().skip(1) {
-            if wanted.is_some() && arg.key(by, scene)? == wanted {
+            if wanted.is_some() && arg.key(by, eval)? == wanted {
                 return Ok(Value::Int(position as i64));
             }
         }

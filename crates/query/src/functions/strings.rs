@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::call::{Call, Common, Function, MANY, length_in};
+use super::call::{Call, Function, MANY, ResultType, length_in};
 use super::session;
 use crate::budget::check_length;
 use crate::error::SqlResult;
@@ -18,7 +18,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         measure(call, 3, |bytes| bytes.first().map_or(0, |byte| (*byte).into()))
     }),
     Function::new("char_length character_length", 1..=1, |call| {
-        let rules = TextRules::of(call.args[0].ty);
+        let rules = TextRules::for_type(call.args[0].ty);
         call.strict(Type::integer(10), move |values| {
             Ok(Value::Int(rules.characters(&values[0]).chars().count() as i64))
         })
@@ -83,15 +83,15 @@ impl Args<'_> {
 /// A function that makes a string of up to `length` characters from the values, also from NULL.
 fn build(
     call: Call<'_>,
-    common: Common,
+    common: ResultType,
     length: u32,
     function: impl Fn(&Args<'_>) -> SqlResult<Option<String>> + Send + Sync + 'static,
 ) -> SqlResult<Term> {
     let ty = Type::string(length, common.ty.collation);
-    let rules = TextRules::of(ty);
-    let term = Term::lazy(ty, call.args, move |args, scene| {
-        let mut lease = scene.budget().lease();
-        let values = values_of(args, scene, &mut lease)?.into_iter().zip(args);
+    let rules = TextRules::for_type(ty);
+    let term = Term::lazy(ty, call.args, move |args, eval| {
+        let mut lease = eval.budget().lease();
+        let values = values_of(args, eval, &mut lease)?.into_iter().zip(args);
         let values = values.map(|(value, arg)| rules.operand(value, arg.ty));
         let values = &values.collect::<SqlResult<Vec<_>>>()?;
         let Some(text) = function(&Args { values, rules })? else { return Ok(Value::Null) };
@@ -102,9 +102,9 @@ fn build(
 }
 
 /// The collation of a result that is made of the first argument.
-fn of_first(call: Call<'_>) -> SqlResult<Common> {
+fn type_of_first(call: Call<'_>) -> SqlResult<ResultType> {
     let common = call.on(&call.args[..1]).common_collation()?;
-    Ok(if call.args[0].ty == Type::NULL { Common { ty: Type::NULL, ..common } } else { common })
+    Ok(if call.args[0].ty == Type::NULL { ResultType { ty: Type::NULL, ..common } } else { common })
 }
 
 /// A function that changes its first argument, and is NULL if any argument is.
@@ -113,7 +113,7 @@ fn edit(
     length: u32,
     function: impl Fn(&Args<'_>) -> SqlResult<Option<String>> + Send + Sync + 'static,
 ) -> SqlResult<Term> {
-    build(call, of_first(call)?, length, move |args| {
+    build(call, type_of_first(call)?, length, move |args| {
         if args.values.contains(&Value::Null) { Ok(None) } else { function(args) }
     })
 }
@@ -260,7 +260,7 @@ fn pad(call: Call<'_>) -> SqlResult<Term> {
 
 fn quote(call: Call<'_>) -> SqlResult<Term> {
     let length = call.args[0].ty.length.saturating_add(1).saturating_mul(2).max(4);
-    build(call, of_first(call)?, length, |args| {
+    build(call, type_of_first(call)?, length, |args| {
         let escaped = args.text(0).replace('\\', r"\\").replace('\'', r"\'");
         let escaped = escaped.replace('\0', r"\0").replace('\x1a', r"\Z");
         Ok(Some(if args.values[0].is_null() { "NULL".to_owned() } else { format!("'{escaped}'") }))
@@ -269,10 +269,10 @@ fn quote(call: Call<'_>) -> SqlResult<Term> {
 
 fn from_codes(call: Call<'_>) -> SqlResult<Term> {
     let ty = Type::string(4 * call.args.len() as u32, collation::BINARY);
-    let term = Term::lazy(ty, call.args, |args, scene| {
+    let term = Term::lazy(ty, call.args, |args, eval| {
         let mut bytes = Vec::new();
         for arg in args {
-            let code = arg.number(scene)?;
+            let code = arg.number(eval)?;
             if !code.is_null() {
                 let code = code.to_integer() as u32;
                 bytes.extend(&code.to_be_bytes()[(code | 1).leading_zeros() as usize / 8..]);

@@ -9,7 +9,7 @@ use crate::budget::Lease;
 use crate::error::{SqlError, SqlResult};
 use crate::plan::Block;
 use crate::result::{Type, Value};
-use crate::term::{BlockId, Rows, Scene, Term, cursors_of};
+use crate::term::{BlockId, EvalContext, Rows, Term, cursors_of};
 
 /// Returns an evaluation that runs `block` for `wanted` rows, lets `digest` turn them into what is
 /// worth keeping, and lets `answer` make the value of that.
@@ -19,24 +19,24 @@ fn evaluation<T, D, A>(
     wanted: usize,
     digest: D,
     answer: A,
-) -> impl Fn(&dyn Scene) -> SqlResult<Value> + use<T, D, A>
+) -> impl Fn(&dyn EvalContext) -> SqlResult<Value> + use<T, D, A>
 where
     D: Fn(Rows, &mut Lease<'_>) -> SqlResult<T>,
-    A: Fn(&T, &dyn Scene) -> SqlResult<Value>,
+    A: Fn(&T, &dyn EvalContext) -> SqlResult<Value>,
 {
     let is_correlated = !block.outer.is_empty();
     let kept = OnceLock::new();
-    move |scene| {
+    move |eval| {
         if let Some(digested) = kept.get() {
-            return answer(digested, scene);
+            return answer(digested, eval);
         }
-        let mut lease = scene.budget().lease();
-        let digested = digest(scene.select(id, wanted, &mut lease)?, &mut lease)?;
+        let mut lease = eval.budget().lease();
+        let digested = digest(eval.select(id, wanted, &mut lease)?, &mut lease)?;
         if is_correlated {
-            return answer(&digested, scene);
+            return answer(&digested, eval);
         }
         lease.keep();
-        answer(kept.get_or_init(|| digested), scene)
+        answer(kept.get_or_init(|| digested), eval)
     }
 }
 
@@ -83,8 +83,7 @@ pub(crate) fn contains(call: Call<'_>, id: BlockId, block: &Block) -> SqlResult<
         Ok(KeySet::new(keys.collect::<SqlResult<_>>()?, by.clone()))
     };
     let row = call.args.to_vec();
-    let evaluate =
-        evaluation(id, block, usize::MAX, digest, move |set, scene| set.has(&row, scene));
+    let evaluate = evaluation(id, block, usize::MAX, digest, move |set, eval| set.has(&row, eval));
     let term = Term::new(Type::BOOLEAN, &cursors_of(call.args) | &block.outer, evaluate);
     Ok(term.never_null_if(call.args.iter().chain(&block.outputs).all(Term::is_never_null)))
 }

@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
-use super::tables::{Matches, Stage, all_hold};
-use crate::budget::{Footprint as _, Lease};
+use super::tables::{CursorContext, Matches, all_hold};
+use crate::budget::{Lease, MemorySize as _};
 use crate::error::SqlResult;
-use crate::plan::{Aggregation, Block, Keyed, keys_of};
+use crate::plan::{Aggregation, Block, SortKey, keys_of};
 use crate::result::Value;
 use crate::scalar::comparison::Key;
-use crate::term::{Rows, Scene, values_of};
+use crate::term::{EvalContext, Rows, values_of};
 
 /// What an entry of a growing map or list costs beside its keys and values.
 const ENTRY_BYTES: usize = 128;
@@ -41,23 +41,19 @@ pub(super) fn rows(
     block: &Block,
     matches: &Matches,
     range: Range<usize>,
-    stage: &dyn Stage,
+    eval: &dyn CursorContext,
     lease: &mut Lease<'_>,
 ) -> SqlResult<Rows> {
-    let visit = |origin: &Origin| {
-        matches.visit(origin.first_match, stage.tables());
-        stage.tables().set_totals(block.totals, origin.totals.clone());
-    };
-    let mut scratch = stage.budget().lease();
-    let mut origins = Sorter::new(&block.distinct, &block.order_by, stage);
+    let mut scratch = eval.budget().lease();
+    let mut origins = Sorter::new(&block.distinct, &block.order_by, eval);
     let mut offer = |origin: Origin| {
-        visit(&origin);
-        if all_hold(block.having.as_slice(), stage)? { origins.add(origin) } else { Ok(()) }
+        seek(&origin, block, matches, eval);
+        if all_hold(block.having.as_slice(), eval)? { origins.add(origin) } else { Ok(()) }
     };
     if block.has_groups() {
-        for group in groups(block, matches, stage, &mut scratch)? {
+        for group in groups(block, matches, eval, &mut scratch)? {
             let totals = block.aggregates.iter();
-            let totals = totals.map(|it| scratch.hold(aggregate(it, &group, matches, stage)?));
+            let totals = totals.map(|it| scratch.hold(aggregate(it, &group, matches, eval)?));
             let totals = totals.collect::<SqlResult<_>>()?;
             offer(Origin { first_match: group.first().copied(), totals })?;
         }
@@ -68,19 +64,25 @@ pub(super) fn rows(
     }
     let mut rows = Vec::new();
     for origin in origins.sorted().take(range.end).skip(range.start) {
-        visit(&origin);
+        seek(&origin, block, matches, eval);
         lease.add(ENTRY_BYTES)?;
-        rows.push(values_of(&block.outputs, stage, lease)?);
+        rows.push(values_of(&block.outputs, eval, lease)?);
     }
-    stage.tables().set_totals(block.totals, Vec::new());
+    eval.tables().set_totals(block.totals, Vec::new());
     Ok(rows)
+}
+
+/// Moves the cursors and the aggregates to one row of the result.
+fn seek(origin: &Origin, block: &Block, matches: &Matches, eval: &dyn CursorContext) {
+    matches.visit(origin.first_match, eval.tables());
+    eval.tables().set_totals(block.totals, origin.totals.clone());
 }
 
 /// Returns the matches of each group. The groups are in the order in which they first occur.
 fn groups(
     block: &Block,
     matches: &Matches,
-    stage: &dyn Stage,
+    eval: &dyn CursorContext,
     lease: &mut Lease<'_>,
 ) -> SqlResult<Vec<Vec<usize>>> {
     lease.add(matches.count * size_of::<usize>())?;
@@ -89,8 +91,8 @@ fn groups(
     }
     let mut groups = HashMap::<Vec<Key>, Vec<usize>>::new();
     for index in 0..matches.count {
-        matches.visit(Some(index), stage.tables());
-        let keys = keys_of(&block.group_by, stage, &mut stage.budget().lease())?;
+        matches.visit(Some(index), eval.tables());
+        let keys = keys_of(&block.group_by, eval, &mut eval.budget().lease())?;
         if !groups.contains_key(&keys) {
             lease.add(entry_bytes(&keys))?;
         }
@@ -109,16 +111,16 @@ fn aggregate(
     aggregation: &Aggregation,
     group: &[usize],
     matches: &Matches,
-    stage: &dyn Stage,
+    eval: &dyn CursorContext,
 ) -> SqlResult<Value> {
     let Aggregation { input, distinct, order_by, reduce } = aggregation;
     // MySQL finds distinct values by sorting them, which GROUP_CONCAT shows.
     let mut values =
-        Sorter::new(distinct, if order_by.is_empty() { distinct } else { order_by }, stage);
-    let mut lease = stage.budget().lease();
+        Sorter::new(distinct, if order_by.is_empty() { distinct } else { order_by }, eval);
+    let mut lease = eval.budget().lease();
     for index in group {
-        matches.visit(Some(*index), stage.tables());
-        match input.value(stage)? {
+        matches.visit(Some(*index), eval.tables());
+        match input.value(eval)? {
             Value::Null => {}
             value => values.add(lease.hold(value)?)?,
         }
@@ -128,9 +130,9 @@ fn aggregate(
 
 /// Drops duplicates and sorts, by keys that it takes from the current rows.
 struct Sorter<'a, T> {
-    distinct: &'a [Keyed],
-    order_by: &'a [Keyed],
-    scene: &'a dyn Scene,
+    distinct: &'a [SortKey],
+    order_by: &'a [SortKey],
+    eval: &'a dyn EvalContext,
     seen: HashSet<Vec<Key>>,
     entries: Vec<Entry<T>>,
     lease: Lease<'a>,
@@ -142,14 +144,14 @@ struct Entry<T> {
 }
 
 impl<'a, T> Sorter<'a, T> {
-    fn new(distinct: &'a [Keyed], order_by: &'a [Keyed], scene: &'a dyn Scene) -> Self {
-        let lease = scene.budget().lease();
-        Sorter { distinct, order_by, scene, seen: HashSet::new(), entries: Vec::new(), lease }
+    fn new(distinct: &'a [SortKey], order_by: &'a [SortKey], eval: &'a dyn EvalContext) -> Self {
+        let lease = eval.budget().lease();
+        Sorter { distinct, order_by, eval, seen: HashSet::new(), entries: Vec::new(), lease }
     }
 
     fn add(&mut self, item: T) -> SqlResult<()> {
         if !self.distinct.is_empty() {
-            let keys = keys_of(self.distinct, self.scene, &mut self.scene.budget().lease())?;
+            let keys = keys_of(self.distinct, self.eval, &mut self.eval.budget().lease())?;
             if self.seen.contains(&keys) {
                 return Ok(());
             }
@@ -158,7 +160,7 @@ impl<'a, T> Sorter<'a, T> {
         }
         self.lease.add(ENTRY_BYTES)?;
         self.entries
-            .push(Entry { keys: keys_of(self.order_by, self.scene, &mut self.lease)?, item });
+            .push(Entry { keys: keys_of(self.order_by, self.eval, &mut self.lease)?, item });
         Ok(())
     }
 

@@ -8,10 +8,10 @@ use rusqlite::functions::FunctionFlags;
 use rusqlite::{Connection, params_from_iter};
 
 use super::join_sql::{Check, JoinSql, KeyTable};
-use super::tables::{Matches, NO_ROW, RowNumber, Stage, all_hold};
+use super::tables::{CursorContext, Matches, NO_ROW, RowNumber, all_hold};
 use crate::budget::Lease;
 use crate::error::{SqlError, SqlResult};
-use crate::plan::{Keyed, Product};
+use crate::plan::{FromWhere, SortKey};
 use crate::term::Cursor;
 
 /// Upper estimates of the memory for a connection, for a table or an index, for a number in one of
@@ -25,7 +25,7 @@ const INSTRUCTIONS_BETWEEN_CHECKS: i32 = 10_000;
 pub(super) struct Join {
     connection: Connection,
     select: String,
-    parameters: Vec<Keyed>,
+    parameters: Vec<SortKey>,
     numbers: HashMap<Vec<u8>, u32>,
     /// Why one of our callbacks has stopped SQLite.
     failure: Arc<OnceLock<SqlError>>,
@@ -38,14 +38,14 @@ impl From<rusqlite::Error> for SqlError {
 }
 
 impl Join {
-    /// `shared` is `stage` again, for the callbacks.
+    /// `shared` is `eval` again, for the callbacks.
     pub(super) fn new(
-        product: &Product,
-        stage: &dyn Stage,
-        shared: Weak<dyn Stage>,
+        product: &FromWhere,
+        eval: &dyn CursorContext,
+        shared: Weak<dyn CursorContext>,
     ) -> SqlResult<Self> {
-        stage.budget().keep(CONNECTION_BYTES)?;
-        let JoinSql { select, tables, parameters, checks, .. } = JoinSql::new(product, stage);
+        eval.budget().keep(CONNECTION_BYTES)?;
+        let JoinSql { select, tables, parameters, checks, .. } = JoinSql::new(product, eval);
         let connection = Connection::open_in_memory()?;
         connection.execute_batch("PRAGMA temp_store = MEMORY; BEGIN")?;
         let mut join = Join {
@@ -56,7 +56,7 @@ impl Join {
             failure: Arc::default(),
         };
         for (cursor, table) in &tables {
-            join.load(*cursor, table, stage)?;
+            join.load(*cursor, table, eval)?;
         }
         // Without statistics, SQLite might join by the name of the database alone.
         join.connection.execute_batch("COMMIT; ANALYZE")?;
@@ -64,7 +64,12 @@ impl Join {
         Ok(join)
     }
 
-    fn load(&mut self, cursor: Cursor, table: &KeyTable, stage: &dyn Stage) -> SqlResult<()> {
+    fn load(
+        &mut self,
+        cursor: Cursor,
+        table: &KeyTable,
+        eval: &dyn CursorContext,
+    ) -> SqlResult<()> {
         let columns = String::from_iter(table.keys.iter().map(|key| format!(", {} INT", key.name)));
         let mut schema =
             format!("CREATE TABLE t{cursor} (r{cursor} INTEGER PRIMARY KEY{columns});");
@@ -77,22 +82,22 @@ impl Join {
             schema += &format!("CREATE INDEX i{cursor}_{index} ON t{cursor} ({keys});");
         }
         let trees = 1 + partners.len();
-        stage.budget().keep(trees * TREE_BYTES)?;
+        eval.budget().keep(trees * TREE_BYTES)?;
         self.connection.execute_batch(&schema)?;
         let marks = ", ?".repeat(table.keys.len());
         let mut insert =
             self.connection.prepare(&format!("INSERT INTO t{cursor} VALUES (?{marks})"))?;
-        for row in 0..stage.tables().row_count(cursor) {
-            stage.tables().go_to(cursor, row);
-            if !all_hold(&table.filters, stage)? {
+        for row in 0..eval.tables().row_count(cursor) {
+            eval.tables().go_to(cursor, row);
+            if !all_hold(&table.filters, eval)? {
                 continue;
             }
-            stage.budget().keep(trees * (1 + table.keys.len()) * CELL_BYTES)?;
+            eval.budget().keep(trees * (1 + table.keys.len()) * CELL_BYTES)?;
             let mut cells = vec![Some(row)];
             for column in &table.keys {
-                let key = column.key.key(stage)?;
+                let key = column.key.key(eval)?;
                 if let Some(new) = key.as_ref().filter(|key| !self.numbers.contains_key(*key)) {
-                    stage.budget().keep(NUMBER_BYTES + new.capacity())?;
+                    eval.budget().keep(NUMBER_BYTES + new.capacity())?;
                 }
                 let next = self.numbers.len() as u32;
                 cells.push(key.map(|key| *self.numbers.entry(key).or_insert(next)));
@@ -102,10 +107,10 @@ impl Join {
         Ok(())
     }
 
-    fn add_callbacks(&self, checks: Vec<Check>, shared: Weak<dyn Stage>) -> SqlResult<()> {
-        let (stage, failure) = (shared.clone(), Arc::clone(&self.failure));
+    fn add_callbacks(&self, checks: Vec<Check>, shared: Weak<dyn CursorContext>) -> SqlResult<()> {
+        let (eval, failure) = (shared.clone(), Arc::clone(&self.failure));
         let must_stop = move || {
-            let error = stage.upgrade().and_then(|stage| stage.budget().check_time().err());
+            let error = eval.upgrade().and_then(|eval| eval.budget().check_time().err());
             error.map(|error| failure.set(error)).is_some()
         };
         self.connection.progress_handler(INSTRUCTIONS_BETWEEN_CHECKS, Some(must_stop))?;
@@ -115,13 +120,13 @@ impl Join {
             -1,
             FunctionFlags::SQLITE_UTF8,
             move |call| {
-                let stage = shared.upgrade().expect("the run owns this connection");
+                let eval = shared.upgrade().expect("the run owns this connection");
                 let check = &checks[call.get::<u32>(0)? as usize];
                 for (index, cursor) in check.cursors.iter().enumerate() {
                     let row: Option<RowNumber> = call.get(1 + index)?;
-                    stage.tables().go_to(*cursor, row.unwrap_or(NO_ROW));
+                    eval.tables().go_to(*cursor, row.unwrap_or(NO_ROW));
                 }
-                all_hold(&check.conditions, &*stage).map_err(|error| {
+                all_hold(&check.conditions, &*eval).map_err(|error| {
                     rusqlite::Error::UserFunctionError(failure.get_or_init(|| error).clone().into())
                 })
             },
@@ -134,13 +139,13 @@ impl Join {
         &self,
         matches: &mut Matches,
         wanted: usize,
-        stage: &dyn Stage,
+        eval: &dyn CursorContext,
         lease: &mut Lease<'_>,
     ) -> SqlResult<()> {
         let cause =
             |error: rusqlite::Error| self.failure.get().cloned().unwrap_or_else(|| error.into());
         // A key that no table has becomes NULL, which equals nothing.
-        let number = |it: &Keyed| Ok(it.key(stage)?.and_then(|key| self.numbers.get(&key)));
+        let number = |it: &SortKey| Ok(it.key(eval)?.and_then(|key| self.numbers.get(&key)));
         let parameters = self.parameters.iter().map(number).collect::<SqlResult<Vec<_>>>()?;
         let mut statement = self.connection.prepare(&self.select).map_err(cause)?;
         let mut rows = statement.query(params_from_iter(parameters))?;

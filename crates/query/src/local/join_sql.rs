@@ -9,8 +9,8 @@
 
 use std::collections::BTreeMap;
 
-use super::tables::{NO_ROW, Stage};
-use crate::plan::{Keyed, Product};
+use super::tables::{CursorContext, NO_ROW};
+use crate::plan::{FromWhere, SortKey};
 use crate::result::{Type, Value};
 use crate::term::{Cursor, Shape, Term};
 
@@ -24,7 +24,7 @@ pub(super) struct JoinSql {
     pub(super) select: String,
     pub(super) tables: BTreeMap<Cursor, KeyTable>,
     /// They depend only on the rows of enclosing queries.
-    pub(super) parameters: Vec<Keyed>,
+    pub(super) parameters: Vec<SortKey>,
     pub(super) checks: Vec<Check>,
     equations: usize,
 }
@@ -37,7 +37,7 @@ pub(super) struct KeyTable {
 
 pub(super) struct KeyColumn {
     pub(super) name: String,
-    pub(super) key: Keyed,
+    pub(super) key: SortKey,
     /// The table on the other side of the equation. `None` for a parameter.
     pub(super) partner: Option<Cursor>,
 }
@@ -49,31 +49,31 @@ pub(super) struct Check {
 }
 
 impl JoinSql {
-    pub(super) fn new(product: &Product, stage: &dyn Stage) -> Self {
+    pub(super) fn new(product: &FromWhere, eval: &dyn CursorContext) -> Self {
         let cursors = product.cursors();
         let tables = cursors.iter().map(|cursor| (*cursor, KeyTable::default())).collect();
         let mut sql = JoinSql { tables, ..JoinSql::default() };
-        let from = sql.from(product, stage);
-        let conditions = sql.conditions(&product.conditions, &product.required, stage);
+        let from = sql.from(product, eval);
+        let conditions = sql.conditions(&product.conditions, &product.required, eval);
         sql.select = format!("SELECT {} FROM {from} WHERE {conditions}", list("r", &cursors));
         sql
     }
 
-    fn from(&mut self, product: &Product, stage: &dyn Stage) -> String {
+    fn from(&mut self, product: &FromWhere, eval: &dyn CursorContext) -> String {
         let mut from = list("t", &product.required);
         for optional in &product.optional {
             let cursors = optional.cursors();
-            let mut table = self.from(optional, stage);
+            let mut table = self.from(optional, eval);
             let mut on = optional.conditions.clone();
             if cursors.len() > 1 {
                 // SQLite stores a nested join before it goes on, so its rows must be counted.
                 let is_inside = |it: &mut Term| self.own(it).iter().all(|it| cursors.contains(it));
                 let mut inside = Vec::from_iter(on.extract_if(.., is_inside));
                 inside.push(row_counter(&cursors));
-                let inside = self.conditions(&inside, &optional.required, stage);
+                let inside = self.conditions(&inside, &optional.required, eval);
                 table = format!("(SELECT * FROM {table} WHERE {inside})");
             }
-            let on = self.conditions(&on, &optional.required, stage);
+            let on = self.conditions(&on, &optional.required, eval);
             from += &format!(" LEFT JOIN {table} ON {on}");
         }
         from
@@ -93,14 +93,14 @@ impl JoinSql {
         &mut self,
         conditions: &[Term],
         required: &[Cursor],
-        stage: &dyn Stage,
+        eval: &dyn CursorContext,
     ) -> String {
         let mut parts = vec!["1".to_owned()];
         let mut checks = BTreeMap::<Vec<Cursor>, Vec<Term>>::new();
         for condition in conditions {
             if let Some(cursor) = self.only_cursor(condition).filter(|it| required.contains(it)) {
                 self.tables.entry(cursor).or_default().filters.push(condition.clone());
-            } else if let Some(equation) = self.equation(condition, required, stage) {
+            } else if let Some(equation) = self.equation(condition, required, eval) {
                 parts.push(equation);
             } else {
                 checks.entry(self.own(condition)).or_default().push(condition.clone());
@@ -118,7 +118,7 @@ impl JoinSql {
         &mut self,
         condition: &Term,
         required: &[Cursor],
-        stage: &dyn Stage,
+        eval: &dyn CursorContext,
     ) -> Option<String> {
         let Shape::Equal(sides, comparison) = &condition.shape else { return None };
         let has_key = |side: &Term| match self.only_cursor(side) {
@@ -126,8 +126,8 @@ impl JoinSql {
             Some(cursor) if required.contains(&cursor) => true,
             // The key of a row that an outer join lacks is NULL, but `IFNULL(a, 0)` is not.
             Some(cursor) => {
-                stage.tables().go_to(cursor, NO_ROW);
-                side.value(stage) == Ok(Value::Null)
+                eval.tables().go_to(cursor, NO_ROW);
+                side.value(eval) == Ok(Value::Null)
             }
         };
         let cursors = sides.each_ref().map(|side| self.only_cursor(side));
@@ -138,7 +138,7 @@ impl JoinSql {
         self.equations += 1;
         let [left, right] = [0, 1].map(|side| {
             let key =
-                Keyed { term: sides[side].clone(), comparison: *comparison, descending: false };
+                SortKey { term: sides[side].clone(), comparison: *comparison, descending: false };
             let Some(cursor) = cursors[side] else {
                 self.parameters.push(key);
                 return format!("?{}", self.parameters.len());
@@ -159,7 +159,7 @@ fn list(prefix: &str, cursors: &[Cursor]) -> String {
 /// A condition that always holds, and counts the memory of one row.
 fn row_counter(cursors: &[Cursor]) -> Term {
     let bytes = cursors.len() * NESTED_ROW_BYTES;
-    Term::new(Type::BOOLEAN, cursors.iter().copied().collect(), move |scene| {
-        scene.budget().keep(bytes).map(|()| true.into())
+    Term::new(Type::BOOLEAN, cursors.iter().copied().collect(), move |eval| {
+        eval.budget().keep(bytes).map(|()| true.into())
     })
 }

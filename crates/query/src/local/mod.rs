@@ -91,7 +91,7 @@ pub fn filter(relation: Relation, condition: &Expr, context: &Context<'_>) -> Sq
 /// Keeps the rows whose value in `column` is LIKE `pattern`, by that column's collation.
 pub fn like(relation: Relation, column: usize, pattern: &str) -> SqlResult<Relation> {
     let ty = relation.columns.get(column).ok_or_else(|| SqlError::syntax("LIKE"))?.ty;
-    let pattern = Pattern::new(&pattern.into(), Some('\\'), TextRules::of(ty))?;
+    let pattern = Pattern::new(&pattern.into(), Some('\\'), TextRules::for_type(ty))?;
     let budget = Budget::without_session();
     let mut rows = Vec::new();
     for row in relation.rows {

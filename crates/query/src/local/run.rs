@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex, Weak};
 
 use super::block;
 use super::join::Join;
-use super::tables::{Matches, RowNumber, Stage, Tables, all_hold, lock};
+use super::tables::{CursorContext, Matches, RowNumber, Tables, all_hold, lock};
 use crate::budget::{Budget, Lease};
 use crate::error::SqlResult;
 use crate::plan::{Plan, Table};
 use crate::result::{Relation, Type, Value};
-use crate::term::{BlockId, Cursor, Rows, Scene};
+use crate::term::{BlockId, Cursor, EvalContext, Rows};
 
 /// A block with a join needs about as much stack as so many expressions.
 const BLOCK_LEVELS: usize = 10;
@@ -88,7 +88,7 @@ impl Run {
     }
 }
 
-impl Scene for Run {
+impl EvalContext for Run {
     fn read(&self, cursor: Cursor, column: usize) -> Value {
         self.tables.read(cursor, column)
     }
@@ -112,7 +112,7 @@ impl Scene for Run {
     }
 }
 
-impl Stage for Run {
+impl CursorContext for Run {
     fn tables(&self) -> &Tables {
         &self.tables
     }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use crate::error::SqlResult;
 use crate::plan::{Plan, TableId};
 use crate::result::{Relation, Value};
-use crate::term::{Cursor, Scene, Term};
+use crate::term::{Cursor, EvalContext, Term};
 
 pub(super) type RowNumber = u32;
 /// The row of a table that an outer join has not matched. All its values are NULL.
@@ -78,14 +78,14 @@ impl Tables {
     }
 }
 
-/// A scene whose cursors can be moved.
-pub(super) trait Stage: Scene + Send + Sync {
+/// An [`EvalContext`] whose cursors can be moved.
+pub(super) trait CursorContext: EvalContext + Send + Sync {
     fn tables(&self) -> &Tables;
 }
 
-pub(super) fn all_hold(conditions: &[Term], scene: &dyn Scene) -> SqlResult<bool> {
+pub(super) fn all_hold(conditions: &[Term], eval: &dyn EvalContext) -> SqlResult<bool> {
     for condition in conditions {
-        if !condition.holds(scene)? {
+        if !condition.holds(eval)? {
             return Ok(false);
         }
     }

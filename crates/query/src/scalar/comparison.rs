@@ -30,7 +30,7 @@ pub(crate) enum Comparison {
 impl Comparison {
     /// How the values of one type compare.
     pub(crate) fn within(ty: Type) -> Self {
-        Self::between(&[ty]).unwrap_or_else(|| Comparison::Text(TextRules::of(ty)))
+        Self::between(&[ty]).unwrap_or_else(|| Comparison::Text(TextRules::for_type(ty)))
     }
 
     pub(crate) fn for_order(ty: Type) -> Self {

@@ -30,7 +30,7 @@ enum Folding {
 }
 
 impl TextRules {
-    pub(crate) fn of(ty: Type) -> Self {
+    pub(crate) fn for_type(ty: Type) -> Self {
         let name = ty.collation_name();
         let folding = match Weights::named(name) {
             _ if !ty.is_text() => Folding::Bytes,

@@ -1,6 +1,6 @@
 //! Makes the rows of a system table that a statement needs.
 
-use super::needs::Needs;
+use super::needs::RequiredMetadata;
 use super::server_rows::server_rows;
 use super::table_rows::{Estimates, TableRows, View};
 use super::tables::{Entry, Schema};
@@ -15,9 +15,10 @@ const MAX_BYTES: usize = 256 << 20;
 /// All from which the answers about definitions are made.
 #[derive(Clone, Copy, Debug)]
 pub struct Lookup<'a> {
-    /// Has the source's tables if [`Needs::source`] asks for them.
+    /// Has the source's tables if [`RequiredMetadata::source`] asks for them.
     pub schema: &'a Schema,
-    /// Has the sizes of [`Needs::tables`] if [`Needs::estimates`] asks for them.
+    /// Has the sizes of [`RequiredMetadata::tables`] if [`RequiredMetadata::estimates`] asks for
+    /// them.
     pub estimates: &'a Estimates,
     /// The session's variables.
     pub variables: &'a Variables,
@@ -28,7 +29,7 @@ pub struct Lookup<'a> {
 impl Lookup<'_> {
     /// Returns a table for the statement that has `needs`. A table of the source has no rows here.
     /// A system table may lack the rows and columns that the statement cannot use.
-    pub fn relation(&self, name: &TableName, needs: &Needs) -> SqlResult<Relation> {
+    pub fn relation(&self, name: &TableName, needs: &RequiredMetadata) -> SqlResult<Relation> {
         let entry = self.entry(name)?;
         let mut columns = entry.columns();
         if entry.definer.is_some() {
@@ -50,7 +51,7 @@ impl Lookup<'_> {
         &self,
         own: &Entry,
         columns: Vec<Column>,
-        needs: &Needs,
+        needs: &RequiredMetadata,
     ) -> SqlResult<Relation> {
         let table = &own.table;
         let names = Vec::from_iter(columns.iter().map(|column| column.original_name.as_str()));
@@ -71,7 +72,7 @@ impl Lookup<'_> {
         &self,
         view: View,
         names: &[&str],
-        needs: &Needs,
+        needs: &RequiredMetadata,
     ) -> SqlResult<Vec<Vec<Value>>> {
         let selections = needs
             .selections(view)

@@ -1,7 +1,7 @@
 //! `information_schema`, and the SHOW statements that derive from it.
 //!
-//! A [`Schema`] has the tables of one moment. [`Needs`] says which of them a statement concerns,
-//! and a [`Lookup`] makes the rows about those. No other table is described.
+//! A [`Schema`] has the tables of one moment. [`RequiredMetadata`] says which of them a statement
+//! concerns, and a [`Lookup`] makes the rows about those. No other table is described.
 
 mod column_default;
 mod column_type;
@@ -19,7 +19,7 @@ mod tables;
 mod tests;
 
 pub use lookup::Lookup;
-pub use needs::Needs;
+pub use needs::RequiredMetadata;
 pub use system::is_system_database;
 pub use table_rows::{Estimate, Estimates};
 pub use tables::{Database, Definer, Schema};

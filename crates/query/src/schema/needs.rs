@@ -17,7 +17,7 @@ const MAX_SELECTIONS: usize = 16;
 
 /// What a statement needs. Unknown names are no error here.
 #[derive(Clone, Debug, Default)]
-pub struct Needs {
+pub struct RequiredMetadata {
     /// Whether it needs the source's databases or tables. If not, [`Schema::default`] serves.
     pub source: bool,
     /// Whether it shows the sizes of its tables.
@@ -30,15 +30,16 @@ pub struct Needs {
     columns: Option<BTreeSet<String>>,
 }
 
-impl Needs {
+impl RequiredMetadata {
     /// Returns the needs of a query. `database` is the session's.
-    pub fn of_query(query: &Query, database: Option<&str>) -> Self {
-        Self::of_node(Node::Query(query), database)
+    pub fn for_query(query: &Query, database: Option<&str>) -> Self {
+        Self::for_node(Node::Query(query), database)
     }
 
     /// Returns the needs of all queries in a part of a statement.
-    pub fn of_node(root: Node<'_>, database: Option<&str>) -> Self {
-        let mut needs = Needs { columns: named_columns(root), ..Needs::default() };
+    pub fn for_node(root: Node<'_>, database: Option<&str>) -> Self {
+        let mut needs =
+            RequiredMetadata { columns: named_columns(root), ..RequiredMetadata::default() };
         needs.add_queries(root, database);
         needs
     }
@@ -88,17 +89,17 @@ impl Needs {
     }
 
     /// Returns the needs of a SHOW. `current` is the session's database.
-    pub fn of_show(show: &Show, current: Option<&str>) -> Self {
-        let mut needs = Self::of_shown_rows(show, current);
+    pub fn for_show(show: &Show, current: Option<&str>) -> Self {
+        let mut needs = Self::for_shown_rows(show, current);
         if let Some(ShowFilter::Where(filter)) = &show.filter {
             needs.add_queries(Node::Expr(filter), current);
         }
         needs
     }
 
-    /// Like [`Needs::of_show`], without the subqueries in its WHERE.
-    pub(super) fn of_shown_rows(show: &Show, current: Option<&str>) -> Self {
-        let mut needs = Needs::default();
+    /// Like [`RequiredMetadata::for_show`], without the subqueries in its WHERE.
+    pub(super) fn for_shown_rows(show: &Show, current: Option<&str>) -> Self {
+        let mut needs = RequiredMetadata::default();
         match &show.kind {
             ShowKind::Databases | ShowKind::CreateDatabase { .. } => needs.source = true,
             ShowKind::Tables { database, .. } | ShowKind::TableStatus { database } => {

@@ -60,7 +60,7 @@ impl Names {
 
 /// Returns a test that fails only for names that are certainly not like `pattern`.
 fn matcher(pattern: &str) -> impl Fn(&str) -> bool {
-    let rules = TextRules::of(Type::varchar(64, collation::UTF8MB3_BIN));
+    let rules = TextRules::for_type(Type::varchar(64, collation::UTF8MB3_BIN));
     let pattern = Pattern::new(&pattern.into(), Some('\\'), rules).ok();
     let budget = Budget::without_session();
     move |name| {
@@ -91,7 +91,7 @@ struct ColumnName<'a> {
 }
 
 impl<'a> ColumnName<'a> {
-    fn of(expr: &'a Expr) -> Option<Self> {
+    fn from_expr(expr: &'a Expr) -> Option<Self> {
         let Expr::Column { table, name } = expr else { return None };
         Some(ColumnName { table: table.as_ref().map(|table| table.name.as_str()), name })
     }
@@ -121,7 +121,7 @@ struct Condition<'a> {
 }
 
 impl<'a> Condition<'a> {
-    fn of(expr: &'a Expr, database: Option<&str>) -> Option<Self> {
+    fn from_expr(expr: &'a Expr, database: Option<&str>) -> Option<Self> {
         let constant = |expr: &Expr| match expr {
             // Trailing spaces do not count in a comparison.
             Expr::Literal(Literal::Text(text)) => Some(text.trim_end_matches(' ').folded()),
@@ -144,7 +144,7 @@ impl<'a> Condition<'a> {
             }
             _ => return None,
         };
-        Some(Condition { column: ColumnName::of(column)?, names: Rc::new(names) })
+        Some(Condition { column: ColumnName::from_expr(column)?, names: Rc::new(names) })
     }
 }
 
@@ -158,7 +158,8 @@ fn conjuncts(expr: &Expr) -> Vec<&Expr> {
 
 /// Returns the names that the WHERE of a SHOW allows in `column`.
 pub(super) fn names_in(column: &str, filter: &Expr) -> Names {
-    let conditions = conjuncts(filter).into_iter().filter_map(|expr| Condition::of(expr, None));
+    let conditions =
+        conjuncts(filter).into_iter().filter_map(|expr| Condition::from_expr(expr, None));
     narrowest(conditions.filter(|condition| condition.column.is(column)))
 }
 
@@ -181,7 +182,8 @@ impl<'a> TableUse<'a> {
     /// Returns the tables in the FROM of `select`, without those of its subqueries.
     pub(super) fn all_in(select: &'a Select, database: Option<&str>) -> Vec<Self> {
         let filter = select.filter.as_ref().map(conjuncts).unwrap_or_default();
-        let conditions = filter.iter().filter_map(|expr| Condition::of(expr, database)).collect();
+        let conditions =
+            filter.iter().filter_map(|expr| Condition::from_expr(expr, database)).collect();
         let mut pending = Vec::from_iter(select.from.as_ref().zip(Some::<Vec<_>>(conditions)));
         let mut uses = Vec::new();
         while let Some((from, mut conditions)) = pending.pop() {
@@ -238,7 +240,7 @@ fn equal_columns<'a>(
     let is_known = |column: ColumnName<'_>| column.table == known.table && column.is(known.name);
     let partner = |expr: &&'a Expr| {
         let Expr::Binary { left, op: BinaryOp::Eq, right } = *expr else { return None };
-        let (left, right) = (ColumnName::of(left)?, ColumnName::of(right)?);
+        let (left, right) = (ColumnName::from_expr(left)?, ColumnName::from_expr(right)?);
         is_known(left).then_some(right).or(is_known(right).then_some(left))
     };
     on.iter().chain(filter).filter_map(partner).collect()

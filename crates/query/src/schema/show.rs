@@ -1,7 +1,7 @@
 //! The SHOW statements that are some columns of a system table under other names.
 
 use super::lookup::Lookup;
-use super::needs::Needs;
+use super::needs::RequiredMetadata;
 use super::show_create::{create_database, create_table};
 use super::system::{INFORMATION_SCHEMA, PERFORMANCE_SCHEMA};
 use crate::error::{SqlError, SqlResult};
@@ -43,32 +43,26 @@ impl Lookup<'_> {
     /// Answers a SHOW of definitions or variables. The caller must still apply its WHERE, or its
     /// LIKE to the first column.
     pub fn show(&self, show: &Show) -> SqlResult<Relation> {
-        let needs = Needs::of_shown_rows(show, self.database);
+        let needs = RequiredMetadata::for_shown_rows(show, self.database);
         let from = |table, layout| self.project(INFORMATION_SCHEMA, table, layout, &needs);
-        let name_of = |database: &Option<String>| {
-            let name = database.as_deref().or(self.database);
-            name.map(str::to_owned).ok_or_else(SqlError::no_database)
-        };
-        let with_heading = |mut relation: Relation, heading: &str| {
-            relation.columns[0].name = match &show.filter {
-                Some(ShowFilter::Like(pattern)) => format!("{heading} ({pattern})"),
-                _ => heading.to_owned(),
-            };
-            relation
-        };
+
         match &show.kind {
             ShowKind::Databases => {
                 let mut list = from("SCHEMATA", "SCHEMA_NAME")?;
                 list.rows.sort_by(|left, right| left[0].text().cmp(&right[0].text()));
-                Ok(with_heading(list, "Database"))
+                Ok(with_heading(show, list, "Database"))
             }
             ShowKind::Tables { database, full } => {
-                let database = self.schema.database(&name_of(database)?)?;
+                let database = self.schema.database(&self.database_name(database)?)?;
                 let layout = if *full { "TABLE_NAME, Table_type" } else { "TABLE_NAME" };
-                Ok(with_heading(from("TABLES", layout)?, &format!("Tables_in_{}", database.name)))
+                Ok(with_heading(
+                    show,
+                    from("TABLES", layout)?,
+                    &format!("Tables_in_{}", database.name),
+                ))
             }
             ShowKind::TableStatus { database } => {
-                self.schema.database(&name_of(database)?)?;
+                self.schema.database(&self.database_name(database)?)?;
                 from("TABLES", TABLE_STATUS)
             }
             ShowKind::Columns { table, full } => {
@@ -76,8 +70,12 @@ impl Lookup<'_> {
                 from("COLUMNS", if *full { FULL_COLUMNS } else { COLUMNS })
             }
             ShowKind::Index { table } => self.entry(table).and(from("STATISTICS", INDEX)),
-            ShowKind::Triggers { database } => name_of(database).and(from("TRIGGERS", TRIGGERS)),
-            ShowKind::Events { database } => name_of(database).and(from("EVENTS", EVENTS)),
+            ShowKind::Triggers { database } => {
+                self.database_name(database).and(from("TRIGGERS", TRIGGERS))
+            }
+            ShowKind::Events { database } => {
+                self.database_name(database).and(from("EVENTS", EVENTS))
+            }
             ShowKind::FunctionStatus | ShowKind::ProcedureStatus => from("ROUTINES", ROUTINES),
             ShowKind::CharacterSets => from("CHARACTER_SETS", CHARACTER_SETS),
             ShowKind::Collations => {
@@ -105,12 +103,18 @@ impl Lookup<'_> {
         }
     }
 
+    /// The database that a SHOW names, or else the current one.
+    fn database_name(&self, named: &Option<String>) -> SqlResult<String> {
+        let name = named.as_deref().or(self.database);
+        name.map(str::to_owned).ok_or_else(SqlError::no_database)
+    }
+
     fn project(
         &self,
         database: &str,
         table: &str,
         layout: &str,
-        needs: &Needs,
+        needs: &RequiredMetadata,
     ) -> SqlResult<Relation> {
         let own = self.schema.entry(database, table)?;
         let all = own.columns();
@@ -122,6 +126,15 @@ impl Lookup<'_> {
         });
         self.fill(own, columns.collect(), needs)
     }
+}
+
+/// Names the first column as MySQL does, with the pattern of LIKE.
+fn with_heading(show: &Show, mut relation: Relation, heading: &str) -> Relation {
+    relation.columns[0].name = match &show.filter {
+        Some(ShowFilter::Like(pattern)) => format!("{heading} ({pattern})"),
+        _ => heading.to_owned(),
+    };
+    relation
 }
 
 /// The port keeps no tables open.

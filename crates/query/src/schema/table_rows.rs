@@ -80,22 +80,22 @@ impl TableRows<'_> {
             all.filter(|index| index.unique || view == View::Statistics)
         };
         match view {
-            View::Tables | View::Partitions => vec![row(&|name| self.of_table(name))],
+            View::Tables | View::Partitions => vec![row(&|name| self.table_value(name))],
             View::Columns => {
                 let columns = self.entry.stored().columns.iter();
-                columns.map(|column| row(&|name| self.of_column(column, name))).collect()
+                columns.map(|column| row(&|name| self.column_value(column, name))).collect()
             }
             View::TableConstraints => {
-                indexes().map(|index| row(&|name| self.of_index(index, name))).collect()
+                indexes().map(|index| row(&|name| self.index_value(index, name))).collect()
             }
             View::Statistics | View::KeyColumnUsage => indexes()
                 .flat_map(|index| (0..index.columns.len()).map(move |position| (index, position)))
-                .map(|(index, position)| row(&|name| self.of_index_part(index, position, name)))
+                .map(|(index, position)| row(&|name| self.index_part_value(index, position, name)))
                 .collect(),
         }
     }
 
-    fn of_table(&self, name: &str) -> Value {
+    fn table_value(&self, name: &str) -> Value {
         let Entry { database, table, definer, .. } = self.entry;
         let is_view = database == INFORMATION_SCHEMA;
         let size = || match definer {
@@ -132,7 +132,7 @@ impl TableRows<'_> {
         }
     }
 
-    fn of_column(&self, column: &Column, name: &str) -> Value {
+    fn column_value(&self, column: &Column, name: &str) -> Value {
         let ty = &column.ty;
         match name {
             "COLUMN_NAME" => Value::from(&column.name),
@@ -153,11 +153,11 @@ impl TableRows<'_> {
             "PRIVILEGES" => "select".into(),
             "COLUMN_COMMENT" => Value::from(&column.comment),
             "GENERATION_EXPRESSION" => expression_text(&column.generated_expr).into(),
-            _ => self.of_table(name),
+            _ => self.table_value(name),
         }
     }
 
-    fn of_index(&self, index: &Index, name: &str) -> Value {
+    fn index_value(&self, index: &Index, name: &str) -> Value {
         match name {
             "INDEX_NAME" | "CONSTRAINT_NAME" if index.primary => "PRIMARY".into(),
             "INDEX_NAME" | "CONSTRAINT_NAME" => Value::from(&index.name),
@@ -168,11 +168,11 @@ impl TableRows<'_> {
             "INDEX_COMMENT" => Value::from(&index.comment),
             "IS_VISIBLE" => if index.invisible { "NO" } else { "YES" }.into(),
             "ENFORCED" => "YES".into(),
-            _ => self.of_table(name),
+            _ => self.table_value(name),
         }
     }
 
-    fn of_index_part(&self, index: &Index, position: usize, name: &str) -> Value {
+    fn index_part_value(&self, index: &Index, position: usize, name: &str) -> Value {
         let part = &index.columns[position];
         let column = &self.entry.stored().columns[part.offset];
         match name {
@@ -181,7 +181,7 @@ impl TableRows<'_> {
             "COLLATION" => "A".into(),
             "SUB_PART" => part.prefix.into(),
             "NULLABLE" => if column.ty.is_not_null() { "" } else { "YES" }.into(),
-            _ => self.of_index(index, name),
+            _ => self.index_value(index, name),
         }
     }
 }

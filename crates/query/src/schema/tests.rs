@@ -52,10 +52,10 @@ fn parsed(sql: &str) -> Statement {
 
 const DATABASE: Option<&str> = Some("information_schema");
 
-fn needs(sql: &str) -> Needs {
+fn needs(sql: &str) -> RequiredMetadata {
     match parsed(sql) {
-        Statement::Query(query) => Needs::of_query(&query, DATABASE),
-        Statement::Show(show) => Needs::of_show(&show, DATABASE),
+        Statement::Query(query) => RequiredMetadata::for_query(&query, DATABASE),
+        Statement::Show(show) => RequiredMetadata::for_show(&show, DATABASE),
         other => panic!("{other:?}"),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::scope::{Field, Scope};
-use crate::budget::{Budget, Footprint};
+use crate::budget::{Budget, MemorySize};
 use crate::charset::Collation;
 use crate::context::Context;
 use crate::error::{SqlError, SqlResult};
@@ -74,7 +74,7 @@ impl<'a> Binder<'a> {
         Call { name, args, context: self.context, collation: self.collation }
     }
 
-    pub(super) fn kept<T: Footprint>(&self, part: T) -> SqlResult<T> {
+    pub(super) fn kept<T: MemorySize>(&self, part: T) -> SqlResult<T> {
         self.budget.keep(part.footprint())?;
         Ok(part)
     }

@@ -5,10 +5,10 @@ use super::literal;
 use super::scope::Clause;
 use super::select::{at_position, sorting};
 use crate::error::{SqlError, SqlResult};
-use crate::functions::aggregates::{self, Reducer};
+use crate::functions::aggregates::{self, Accumulator};
 use crate::functions::call::Call;
 use crate::functions::{self, cast, choice, numbers, predicates, subqueries};
-use crate::plan::{Aggregation, Keyed};
+use crate::plan::{Aggregation, SortKey};
 use crate::result::{Constant, Type, Value};
 use crate::term::{Coercibility, Term, cursors_of};
 use crate::tree::{Aggregate, BinaryOp, Expr, Literal, Query, UnaryOp, Variable, When};
@@ -186,9 +186,9 @@ impl Binder<'_> {
             return Err(SqlError::new(1111, "Invalid use of group function"));
         }
         let separator = aggregate.separator.as_deref().unwrap_or(",");
-        let Reducer { ty, input, reduce } =
+        let Accumulator { ty, input, reduce } =
             aggregates::bind(self.call(aggregate.name, &args), separator, &self.budget)?;
-        let distinct = args.iter().filter(|_| aggregate.distinct).map(Keyed::new).collect();
+        let distinct = args.iter().filter(|_| aggregate.distinct).map(SortKey::new).collect();
         let total = Term::column(self.scope.totals, self.scope.aggregates.len(), ty);
         let total = total.coercible(input.coercibility);
         self.scope.aggregates.push(Aggregation { input, distinct, order_by, reduce });

@@ -9,7 +9,7 @@ use super::binder::{Binder, Bound, Source};
 use super::scope::{Clause, Field, has_views};
 use crate::error::{SqlError, SqlResult};
 use crate::functions::predicates;
-use crate::plan::{Product, Table};
+use crate::plan::{FromWhere, Table};
 use crate::result::{Column, Type, flag, tp};
 use crate::term::{Shape, Term};
 use crate::tree::{BinaryOp, Join, JoinCondition, JoinKind, Query, TableExpr, TableName};
@@ -19,7 +19,7 @@ const MAX_JOINED_TABLES: usize = 61;
 
 #[derive(Default)]
 pub(super) struct Tables {
-    pub(super) product: Product,
+    pub(super) product: FromWhere,
     /// In the order of `*`.
     pub(super) fields: Vec<Field>,
 }
@@ -122,7 +122,7 @@ impl Binder<'_> {
                 is_shadowed: false,
             })
         });
-        let product = Product { required: vec![cursor], ..Product::default() };
+        let product = FromWhere { required: vec![cursor], ..FromWhere::default() };
         Ok(Tables { product, fields: fields.collect::<SqlResult<_>>()? })
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use binlog_catalog::internals::SqlName as _;
 
-use crate::budget::Footprint;
+use crate::budget::MemorySize;
 use crate::error::{SqlError, SqlResult};
 use crate::plan::Aggregation;
 use crate::result::Column;
@@ -54,7 +54,7 @@ impl Field {
     }
 }
 
-impl Footprint for Field {
+impl MemorySize for Field {
     fn heap_bytes(&self) -> usize {
         let Column { database, table, original_table, name, original_name, .. } = &self.column;
         let names = [database, table, original_table, name, original_name, &self.database];

@@ -4,7 +4,7 @@ use super::binder::{Binder, Bound, Source};
 use super::from::{Tables, materialized};
 use super::scope::{Clause, Field};
 use crate::error::{SqlError, SqlResult};
-use crate::plan::{Block, Keyed};
+use crate::plan::{Block, SortKey};
 use crate::result::{Column, Type, flag, tp};
 use crate::scalar::comparison::Comparison;
 use crate::term::{Shape, Term};
@@ -99,9 +99,9 @@ impl Binder<'_> {
         Ok(Block { from: product, distinct: self.distinct(is_distinct), ..Block::default() })
     }
 
-    fn distinct(&self, is_distinct: bool) -> Vec<Keyed> {
+    fn distinct(&self, is_distinct: bool) -> Vec<SortKey> {
         let outputs = self.scope.outputs.iter().filter(|_| is_distinct);
-        outputs.map(|output| Keyed::new(&output.term)).collect()
+        outputs.map(|output| SortKey::new(&output.term)).collect()
     }
 
     fn select(&mut self, select: &Select) -> SqlResult<Block> {
@@ -132,7 +132,7 @@ impl Binder<'_> {
         if select.group_by.is_empty() && !self.scope.aggregates.is_empty() {
             self.allow_empty_group();
         }
-        let group_by = self.scope.grouped.iter().map(Keyed::new).collect();
+        let group_by = self.scope.grouped.iter().map(SortKey::new).collect();
         let distinct = self.distinct(select.distinct);
         Ok(Block { from, group_by, having, distinct, ..Block::default() })
     }
@@ -207,6 +207,6 @@ pub(super) fn at_position<T>(items: &[T], position: i128, clause: Clause) -> Sql
     item.ok_or_else(|| clause.unknown(position))
 }
 
-pub(super) fn sorting(term: Term, order: &Order) -> Keyed {
-    Keyed { comparison: Comparison::for_order(term.ty), term, descending: order.descending }
+pub(super) fn sorting(term: Term, order: &Order) -> SortKey {
+    SortKey { comparison: Comparison::for_order(term.ty), term, descending: order.descending }
 }

@@ -77,35 +77,26 @@ impl Kind {
             _ => None,
         };
         let has_fraction = matches!(value, Value::Decimal(_) | Value::Double(_));
-        let wrong_type =
-            || SqlError::new(1232, format!("Incorrect argument type to variable '{name}'"));
-        let choose = |words: &'static str| {
-            let mut words = words.split('|');
-            match number {
-                Some(index) => usize::try_from(index).ok().and_then(|index| words.nth(index)),
-                None => words.find(|word| word.eq_ignore_ascii_case(&text)),
-            }
-            .ok_or_else(|| wrong_value(name, &text))
-        };
+
         let by_id = number.and_then(|id| Collation::by_id(id.try_into().ok()?));
         Ok(match self {
             Kind::Number { min, max } => {
-                let number = number.ok_or_else(wrong_type)?;
+                let number = number.ok_or_else(|| wrong_type(name))?;
                 u64::try_from(number).unwrap_or(0).clamp(min, max).into()
             }
             Kind::Seconds if has_fraction || number.is_some() => {
-                let seconds: f64 = text.parse().map_err(|_| wrong_type())?;
+                let seconds: f64 = text.parse().map_err(|_| wrong_type(name))?;
                 Value::Decimal(format!("{:.6}", seconds.max(0.0)))
             }
-            Kind::Seconds => return Err(wrong_type()),
-            Kind::Text | Kind::Zone if number.is_some() => return Err(wrong_type()),
-            _ if has_fraction => return Err(wrong_type()),
+            Kind::Seconds => return Err(wrong_type(name)),
+            Kind::Text | Kind::Zone if number.is_some() => return Err(wrong_type(name)),
+            _ if has_fraction => return Err(wrong_type(name)),
             _ if value.is_null() && name == "character_set_results" => Value::Null,
             _ if value.is_null() || text.len() > MAX_TEXT_BYTES => {
                 return Err(wrong_value(name, &text));
             }
-            Kind::Switch => (choose("OFF|ON")? == "ON").into(),
-            Kind::Choice(words) => choose(words)?.into(),
+            Kind::Switch => (choose(name, "OFF|ON", number, &text)? == "ON").into(),
+            Kind::Choice(words) => choose(name, words, number, &text)?.into(),
             Kind::Text => Value::from(&*text),
             Kind::Charset => {
                 by_id.map_or_else(|| charset_named(&text), |found| Ok(found.charset))?.name().into()
@@ -118,6 +109,25 @@ impl Kind {
             Kind::Zone => zone_name(&text)?.into(),
         })
     }
+}
+
+/// Finds one of `words`, which `|` separates, by its number or else by its text.
+fn choose(
+    name: &str,
+    words: &'static str,
+    number: Option<i128>,
+    text: &str,
+) -> SqlResult<&'static str> {
+    let mut words = words.split('|');
+    let found = match number {
+        Some(index) => usize::try_from(index).ok().and_then(|index| words.nth(index)),
+        None => words.find(|word| word.eq_ignore_ascii_case(text)),
+    };
+    found.ok_or_else(|| wrong_value(name, text))
+}
+
+fn wrong_type(name: &str) -> SqlError {
+    SqlError::new(1232, format!("Incorrect argument type to variable '{name}'"))
 }
 
 pub(super) fn wrong_value(name: &str, value: &str) -> SqlError {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::meta::JobStep;
-use binlog_query::schema::Needs;
+use binlog_query::schema::RequiredMetadata;
 use tokio::time::{Instant, sleep};
 
 use crate::mysql_server::moments::moment::Moment;
@@ -25,7 +25,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Clone, Copy)]
 pub(super) enum Concern<'a> {
     Nothing,
-    Needed(&'a Needs),
+    Needed(&'a RequiredMetadata),
     /// These must exist.
     Named(&'a [QualifiedName]),
     Everything,

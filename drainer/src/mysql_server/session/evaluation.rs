@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use binlog_catalog::internals::SqlName as _;
 use binlog_query::context::Context;
 use binlog_query::result::Relation;
-use binlog_query::schema::{Estimates, Lookup, Needs};
+use binlog_query::schema::{Estimates, Lookup, RequiredMetadata};
 use binlog_query::tree::TableName;
 use binlog_query::variables::Variables;
 use binlog_query::{SqlError, SqlResult};
@@ -20,7 +20,7 @@ use crate::mysql_server::catalog::Catalog;
 /// All that one statement can see. It owns its data, because a thread may outlive the statement.
 pub(super) struct Evaluation {
     pub(super) catalog: Arc<Catalog>,
-    pub(super) needs: Needs,
+    pub(super) needs: RequiredMetadata,
     pub(super) estimates: Estimates,
     pub(super) variables: Variables,
     pub(super) database: Option<String>,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_query::result::{Column, Relation, Type, Value, flag, tp};
-use binlog_query::schema::Needs;
+use binlog_query::schema::RequiredMetadata;
 use binlog_query::tree::{Body, Limit, Node, Query, Select, TableExpr};
 use binlog_query::{SqlError, local, typing};
 use tokio::time::{timeout, timeout_at};
@@ -66,7 +66,8 @@ impl Session<'_> {
 
     pub(super) async fn select_locally(&mut self, query: &Query) -> Result<Relation, CommandError> {
         let only_lists = query.tables().all(|table| table.name.eq_ignore_ascii_case("TABLES"));
-        let evaluation = self.gather(Needs::of_query(query, self.database()), only_lists).await?;
+        let evaluation =
+            self.gather(RequiredMetadata::for_query(query, self.database()), only_lists).await?;
         let is_wanted = |name: &str| uses_variable(Node::Query(query), name);
         let evaluation = self.add_gtids(evaluation, is_wanted).await?;
         let query = query.clone();
@@ -80,7 +81,7 @@ impl Session<'_> {
         query: &Query,
         access: Access,
     ) -> Result<(Arc<Moment>, Relayed), CommandError> {
-        let needs = Needs::of_query(query, self.database());
+        let needs = RequiredMetadata::for_query(query, self.database());
         let moment = self.holdings.for_tables(access, Concern::Needed(&needs)).await?;
         let catalog = self.server.catalog(&moment).await?;
         let is_wanted = |name: &str| uses_variable(Node::Query(query), name);
@@ -102,7 +103,7 @@ impl Session<'_> {
             Arc::clone(&self.server.system_catalog)
         };
         let evaluation =
-            Arc::new(self.evaluation(catalog, Needs::of_query(query, self.database())));
+            Arc::new(self.evaluation(catalog, RequiredMetadata::for_query(query, self.database())));
         let query = query.clone();
         let outputs = evaluation.run(move |_, context| typing::columns(&query, context)).await?;
         Ok(outputs.iter().map(|output| relay::column(output, "VARCHAR")).collect())

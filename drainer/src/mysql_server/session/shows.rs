@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use binlog_query::result::{Relation, Value};
-use binlog_query::schema::Needs;
+use binlog_query::schema::RequiredMetadata;
 use binlog_query::tree::{Node, Show, ShowFilter, ShowKind};
 use binlog_query::{SqlError, SqlResult, local};
 
@@ -87,7 +87,8 @@ impl Session<'_> {
         }
         let only_lists =
             matches!(show.kind, ShowKind::Tables { .. } | ShowKind::TableStatus { .. });
-        let evaluation = self.gather(Needs::of_show(show, self.database()), only_lists).await?;
+        let evaluation =
+            self.gather(RequiredMetadata::for_show(show, self.database()), only_lists).await?;
         let is_wanted = |name: &str| {
             gtid_sets.contains(&name) || condition.is_some_and(|node| uses_variable(node, name))
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use binlog_query::SqlError;
 use binlog_query::charset::Collation;
-use binlog_query::schema::{Estimates, Needs, is_system_database};
+use binlog_query::schema::{Estimates, RequiredMetadata, is_system_database};
 use binlog_query::tree::{Expr, Node, TableName, Variable};
 use binlog_query::variables::Variables;
 use jiff::Timestamp;
@@ -118,7 +118,7 @@ impl<'a> Session<'a> {
     /// for no DDL.
     pub(super) async fn gather(
         &mut self,
-        needs: Needs,
+        needs: RequiredMetadata,
         only_lists: bool,
     ) -> Result<Evaluation, CommandError> {
         if !needs.source {
@@ -138,7 +138,7 @@ impl<'a> Session<'a> {
         Ok(evaluation)
     }
 
-    pub(super) fn evaluation(&self, catalog: Arc<Catalog>, needs: Needs) -> Evaluation {
+    pub(super) fn evaluation(&self, catalog: Arc<Catalog>, needs: RequiredMetadata) -> Evaluation {
         let Server { context, settings, evaluations, .. } = self.server;
         let mut variables = self.variables.clone();
         let tail = context.files.tail.borrow();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_query::result::{Column, Relation};
-use binlog_query::schema::{Needs, is_system_database};
+use binlog_query::schema::{RequiredMetadata, is_system_database};
 use binlog_query::tree::{Expr, Node, Set, Show, ShowKind, Statement};
 use binlog_query::{SqlError, SqlResult, local};
 use futures::FutureExt as _;
@@ -130,7 +130,8 @@ impl Session<'_> {
         let values = Expr::Row(elements.iter().filter_map(value_of).collect());
         let node = Node::Expr(&values);
         self.expect_no_rows(node)?;
-        let evaluation = self.gather(Needs::of_node(node, self.database()), false).await?;
+        let evaluation =
+            self.gather(RequiredMetadata::for_node(node, self.database()), false).await?;
         let evaluation = self.add_gtids(evaluation, |name| uses_variable(node, name)).await?;
         let (mut variables, elements) = (self.variables.clone(), elements.to_vec());
         let changed = evaluation.run(move |_, context| {

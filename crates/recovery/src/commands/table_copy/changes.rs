@@ -194,7 +194,7 @@ impl LaterChanges {
                 if different_rows.len() < MAX_SHOWN_ROWS
                     && !is_in_snapshot(snapshot, std::slice::from_ref(change)).await?
                 {
-                    different_rows.push(Conflict::of_change(change, "", masks).row);
+                    different_rows.push(Conflict::from_change(change, "", masks).row);
                 }
             }
         }
