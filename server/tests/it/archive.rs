@@ -91,6 +91,7 @@ async fn readers_find_what_gc_has_deleted_and_gc_waits_for_the_archive() {
         [first, second, third].map(|ts| ts as u64)
     );
     assert!(pump.client.pull(0, third).await == [one, two, three]);
+    assert!(server.fault_hits() > 0, "no request has failed");
     let StatsResponse { safe_point, gaps, .. } = stats(&pump).await;
     assert_eq!((safe_point, gaps), (0, vec![]));
     pump.stop().await;

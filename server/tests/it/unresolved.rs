@@ -67,6 +67,8 @@ async fn outcomes_are_learnt_through_elections_and_moved_regions() {
     let last = cluster.now().as_i64();
     assert_eq!(pull_transactions(&mut pump.client, last).await, expected);
     assert_eq!(cluster.calls("KvCheckTxnStatus"), 0, "a write record says it all");
+    binlog_testkit::eventually("a fault has hit no call", async || cluster.pending_faults() == 0)
+        .await;
     pump.stop().await;
 }
 
@@ -143,6 +145,8 @@ async fn a_pump_survives_an_outage_of_pd() {
     pump.client.send(&done).await.unwrap();
     let expected = [(p.start_ts, c.commit_ts), (during.start_ts, done.commit_ts)];
     assert_eq!(pull_transactions(&mut pump.client, done.commit_ts).await, expected);
+    binlog_testkit::eventually("a fault has hit no call", async || cluster.pending_faults() == 0)
+        .await;
     let registry =
         binlog_cluster::Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
     let back = async {

@@ -330,6 +330,12 @@ impl FakeCluster {
         self.state.faults.lock().pd = n;
     }
 
+    /// How many of the ordered errors and delays have not hit a call yet.
+    pub fn pending_faults(&self) -> usize {
+        let faults = self.state.faults.lock();
+        faults.pd as usize + faults.regions.len() + faults.delays.len()
+    }
+
     /// Sets the other members that `GetMembers` returns.
     pub fn set_other_members(&self, urls: &[&str]) {
         *self.state.other_members.lock() = urls.iter().map(|url| (*url).to_owned()).collect();

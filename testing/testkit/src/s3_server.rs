@@ -58,6 +58,7 @@ struct State {
     service: S3Service,
     buckets: PathBuf,
     fault: Mutex<S3Fault>,
+    fault_hits: AtomicU64,
     requests: AtomicU64,
     part_sizes: Mutex<Vec<usize>>,
     /// A write of S3 is atomic. One of `s3s-fs` has several steps, so it must run alone.
@@ -83,6 +84,7 @@ impl S3Server {
             service: builder.build(),
             buckets: dir.path().join("buckets"),
             fault,
+            fault_hits: AtomicU64::new(0),
             requests,
             part_sizes,
             one_writer,
@@ -117,7 +119,13 @@ impl S3Server {
 
     /// Sets the fault for all further requests.
     pub fn set_fault(&self, fault: S3Fault) {
+        self.state.fault_hits.store(0, Ordering::Relaxed);
         *self.state.fault.lock() = fault;
+    }
+
+    /// How many requests a fault has hit since the last [`Self::set_fault`].
+    pub fn fault_hits(&self) -> u64 {
+        self.state.fault_hits.load(Ordering::Relaxed)
     }
 
     /// How many requests have arrived.
@@ -169,10 +177,15 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
         state.part_sizes.lock().push(body.len());
     }
     let fault = *state.fault.lock();
+    let count_hit = || state.fault_hits.fetch_add(1, Ordering::Relaxed);
+    let refuse = |status: u16, code: &str| {
+        count_hit();
+        error(status, code)
+    };
     match fault {
-        S3Fault::Down => return error(503, "ServiceUnavailable"),
-        S3Fault::FailEvery(n) if number.is_multiple_of(n) => return error(500, "InternalError"),
-        S3Fault::ReadOnly if !is_read => return error(403, "AccessDenied"),
+        S3Fault::Down => return refuse(503, "ServiceUnavailable"),
+        S3Fault::FailEvery(n) if number.is_multiple_of(n) => return refuse(500, "InternalError"),
+        S3Fault::ReadOnly if !is_read => return refuse(403, "AccessDenied"),
         S3Fault::RefusesQuotes
             if !is_read
                 && head
@@ -180,9 +193,12 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
                     .get("if-match")
                     .is_some_and(|tag| tag.as_bytes().starts_with(b"\"")) =>
         {
-            return error(412, "PreconditionFailed");
+            return refuse(412, "PreconditionFailed");
         }
-        S3Fault::Slow(delay) => tokio::time::sleep(delay).await,
+        S3Fault::Slow(delay) => {
+            count_hit();
+            tokio::time::sleep(delay).await;
+        }
         _ => {}
     }
     // In S3, a prefix is no object. `s3s-fs` would try to read the directory.
@@ -198,11 +214,15 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
     let response =
         Box::pin(state.service.call(Request::from_parts(head, Body::from(body)))).await.ok()?;
     if fault == S3Fault::IgnoresConditions && response.status() == 412 {
+        count_hit();
         return Response::builder().header("etag", "\"1\"").body(Body::empty()).ok();
     }
     let (head, mut body) = response.into_parts();
     let body = body.store_all_limited(usize::MAX).await.ok()?;
     let is_lost = matches!(fault, S3Fault::LoseEvery(n) if number.is_multiple_of(n));
+    if is_lost {
+        count_hit();
+    }
     (!is_lost).then(|| Response::from_parts(head, Body::from(body)))
 }
 

@@ -30,6 +30,7 @@ fn a_restarted_owner_takes_over_and_the_old_holder_notices() {
     for _ in 0..200 {
         if matches!(old.check(), Err(Error::Locked { .. })) {
             drop(old);
+            assert!(server.fault_hits() > 0, "no answer was lost");
             assert!(server.dir().join("x/.lock").exists());
             return new.check().unwrap();
         }
@@ -63,4 +64,5 @@ fn a_store_may_want_its_etags_without_quotes() {
     let bucket = open(&server.url("x"));
     bucket.create(".lock", b"me\nan earlier token\n").unwrap();
     bucket.lock("me").unwrap().check().unwrap();
+    assert!(server.fault_hits() > 0, "no ETag was refused");
 }

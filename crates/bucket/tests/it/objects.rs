@@ -63,6 +63,7 @@ fn single_failures_and_lost_answers_do_no_harm() {
             bucket.create(&name, &content(len)).unwrap();
             assert!(bucket.read(&name).unwrap() == content(len), "{fault:?}");
         }
+        assert!(server.fault_hits() > 0, "{fault:?} has hit no request");
     }
 }
 

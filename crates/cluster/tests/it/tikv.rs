@@ -83,6 +83,7 @@ async fn every_region_error_is_got_over() {
     }
     cluster.fail_regions(faults);
     assert_eq!(pairs(tikv.scan(b"m", b"n", u32::MAX, Ts::MAX).await.unwrap()), expected);
+    assert_eq!(cluster.pending_faults(), 0);
 }
 
 #[tokio::test]
@@ -123,6 +124,7 @@ async fn a_store_that_hangs_is_given_up_and_asked_again() {
     let start = Instant::now();
     assert_eq!(tikv.get(&expected[0].0, Ts::MAX).await.unwrap().as_ref(), Some(&expected[0].1));
     assert!(start.elapsed() < Duration::from_secs(15));
+    assert_eq!(cluster.pending_faults(), 0);
 }
 
 #[tokio::test]
@@ -163,6 +165,7 @@ async fn outcomes_are_told_and_changed_as_asked() {
     cluster.fail_regions([RegionFault::EpochNotMatch]);
     let info = tikv.mvcc_get_by_key(b"t1").await.unwrap();
     assert_eq!((info.writes[0].start_ts, info.writes[0].commit_ts), (start_ts.raw(), 9));
+    assert_eq!(cluster.pending_faults(), 0);
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ fn every_range_has_what_was_written() {
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut pump = Pump::start();
     let mut archiver = None;
+    let mut fault_hits = 0;
     for number in 1..=30 {
         let sizes: Vec<usize> = (0..rng.random_range(0..4))
             .map(|_| *[1, 500, 10_000].choose(&mut rng).unwrap())
@@ -38,6 +39,7 @@ fn every_range_has_what_was_written() {
             .map_or_else(|| Archiver::connect(&pump.history, "pump", CommitTs::ZERO), Ok);
         archiver =
             connected.and_then(|mut archiver| archiver.upload(upload).map(|_| archiver)).ok();
+        fault_hits += pump.server.fault_hits();
         pump.server.set_fault(S3Fault::None);
         if rng.random_bool(0.2) && archiver.take().is_some() {
             // A crash after the segment, and before its manifest. GC has not seen this manifest.
@@ -46,6 +48,7 @@ fn every_range_has_what_was_written() {
         }
         pump.store().gc(pump.history.archived_range().unwrap_or_default().through).unwrap();
     }
+    assert!(fault_hits > 0, "no request has failed");
     let mut archiver = archiver.unwrap_or_else(|| pump.connect());
     archiver.upload(pump.upload()).unwrap();
     let alone = pump.archive_alone().unwrap();

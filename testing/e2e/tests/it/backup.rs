@@ -107,6 +107,7 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     assert!(window.contains(&url), "{window}");
     clear(&server, &["bank", "churn", "tidb_binlog_reparo"].map(String::from));
     reparo(&["restore", "-from", &source, "-full-backup", &url, &before, &into, selection]);
+    assert!(store.fault_hits() > 0, "no request has failed");
     assert_same(&expected("t012"), &server.dump(&databases).unwrap(), &Comparison::exact());
 }
 

@@ -44,6 +44,7 @@ async fn objects_of_a_drainer_that_is_killed_again_and_again_restore_the_source(
             .play_until(Ts::new(loaded.raw() + (end.raw() - loaded.raw()) / 5 * (step + 1)));
         system.drainer().wait_for_output("replicating", LIMIT).unwrap();
         std::thread::sleep(Duration::from_millis(300 + 400 * step));
+        system.drainer().wait_for(LIMIT, "a fault", |_| store.fault_hits() > 0).unwrap();
         system.kill_drainer();
     }
     store.set_fault(S3Fault::None);

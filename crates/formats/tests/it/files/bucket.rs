@@ -33,6 +33,7 @@ fn objects_are_checked_like_files() {
     );
     let (commits, error) = read(&url, all());
     assert_eq!(commits, [10, 30]);
+    assert!(store.fault_hits() > 0, "no request has failed");
     let error = error.unwrap().to_string();
     let name = "s3://binlog/files/binlog-0000000000000002-20190101010101";
     assert!(

@@ -123,6 +123,7 @@ fn repeated_events_are_skipped_while_requests_fail() {
         // A new disk: only the bucket knows what is written.
         let spool = tempfile::tempdir().unwrap();
         write(setup.open_in(spool.path()).unwrap(), 1..=through);
+        assert!(fault == S3Fault::None || setup.store.fault_hits() > 0, "{fault:?}");
     }
     assert_eq!(setup.commits(), [1, 2, 3, 4, 5, 6, 7]);
     assert_eq!(setup.names().len(), 7);
@@ -202,6 +203,7 @@ fn an_outage_holds_the_writer_back_and_loses_nothing() {
         writer.append(&text(commits.len() as u64, 0, OBJECT_BYTES)).unwrap();
     }
     writer.flush(CommitTs::MAX).unwrap();
+    assert!(wait_until(LIMIT, || setup.store.fault_hits() > 0), "no upload has failed");
     assert_eq!(writer.uploaded(), 0);
     setup.store.set_fault(S3Fault::Slow(Duration::from_millis(20)));
     wait_for_uploads(&mut writer);

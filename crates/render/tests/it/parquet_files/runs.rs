@@ -139,5 +139,6 @@ fn failing_requests_neither_lose_nor_repeat_rows() {
         run(&Settings { limits: NO_WAITING, ..settings(server.url(name), 0, 10) }, &transactions)
             .unwrap();
         assert_eq!(column(&server.dir().join(name), "new_id"), ["0", "1", "2", "3"]);
+        assert!(server.fault_hits() > 0, "{fault:?} has hit no request");
     }
 }
