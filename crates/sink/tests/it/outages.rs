@@ -265,6 +265,7 @@ async fn writes_are_retried_while_the_server_is_read_only() {
                 (sink, done)
             });
             tokio::time::sleep(Duration::from_secs(1)).await;
+            assert!(!applying.is_finished(), "{setting} has not held the write back");
             server.sql(&format!("SET GLOBAL {setting} = 0")).unwrap();
             let done =
                 tokio::time::timeout(Duration::from_secs(20), applying).await.unwrap().unwrap();

@@ -252,6 +252,12 @@ async fn a_restart_of_the_server_is_waited_for() {
                 })
                 .collect();
             let destination = crate::support::destination_of(&server);
+            // With a lock on the last row, the sink cannot finish before the kill.
+            let mut holder = binlog_database::Session::open(&destination).await.unwrap();
+            holder.execute("BEGIN").await.unwrap();
+            let lock =
+                format!("INSERT INTO d.k VALUES ({}, -1) ON DUPLICATE KEY UPDATE v = -1", ROWS - 1);
+            holder.execute(&lock).await.unwrap();
             let applying = tokio::spawn(async move {
                 // As the drainer does, continue with a new sink if this one has noticed the
                 // restart.
@@ -265,7 +271,15 @@ async fn a_restart_of_the_server_is_waited_for() {
                 sink
             });
             tokio::time::sleep(std::time::Duration::from_millis(40 + 90 * round as u64)).await;
+            let written = format!(
+                "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED;
+                 SELECT 1 FROM d.k WHERE v = {round} UNION SELECT 1 FROM d.n WHERE v = {round}"
+            );
+            let has_begun = async || !server.sql(&written).unwrap().is_empty();
+            binlog_testkit::eventually("the sink writes nothing", has_begun).await;
+            assert!(!applying.is_finished(), "the sink has ended before the kill");
             server.kill9();
+            drop(holder);
             server.restart().unwrap();
             // This sink might notice the restart only in the next round, and be opened again during
             // the next kill.
