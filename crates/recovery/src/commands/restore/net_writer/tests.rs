@@ -332,13 +332,15 @@ async fn save(queue: &mut SinkQueue, commit_ts: CommitTs) {
 }
 
 /// Restores a random history, and interrupts the restore several times.
-async fn check_history(destination: &Destination, seed: u64) {
+/// Returns whether a timeout has cancelled a restore.
+async fn check_history(destination: &Destination, seed: u64) -> bool {
     println!("to repeat: BINLOG_SEED={seed} ({destination})");
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut source = Source::new(SmallRng::seed_from_u64(rng.random()));
     for _ in 0..60 {
         if rng.random_bool(0.1) { source.change_schema() } else { source.change_rows() }
     }
+    let mut has_cancelled = false;
     for interruptions in (0..4).rev() {
         let sink = Sink::open(destination, options()).await.unwrap();
         let saved =
@@ -352,8 +354,8 @@ async fn check_history(destination: &Destination, seed: u64) {
         let events = source.events.get(..rng.random_range(1..=source.events.len())).unwrap();
         let pause = Duration::from_micros(rng.random_range(0..60_000));
         if rng.random_bool(0.5) {
-            let _ =
-                tokio::time::timeout(pause, Box::pin(restore(&mut queue, events, &mut rng))).await;
+            let restoring = Box::pin(restore(&mut queue, events, &mut rng));
+            has_cancelled |= tokio::time::timeout(pause, restoring).await.is_err();
         } else {
             // All submitted events are durable, but the collected rows and the position are not.
             let mut writer =
@@ -376,6 +378,7 @@ async fn check_history(destination: &Destination, seed: u64) {
         assert_eq!(rows, expected, "{table}, seed {seed}");
     }
     session.close().await;
+    has_cancelled
 }
 
 fn seeds(count: u64) -> Vec<u64> {
@@ -385,13 +388,28 @@ fn seeds(count: u64) -> Vec<u64> {
     }
 }
 
+/// On a fast machine, all restores may end before their timeouts. Then more seeds are checked.
+async fn check_seeds(count: u64, check: impl AsyncFn(u64) -> bool) {
+    let is_replay = std::env::var_os("BINLOG_SEED").is_some();
+    for _ in 0..10 {
+        let mut has_cancelled = false;
+        for seed in seeds(count) {
+            has_cancelled |= check(seed).await;
+        }
+        if has_cancelled || is_replay {
+            return;
+        }
+    }
+    panic!("each restore has ended before its timeout");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_restores_into_a_file_end_with_the_rows_of_the_source() {
-    for seed in seeds(40) {
+    check_seeds(40, async |seed: u64| {
         let folder = tempfile::tempdir().unwrap();
-        Box::pin(check_history(&Destination::Sqlite(folder.path().join("restored.db")), seed))
-            .await;
-    }
+        Box::pin(check_history(&Destination::Sqlite(folder.path().join("restored.db")), seed)).await
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -403,10 +421,11 @@ async fn interrupted_restores_into_mariadb_end_with_the_rows_of_the_source() {
         user: "root".to_owned(),
         ..MySqlDestination::default()
     });
-    for seed in seeds(25) {
+    check_seeds(25, async |seed: u64| {
         for database in [SCHEMA, "tidb_binlog", "tidb_binlog_recycle_bin"] {
             server.sql(&format!("DROP DATABASE IF EXISTS {database}")).unwrap();
         }
-        Box::pin(check_history(&destination, seed)).await;
-    }
+        Box::pin(check_history(&destination, seed)).await
+    })
+    .await;
 }

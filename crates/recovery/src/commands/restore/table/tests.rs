@@ -95,6 +95,7 @@ fn close_connections(server: &SqlServer) {
              = 'Sleep'",
         )
         .unwrap();
+    assert!(!ids.trim().is_empty(), "there is no connection to close");
     for id in ids.split_whitespace() {
         server.sql(&format!("KILL {id}")).unwrap();
     }

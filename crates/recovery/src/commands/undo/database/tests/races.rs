@@ -16,13 +16,15 @@ fn deleted_log() -> UndoPlan {
 
 /// Passes everything on to the server. At the COMMIT with this number, closes the connection before
 /// the client gets the answer.
-async fn proxy_that_loses_an_answer(server: &SqlServer, number: u32) -> u16 {
+/// The counter has the number of COMMITs so far.
+async fn proxy_that_loses_an_answer(server: &SqlServer, number: u32) -> (u16, Arc<AtomicU32>) {
     const COMMIT: &[u8] = b"\x07\0\0\0\x03COMMIT";
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let server_port = server.port();
+    let commits = Arc::new(AtomicU32::new(0));
+    let seen_commits = Arc::clone(&commits);
     tokio::spawn(async move {
-        let commits = Arc::new(AtomicU32::new(0));
         while let Ok((mut client, _)) = listener.accept().await {
             let mut server = TcpStream::connect(("127.0.0.1", server_port)).await.unwrap();
             let commits = Arc::clone(&commits);
@@ -50,7 +52,7 @@ async fn proxy_that_loses_an_answer(server: &SqlServer, number: u32) -> u16 {
             });
         }
     });
-    port
+    (port, seen_commits)
 }
 
 #[tokio::test]
@@ -58,7 +60,7 @@ async fn a_lost_answer_to_commit_repeats_nothing() {
     let server = server(|_| None);
     for (round, batch_rows) in [(1, None), (2, Some(ROWS_PER_PART))] {
         // The first COMMIT is that of the undo's start.
-        let port = proxy_that_loses_an_answer(&server, 2).await;
+        let (port, commits) = proxy_that_loses_an_answer(&server, 2).await;
         let mut settings = settings(&server);
         settings.batch_rows = batch_rows;
         settings.selection_text = format!("mistake {round}");
@@ -67,6 +69,7 @@ async fn a_lost_answer_to_commit_repeats_nothing() {
         };
         destination.port = port;
         let report = run(&settings, deleted_log()).await.unwrap();
+        assert!(commits.load(Ordering::SeqCst) >= 2, "no answer was lost");
         assert!(
             report.to_string().contains("shop.log: 0 rows deleted, 0 updated, 200 inserted again"),
             "{report}"

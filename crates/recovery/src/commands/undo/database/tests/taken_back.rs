@@ -100,7 +100,9 @@ async fn an_undo_is_taken_back_and_the_changes_of_others_stay() {
         collect_changes(&server);
         let before = server.dump(&["shop"]).unwrap().tables;
         // Only the undo of `changed_emails` is interrupted.
-        let _ = run_until(&settings, mistake(), &server, if is_one_unit { 400 } else { 100 }).await;
+        let stop = if is_one_unit { 400 } else { 100 };
+        let result = run_until(&settings, mistake(), &server, stop).await;
+        assert!(is_one_unit || matches!(stopped(&result), (_, UndoError::Signal)), "{result:?}");
         let (id, mut events) = binlogs(&server);
         let undone = "shop.users WHERE email = CONCAT('old', id)";
         assert!(count(&server, undone) >= 100);
