@@ -30,13 +30,15 @@ async fn txn_survives_killed_pumps_and_drainers() {
     while sent < replayer.len() {
         let next = (sent + rng.random_range(1..=replayer.len() / 4)).min(replayer.len());
         replayer.run(sent..next, Some(&system.cluster)).await.unwrap();
+        // Chance alone might kill nothing.
+        let is_first = sent == 0;
         sent = next;
-        if rng.random_bool(0.7) {
+        if rng.random_bool(0.7) || is_first {
             let pump = rng.random_range(0..3);
             system.kill_pump(pump);
             system.start_pump(pump).unwrap();
         }
-        if rng.random_bool(0.7) {
+        if rng.random_bool(0.7) || is_first {
             // Kill the drainer at any point: while it connects, decodes, applies or saves its
             // checkpoint.
             tokio::time::sleep(Duration::from_millis(rng.random_range(0..500))).await;

@@ -96,6 +96,17 @@ async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() 
         system.start_drainer_to_files(files.path()).unwrap();
         system.cluster.play_until(Ts::new(loaded.raw() + (end.raw() - loaded.raw()) / 8 * step));
         std::thread::sleep(Duration::from_millis(200 * step));
+        if step == 7 {
+            // On a loaded machine, all pauses may end before the first write.
+            let has_written = || {
+                let mut entries = files.path().read_dir().unwrap().flatten();
+                entries.any(|entry| {
+                    entry.file_name().to_string_lossy().starts_with("binlog-")
+                        && entry.metadata().is_ok_and(|metadata| metadata.len() > 0)
+                })
+            };
+            system.drainer().wait_for(LIMIT, "a record", |_| has_written()).unwrap();
+        }
         system.kill_drainer();
     }
     system.start_drainer_to_files(files.path()).unwrap();

@@ -16,6 +16,7 @@ use binlog_types::Ts;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use crate::kills::interrupt;
 use crate::support::{clear, dump, output_of, schemas};
 
 const DATABASES: [&str; 3] =
@@ -187,16 +188,25 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
     let backup = tempfile::tempdir().unwrap();
     write_backup(&server, backup.path());
     add_large_table(backup.path(), 40_000);
-    clear(&server, &[&schemas("seed")[..], &["tidb_binlog_reparo".to_owned()]].concat());
+    let clear_all =
+        || clear(&server, &[&schemas("seed")[..], &["tidb_binlog_reparo".to_owned()]].concat());
+    clear_all();
     let restore = Restore::new(&system, &server, backup.path());
     let rows = || {
         server
             .sql("SELECT COUNT(*) FROM test234.large")
             .map_or(0, |n| n.trim().parse::<u32>().unwrap())
     };
-    let is_partly_loaded = || (1..40_000).contains(&rows());
-    let mut kills = 0;
-    let mut has_refused = false;
+    let interrupt_load = || {
+        interrupt(|| restore.command("restore", &[]), || rows() > 0, || rows() >= 40_000, clear_all)
+    };
+    interrupt_load();
+    let other = restore.run("restore", &["-db=test234"]).unwrap_err();
+    assert!(other.contains("loading a backup into this destination was interrupted"), "{other}");
+    // Somebody wants to start anew, and drops what is loaded. The progress must not count any more.
+    clear(&server, &schemas("seed"));
+    interrupt_load();
+    let mut kills = 2;
     let mut is_finished = false;
     while rows() < 40_000 && kills < 15 && !is_finished {
         let mut running = restore
@@ -209,19 +219,8 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
         let _ = running.kill();
         is_finished = running.wait().unwrap().success();
         kills += 1;
-        if is_partly_loaded() && !has_refused {
-            let other = restore.run("restore", &["-db=test234"]).unwrap_err();
-            assert!(
-                other.contains("loading a backup into this destination was interrupted"),
-                "{other}"
-            );
-            has_refused = true;
-            // Somebody wants to start anew, and drops what is loaded. The progress must not count
-            // any more.
-            clear(&server, &schemas("seed"));
-        }
     }
-    println!("killed {kills} times, in the middle of the load: {has_refused}");
+    println!("killed {kills} times");
     if !is_finished {
         restore.run("restore", &[]).unwrap();
     }

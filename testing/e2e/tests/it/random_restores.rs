@@ -15,6 +15,7 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
+use crate::kills::{MAX_ATTEMPTS, is_restoring, is_restoring_file, kill_when};
 use crate::sqlite;
 use crate::support::{is_restored, last_restore, output_of, start_pumps};
 
@@ -22,14 +23,17 @@ const PARTS: usize = 5;
 const MAX_KILLS: usize = 4;
 
 /// Restores up to `stop`, and resumes after each kill. Each run has another limit for its memory.
+///
+/// With `has_begun`, the first kill waits for it. Returns whether that kill interrupted the work.
 async fn restore_with_kills(
     cluster: &Path,
     into: &str,
     stop: u64,
     continues: bool,
+    has_begun: Option<&dyn Fn() -> bool>,
     is_complete: &impl AsyncFn() -> bool,
     rng: &mut SmallRng,
-) {
+) -> bool {
     let mut args = vec![format!("-stop={stop}"), format!("-into={into}")];
     args.extend(continues.then(|| "-continue".to_owned()));
     args.extend(rng.random_bool(0.25).then(|| "-replay".to_owned()));
@@ -45,6 +49,13 @@ async fn restore_with_kills(
             .arg(format!("-memory={memory}"));
         command
     };
+    let mut is_interrupted = false;
+    if let Some(has_begun) = has_begun {
+        is_interrupted = kill_when(command(rng), has_begun) && !is_complete().await;
+        if !is_interrupted {
+            return false;
+        }
+    }
     for _ in 0..rng.random_range(0..=MAX_KILLS) {
         let log = tempfile::NamedTempFile::new().unwrap();
         let mut child =
@@ -53,20 +64,22 @@ async fn restore_with_kills(
         if let Some(status) = child.try_wait().unwrap() {
             let log = std::fs::read_to_string(log).unwrap();
             assert!(status.success(), "reparo {args:?} ended with {status}:\n{log}");
-            return;
+            return is_interrupted;
         }
         child.kill().unwrap();
         child.wait().unwrap();
         // Without `-continue`, a restore that was killed just after its end would run again.
         if !continues && is_complete().await {
-            return;
+            return is_interrupted;
         }
     }
     output_of(command(rng).output().unwrap()).unwrap();
+    is_interrupted
 }
 
 async fn check_restores(
     into: &str,
+    has_begun: &dyn Fn() -> bool,
     is_complete: impl AsyncFn() -> bool,
     contents: impl AsyncFn() -> DatabaseContents,
 ) {
@@ -78,16 +91,25 @@ async fn check_restores(
     let _pumps = start_pumps(folder.path(), 2);
     let cluster = folder.path().join("cluster");
     let mut source = Source::connect(&cluster, seed).await.unwrap();
-    for part in 0..PARTS {
+    let mut has_interrupted = false;
+    for part in 0..PARTS + MAX_ATTEMPTS {
+        if part >= PARTS && has_interrupted {
+            break;
+        }
         for _ in 0..rng.random_range(1..80) {
             source.step().await.unwrap();
         }
-        restore_with_kills(&cluster, into, source.last_commit(), part > 0, &is_complete, &mut rng)
-            .await;
+        let trigger = (!has_interrupted).then_some(has_begun);
+        let stop = source.last_commit();
+        has_interrupted |=
+            restore_with_kills(&cluster, into, stop, part > 0, trigger, &is_complete, &mut rng)
+                .await;
         assert_same(&source.contents(), &contents().await, &Comparison::exact());
     }
+    assert!(has_interrupted, "each restore has ended before its kill");
     // A kill can come after the end of the work.
-    restore_with_kills(&cluster, into, source.last_commit(), true, &is_complete, &mut rng).await;
+    restore_with_kills(&cluster, into, source.last_commit(), true, None, &is_complete, &mut rng)
+        .await;
     assert_same(&source.contents(), &contents().await, &Comparison::exact());
 }
 
@@ -96,7 +118,10 @@ async fn killed_restores_into_mariadb_end_with_the_rows_of_the_source() {
     let server = Mariadb::start().unwrap();
     let into = format!("mysql://root@127.0.0.1:{}", server.port());
     let is_complete = async || last_restore(&server, "finished") == "1";
-    check_restores(&into, is_complete, async || server.dump_all().unwrap()).await;
+    check_restores(&into, &|| is_restoring(&server), is_complete, async || {
+        server.dump_all().unwrap()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -106,6 +131,7 @@ async fn killed_restores_into_a_file_end_with_the_rows_of_the_source() {
     let into = format!("sqlite:{}", file.display());
     check_restores(
         &into,
+        &|| is_restoring_file(&file),
         async || is_restored(&file).await,
         async || sqlite::contents(&file).await,
     )

@@ -8,6 +8,7 @@ use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, assert_same, fixt
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use crate::kills::interrupt;
 use crate::support::{Reparo, clear, dump, last_commit_ts, last_restore, schemas};
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -21,10 +22,14 @@ fn saved_position(server: &SqlServer) -> u64 {
     digits.split(|c: char| !c.is_ascii_digit()).next().and_then(|d| d.parse().ok()).unwrap_or(0)
 }
 
-/// Kills a restore some time after it has saved progress, unless it finishes before.
+/// Kills a restore some time after it has made progress, unless it finishes before.
 fn kill_during_progress(child: &mut Child, server: &SqlServer, rng: &mut SmallRng) {
-    let before = saved_position(server);
-    wait_until(LIMIT, || child.try_wait().unwrap().is_some() || saved_position(server) > before);
+    // A restore from pumps writes rows long before it saves their position.
+    let progress = || {
+        (saved_position(server), server.sql("SELECT 1 FROM churn.hist LIMIT 1").unwrap_or_default())
+    };
+    let before = progress();
+    wait_until(LIMIT, || child.try_wait().unwrap().is_some() || progress() != before);
     std::thread::sleep(Duration::from_millis(rng.random_range(0..400)));
     let _ = child.kill();
     let _ = child.wait();
@@ -47,9 +52,21 @@ fn check_killed_restores(
     clear(server, &all);
     let reparo = Reparo::into(server);
     for kill in 1..=kills {
-        let mut command = reparo.command(None, args);
-        let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        kill_during_progress(&mut child, server, rng);
+        if kill == 1 {
+            interrupt(
+                || reparo.command(None, args),
+                || server.sql("SELECT 1 FROM bank.accounts LIMIT 1").is_ok(),
+                || finished(server),
+                || {
+                    clear(server, &all);
+                    server.sql("DROP DATABASE tidb_binlog_reparo").unwrap();
+                },
+            );
+        } else {
+            let mut command = reparo.command(None, args);
+            let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+            kill_during_progress(&mut child, server, rng);
+        }
         if finished(server) {
             println!("{fixture}: at its end after {kill} kill(s)");
             break;

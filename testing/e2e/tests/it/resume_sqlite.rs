@@ -7,6 +7,7 @@ use std::time::Duration;
 use binlog_e2e::{System, program};
 use binlog_testkit::{Replayer, assert_same, fixtures};
 
+use crate::kills::interrupt_restore_into_file;
 use crate::sqlite;
 use crate::support::{is_restored, last_commit_ts, output_of};
 
@@ -30,9 +31,10 @@ async fn a_killed_restore_into_a_file_resumes() {
         command.args(&args);
         command
     };
-    let mut cut_off = 0;
+    interrupt_restore_into_file(command, &file);
+    let mut cut_off = 1;
     let mut ended = false;
-    for pause in [150, 350, 700] {
+    for pause in [350, 700] {
         let mut child = command().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(pause));
         child.kill().unwrap();
@@ -46,7 +48,6 @@ async fn a_killed_restore_into_a_file_resumes() {
         cut_off += 1;
     }
     println!("killed {cut_off} times");
-    assert!(cut_off > 0, "it was never at work when it was to be killed");
     if !ended {
         output_of(command().output().unwrap()).unwrap();
     }

@@ -9,6 +9,7 @@ use binlog_testkit::{Comparison, Mariadb, Replayer, SqlServer, assert_same, fixt
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use crate::kills::{MAX_ATTEMPTS, interrupt, interrupt_restore_into_file, is_restoring, kill_when};
 use crate::sqlite;
 use crate::support::{
     Reparo, clear, dump, is_restored, last_commit_ts, last_restore, output_of, schemas,
@@ -38,26 +39,31 @@ fn next_ddl(output: &str) -> Option<String> {
 }
 
 /// Restores in steps, from DDL to DDL, and kills each step `kills` times. Returns the DDLs before
-/// which the steps stopped.
+/// which the steps stopped, and whether a kill has interrupted a step.
 fn steps(
     server: &SqlServer,
     reparo: &Reparo,
     source: &str,
     kills: usize,
     rng: &mut SmallRng,
-) -> Vec<String> {
+) -> (Vec<String>, bool) {
     let first = [source, "-archive-timezone=UTC", "-until-next-ddl"];
     let next = [source, "-archive-timezone=UTC", "-until-next-ddl", "-continue"];
     let mut args: &[&str] = &first;
     let mut stops = Vec::new();
+    let mut has_interrupted = false;
     loop {
         let before = last_restore(server, "finished, after_ts, through_ts");
         for _ in 0..kills {
-            killed_after(
-                reparo.command(None, args),
-                Duration::from_millis(rng.random_range(5..90)),
-            );
+            let command = reparo.command(None, args);
+            let pause = Duration::from_millis(rng.random_range(5..90));
+            if has_interrupted {
+                killed_after(command, pause);
+            } else {
+                kill_when(command, || is_restoring(server));
+            }
             let now = last_restore(server, "finished, after_ts, through_ts");
+            has_interrupted |= now.starts_with('0');
             if now != before && now.starts_with('1') {
                 // The step finished before it was killed, but its output is lost. So its last DDL
                 // is unknown, and it may have been the last step.
@@ -69,7 +75,7 @@ fn steps(
         let (_, output) = reparo.run(None, args).unwrap();
         match next_ddl(&output) {
             Some(stop) => stops.push(stop),
-            None => return stops,
+            None => return (stops, has_interrupted),
         }
         args = &next;
         assert!(stops.len() < 500, "steps have no end: {stops:?}");
@@ -87,13 +93,17 @@ fn killed_steps_stop_before_the_same_ddls() {
     let all = schemas("seed");
     let contents = fixtures::contents("seed", "end").unwrap();
 
-    let expected = steps(&server, &reparo, &source, 0, &mut rng);
+    let (expected, _) = steps(&server, &reparo, &source, 0, &mut rng);
     assert!(expected.len() > 3, "{expected:?}");
     assert_same(&contents, &dump(&server, &all), &Comparison::with_mariadb());
 
-    clear(&server, &all);
-    server.sql("DROP DATABASE tidb_binlog_reparo").unwrap();
-    let stops = steps(&server, &reparo, &source, 2, &mut rng);
+    let stops = (0..MAX_ATTEMPTS).find_map(|_| {
+        clear(&server, &all);
+        server.sql("DROP DATABASE tidb_binlog_reparo").unwrap();
+        let (stops, has_interrupted) = steps(&server, &reparo, &source, 2, &mut rng);
+        has_interrupted.then_some(stops)
+    });
+    let stops = stops.expect("each step has ended before its kill");
     println!(
         "{} steps, {} of them too fast to be killed",
         stops.len(),
@@ -123,7 +133,10 @@ fn a_killed_continue_resumes() {
     let first = points.values().map(|point| point.tso.raw()).min().unwrap();
     let base = [source.as_str(), "-archive-timezone=UTC", "-c=2", "-txn-batch=5"];
     let stop = format!("-stop-tso={first}");
-    reparo.run(None, &[&base[..], &[stop.as_str()]].concat()).unwrap();
+    let restore_first_part = || {
+        reparo.run(None, &[&base[..], &[stop.as_str()]].concat()).unwrap();
+    };
+    restore_first_part();
 
     let go_on = [&base[..], &["-continue"]].concat();
     let finished = || {
@@ -131,12 +144,21 @@ fn a_killed_continue_resumes() {
         text.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
             == ["1".to_owned(), first.to_string()]
     };
+    let checksums = || server.sql("CHECKSUM TABLE bank.accounts, churn.hist").unwrap();
+    let before = checksums();
+    let command = || reparo.command(None, &go_on);
+    let reset = || {
+        clear(&server, &all);
+        server.sql("DROP DATABASE tidb_binlog_reparo").unwrap();
+        restore_first_part();
+    };
     let mut cut = 0;
-    for _ in 0..4 {
-        killed_after(
-            reparo.command(None, &go_on),
-            Duration::from_millis(rng.random_range(100..900)),
-        );
+    for kill in 0..4 {
+        if kill == 0 {
+            interrupt(command, || is_restoring(&server) && checksums() != before, finished, reset);
+        } else {
+            killed_after(command(), Duration::from_millis(rng.random_range(100..900)));
+        }
         if finished() {
             break;
         }
@@ -168,8 +190,9 @@ async fn check_killed_restores(system: &System, file: &Path, rng: &mut SmallRng)
             .args(["-dest-type=sqlite", &format!("-dest-path={}", file.display())]);
         command
     };
-    let mut cut = 0;
-    for _ in 0..6 {
+    interrupt_restore_into_file(restore, file);
+    let mut cut = 1;
+    for _ in 0..5 {
         killed_after(restore(), Duration::from_millis(rng.random_range(50..700)));
         if is_restored(file).await {
             break;

@@ -20,6 +20,8 @@ static TURN: Mutex<()> = Mutex::new(());
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 /// Leaves time for a kill between the transactions of an undo.
 const SLOW_RATE: &str = "-rate=100";
+/// The name in the tally for kills that came after the start of an undo and before its end.
+pub(super) const INTERRUPTED_RUNS: &str = "interrupted runs";
 
 /// The text of an error names the kind of the fault before its first colon.
 pub(super) fn judge(source: &mut dyn Source, mode: Mode, scenario: &str) -> Result<Tally> {
@@ -262,7 +264,7 @@ impl Judge<'_> {
         // The next attempt finds the binlogs of this one.
         self.source.now()?;
         let is_interrupted = saved.as_ref().is_some_and(|saved| !saved.is_finished);
-        self.count("interrupted runs", usize::from(is_interrupted));
+        self.count(INTERRUPTED_RUNS, usize::from(is_interrupted));
         Ok(saved)
     }
 

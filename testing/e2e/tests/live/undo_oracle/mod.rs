@@ -18,11 +18,12 @@ pub(crate) mod steps;
 mod tables;
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use libtest_mimic::Trial;
 
-use self::judge::judge;
+use self::judge::{INTERRUPTED_RUNS, judge};
 use self::source::{Source, StandIn, Tidb};
 use crate::generator;
 use crate::generator::batch::{self, Scenario};
@@ -80,5 +81,14 @@ fn files() -> Result<Vec<Scenario>> {
 
 fn judge_all(sources: &mut [impl Source + Send], mode: Mode, scenarios: &[Scenario]) -> Result<()> {
     let label = format!("undo-{mode}");
-    batch::judge_all(&label, sources, scenarios, |source, text| judge(source, mode, text))
+    let interrupted = AtomicUsize::new(0);
+    batch::judge_all(&label, sources, scenarios, |source, text| {
+        let tally = judge(source, mode, text)?;
+        interrupted.fetch_add(tally.get(INTERRUPTED_RUNS).copied().unwrap_or(0), Ordering::Relaxed);
+        Ok(tally)
+    })?;
+    // The undos are short, so all kills of a few scenarios may come too late.
+    let are_few = scenarios.len() < QUICK_SEEDS.count();
+    ensure!(are_few || interrupted.into_inner() > 0, "no kill has interrupted an undo");
+    Ok(())
 }
