@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use binlog_archive::History;
 use binlog_cluster::{JobRequests, NodeState, Registry, RunningNode};
-use binlog_history::History;
 use binlog_monitor::{Disk, Peer, Sample, StoreReport};
 use binlog_storage::Store;
 use binlog_types::{ClockHandle, ClusterId, CommitTs, JobId, SchemaVersion, Ts};

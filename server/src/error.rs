@@ -65,7 +65,7 @@ pub enum Error {
     Capture(binlog_capture::Error),
     /// The bucket of the archive refuses the pump.
     #[error("archive: {0}")]
-    Archive(binlog_history::Error),
+    Archive(binlog_archive::Error),
     /// The pump cannot listen on its address.
     #[error("cannot listen on {addr}: {cause}")]
     Listen {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use binlog_history::History;
+use binlog_archive::History;
 use binlog_proto::store::{GapInfo, HelloResponse, StatsResponse};
 use binlog_pull::PumpClient;
 use binlog_range::{ClusterAccess, Pumps, RunningPumps, StoreDir};

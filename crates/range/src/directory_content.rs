@@ -82,7 +82,7 @@ impl DirectoryContent {
             .iter()
             .map(String::as_str)
             .chain(own_name)
-            .any(binlog_history::is_archive_folder)
+            .any(binlog_archive::is_archive_folder)
         {
             return Ok(DirectoryContent::PumpData);
         }

@@ -169,7 +169,7 @@ pub enum Error {
     },
     /// The archive of a pump cannot be read.
     #[error(transparent)]
-    Archive(#[from] binlog_history::Error),
+    Archive(#[from] binlog_archive::Error),
     /// The store of one of the cluster's pumps was not given.
     #[error(
         "pump {pump} may have binlogs of the range, but is not read ({holder} last saw it at \

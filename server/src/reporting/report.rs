@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use binlog_archive::History;
 use binlog_cluster::{NodeKind, NodeState};
-use binlog_history::History;
 use binlog_monitor::{Peer, PumpReport, Report, Role, StoreReport};
 use binlog_types::{CommitTs, SourceGap, Ts};
 use tokio::sync::mpsc;

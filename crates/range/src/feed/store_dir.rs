@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_archive::{Archive, History, HistoryScan};
 use binlog_bucket::BucketUrl;
 use binlog_cluster::NodeStatus;
 use binlog_disk::ReadLock;
-use binlog_history::{Archive, History, HistoryScan};
 use binlog_index::{IndexDirectory, ScanBatch, Selection};
 use binlog_proto::store::{ScanResponse, SchemaObject};
 use binlog_pull::{Error as PullError, Feed};
@@ -134,7 +134,7 @@ impl StoreDir {
         lock: Option<Arc<ReadLock>>,
     ) -> Result<Self, Error> {
         let begins_after = history.begins_after().map_err(|error| match error {
-            binlog_history::Error::Store(source) => {
+            binlog_archive::Error::Store(source) => {
                 Error::StoreFailed { path: path.clone(), source: Box::new(source) }
             }
             error => error.into(),
@@ -265,13 +265,13 @@ impl StoreDir {
         }
     }
 
-    fn pull_error(&self, after: CommitTs, error: binlog_history::Error) -> PullError {
+    fn pull_error(&self, after: CommitTs, error: binlog_archive::Error) -> PullError {
         let pump = self.store().node_id();
         let why = match error {
-            binlog_history::Error::Store(binlog_storage::Error::Purged { safe_point }) => {
+            binlog_archive::Error::Store(binlog_storage::Error::Purged { safe_point }) => {
                 return PullError::Purged { pump, after, safe_point };
             }
-            binlog_history::Error::Store(error) => format!("{}: {error}", self.path.display()),
+            binlog_archive::Error::Store(error) => format!("{}: {error}", self.path.display()),
             error => error.to_string(),
         };
         PullError::InvalidResponse { pump, after, why }
@@ -300,7 +300,7 @@ type Sender = mpsc::Sender<Result<ScanResponse, PullError>>;
 
 /// Reads the next batch. Retries transient errors of the bucket, unless the receiver of `out` is
 /// gone.
-fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_history::Error> {
+fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_archive::Error> {
     for _ in 0..MAX_RETRIES {
         match scan.next_batch(BATCH_BYTES) {
             Err(error) if error.is_transient() && !out.is_closed() => {
@@ -318,7 +318,7 @@ pub(super) fn find_archives(path: &Path) -> Result<Option<Vec<Archive>>, Error> 
     let Some(text) = path.to_str().filter(|text| binlog_bucket::is_url(text)) else {
         return Ok(None);
     };
-    let url: BucketUrl = text.parse().map_err(binlog_history::Error::Bucket)?;
+    let url: BucketUrl = text.parse().map_err(binlog_archive::Error::Bucket)?;
     let archives = Archive::find_all(&url)?;
     if archives.is_empty() {
         return Err(Error::InvalidSettings(format!(

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_archive::Archive;
 use binlog_cluster::NodeStatus;
-use binlog_history::Archive;
 use binlog_index::{IndexDirectory, Selection, possible_duplicates};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_pull::{

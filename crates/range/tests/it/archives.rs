@@ -1,8 +1,8 @@
 //! Archives of pumps that are gone.
 
+use binlog_archive::{Archiver, History, Upload};
 use binlog_bucket::Bucket;
 use binlog_catalog::TableFilter;
-use binlog_history::{Archiver, History, Upload};
 use binlog_index::IndexDirectory;
 use binlog_range::{CheckedRange, Counting, Error, Source};
 use binlog_storage::{Options, Store};

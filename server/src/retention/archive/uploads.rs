@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use binlog_archive::{Archiver, History, Upload};
 use binlog_bucket::Bucket;
-use binlog_history::{Archiver, History, Upload};
 use binlog_index::IndexDirectory;
 use binlog_storage::Store;
 use binlog_types::{Backoff, CommitTs};
@@ -31,7 +31,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// The first connection to the archive. It may still be under way.
 pub(crate) struct FirstConnection {
-    connection: oneshot::Receiver<Result<Archiver, binlog_history::Error>>,
+    connection: oneshot::Receiver<Result<Archiver, binlog_archive::Error>>,
     started_at: CommitTs,
 }
 
@@ -173,7 +173,7 @@ async fn upload_segments(
             } else if let Err(error) = archiver.clean_up() {
                 tracing::warn!(%error, "cannot delete old objects of the archive");
             }
-            Ok::<_, binlog_history::Error>(archiver)
+            Ok::<_, binlog_archive::Error>(archiver)
         });
         let next_upload = sleep(settings.interval);
         archiver = match uploaded.await {

@@ -1,6 +1,6 @@
 //! Reads ranges of the store from async code.
 
-use binlog_history::Snapshot;
+use binlog_archive::Snapshot;
 use binlog_storage::{Error, Scan};
 use binlog_types::{CommitTs, Range};
 use tonic::{Code, Status};
@@ -76,10 +76,10 @@ impl From<Error> for ReadError {
     }
 }
 
-impl From<binlog_history::Error> for ReadError {
-    fn from(error: binlog_history::Error) -> Self {
+impl From<binlog_archive::Error> for ReadError {
+    fn from(error: binlog_archive::Error) -> Self {
         match error {
-            binlog_history::Error::Store(error) => error.into(),
+            binlog_archive::Error::Store(error) => error.into(),
             error if error.is_damage() => ReadError::Other(Status::data_loss(error.to_string())),
             error => ReadError::Other(Status::unavailable(error.to_string())),
         }

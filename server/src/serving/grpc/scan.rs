@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_history::{Error, HistoryScan, Snapshot};
+use binlog_archive::{Error, HistoryScan, Snapshot};
 use binlog_index::Selection;
 use binlog_proto::store as wire;
 use binlog_types::{CommitTs, Gap, Range};

@@ -24,7 +24,7 @@ pub(crate) async fn save(
     registry: &Registry,
     now: CommitTs,
 ) -> Result<CapturedTables, Error> {
-    let stored = binlog_history::captured_tables_of(store)
+    let stored = binlog_archive::captured_tables_of(store)
         .map_err(Error::store("read the store's metadata"))?;
     if settings.capture.is_none() {
         return Ok(stored);

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use binlog_history::Snapshot;
+use binlog_archive::Snapshot;
 use binlog_storage::Scan;
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 use bytes::Bytes;

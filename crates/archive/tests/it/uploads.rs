@@ -1,6 +1,6 @@
 //! What is uploaded can be read, whatever fails on the way.
 
-use binlog_history::{Archiver, Error, History, Upload};
+use binlog_archive::{Archiver, Error, History, Upload};
 use binlog_testkit::S3Fault;
 use binlog_types::{CommitTs, GapReason, Range};
 use rand::rngs::SmallRng;

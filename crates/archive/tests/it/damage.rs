@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use binlog_history::{Error, History};
+use binlog_archive::{Error, History};
 use binlog_testdisk::{bits, flip_bit, rounds, seed};
 use binlog_types::{CommitTs, Range};
 use rand::rngs::StdRng;
