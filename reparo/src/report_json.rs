@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::accidents::{Accident, Undone};
+use binlog_accidents::{Accident, Undone};
 use binlog_recovery::{
     Activity, Authorship, DdlSummary, LoggedStatement, ProveReport, RowCounts, Summary,
     TableComparison, TableDigest, TransactionSummary, UpdateGroup,

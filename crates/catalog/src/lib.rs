@@ -9,8 +9,6 @@
 //! - [`TableFilter`] selects databases and tables.
 //! - [`sql`] splits statements into tokens.
 
-#[doc(hidden)]
-pub mod accidents;
 mod captured;
 mod cascades;
 pub mod codec;

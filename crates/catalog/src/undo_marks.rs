@@ -52,7 +52,7 @@ impl<'a> UndoMark<'a> {
     }
 
     /// The commit_ts of the DDL whose undo ends with this mark.
-    pub(crate) fn undone_ddl(self) -> Option<CommitTs> {
+    pub fn undone_ddl(self) -> Option<CommitTs> {
         let commit_ts = self.id.strip_prefix(DDL_UNDO_PREFIX)?.parse().ok()?;
         (self.state == DDL_UNDO_FINISHED).then_some(CommitTs::new(commit_ts))
     }

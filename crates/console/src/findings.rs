@@ -1,7 +1,7 @@
 //! What stands out in a range: accidents, new groups of updates, peaks of many small transactions,
 //! and the largest delete.
 
-use binlog_catalog::accidents::{Accident, AccidentKind, Undone};
+use binlog_accidents::{Accident, AccidentKind, Undone};
 use binlog_monitor::page::Tone;
 use binlog_recovery::{Activity, TransactionSummary, UpdateGroup};
 use binlog_types::CommitTs;

@@ -1,6 +1,6 @@
 //! The updates of the selected tables, grouped by the columns that they change.
 
-use binlog_catalog::accidents::Undone;
+use binlog_accidents::Undone;
 use binlog_monitor::page::{Tone, badge};
 use binlog_recovery::{Activity, UpdateGroup, table_argument};
 use maud::{Markup, html};

@@ -3,7 +3,7 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! The console reads no binlogs itself. A page turns its address into a request, runs it
-//! through `binlog_recovery`, and shows the result. It writes to no database.
+//! as reparo would, and shows the result. It writes to no database.
 //!
 //! - [`health`]: the checks of `binlogctl doctor`, which the page Now shows, too.
 //! - `routes`: all pages. Start here.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
+use binlog_accidents::Detector;
 use binlog_catalog::Event;
-use binlog_catalog::accidents::Detector;
 use binlog_monitor::page::{Tone, badge};
 use binlog_recovery::{Histogram, RowCounts, SeenEvent, Subcommand};
 use binlog_types::{CommitTs, Range, RecordId};

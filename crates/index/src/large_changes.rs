@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use binlog_catalog::accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+use binlog_accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 use binlog_types::TableId;
 
 use crate::counting::{count_at, has_undo};

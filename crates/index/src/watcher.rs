@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use binlog_catalog::accidents::{Accident, AccidentKind, Detector, deletes_data};
+use binlog_accidents::{Accident, AccidentKind, Detector, deletes_data};
 use binlog_catalog::internals::is_undo_mark;
 use binlog_catalog::packed::limit_cache;
 use binlog_proto::PrewriteBody;

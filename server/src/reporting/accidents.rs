@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use binlog_accidents::{Accident, Undone};
 use binlog_catalog::TableList;
-use binlog_catalog::accidents::{Accident, Undone};
 use binlog_cli::{cluster_flags, shell_word};
 use binlog_index::AccidentWatcher;
 

@@ -1,4 +1,4 @@
-//! Examples of equal and of different values. In `binlog-recovery`, a server judges the collations.
+//! Examples of equal and of different values. In `binlog-undo`, a server judges the collations.
 
 use proptest::prelude::*;
 

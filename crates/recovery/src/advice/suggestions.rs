@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
-use binlog_catalog::accidents::{Accident, AccidentKind};
+use binlog_accidents::{Accident, AccidentKind};
 use binlog_types::CommitTs;
 
 use crate::advice::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
@@ -156,7 +156,7 @@ pub(crate) fn undo_target(common: &CommonFlags, name: impl Display) -> Target {
 
 #[cfg(test)]
 mod tests {
-    use binlog_catalog::accidents::Undone;
+    use binlog_accidents::Undone;
     use binlog_range::{Bounds, ClusterAccess, RangeSettings, RunningPumps, Source};
     use binlog_types::{RecordId, StartTs};
 

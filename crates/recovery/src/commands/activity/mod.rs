@@ -23,8 +23,8 @@ mod tests;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use binlog_accidents::Detector;
 use binlog_catalog::Event;
-use binlog_catalog::accidents::Detector;
 use binlog_range::{CheckedRange, Counting, RangeSettings};
 
 use self::groups::Grouping;

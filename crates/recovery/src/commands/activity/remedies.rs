@@ -1,6 +1,6 @@
 //! Decides which mistakes are still open, and gives each the one command that takes it back.
 
-use binlog_catalog::accidents::{Accident, AccidentKind, Undone};
+use binlog_accidents::{Accident, AccidentKind, Undone};
 use binlog_types::{CommitTs, RecordId, local_time};
 
 use super::accidents::{self, MAX_ACCIDENTS};

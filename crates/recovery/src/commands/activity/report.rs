@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use binlog_accidents::Accident;
 use binlog_catalog::TableFilter;
-use binlog_catalog::accidents::Accident;
 use binlog_range::ReadBytes;
 use binlog_types::{CommitTs, RecordId, StartTs};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::accidents::{Accident, AccidentKind, Undone};
+use binlog_accidents::{Accident, AccidentKind, Undone};
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value, flag,
 };

@@ -14,7 +14,7 @@ pub(super) mod tests;
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use binlog_catalog::accidents::deletes_data;
+use binlog_accidents::deletes_data;
 use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, SqlName as _, UndoMark};
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
 use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef, Transaction};

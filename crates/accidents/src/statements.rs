@@ -1,11 +1,11 @@
 //! Recognises the DDLs that delete data. Only the text is used, because a pump and binlog files may
 //! have nothing else.
 
+use binlog_catalog::ddl::{Statement, StatementEffect, Subject};
+use binlog_catalog::internals::{Cursor, Verb};
+use binlog_catalog::sql::{Token, tokens};
+
 use super::accident::AccidentKind;
-use crate::cursor::Cursor;
-use crate::ddl::kind::Verb;
-use crate::ddl::{Statement, StatementEffect, Subject};
-use crate::sql::{Token, tokens};
 
 /// After these words, a DROP in an ALTER TABLE deletes no data.
 const HARMLESS_DROPS: [&str; 8] =

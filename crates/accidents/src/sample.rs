@@ -1,9 +1,9 @@
 //! Tracks a few rows of an accident, to detect whether somebody undoes it.
 
+use binlog_catalog::{ChangeKind, Row, RowChange, TableRef, Value};
 use bytes::Bytes;
 
 use super::accident::Undone;
-use crate::{ChangeKind, Row, RowChange, TableRef, Value};
 
 const MAX_ROWS: usize = 16;
 /// Values longer than this are left out of a sample.
@@ -128,7 +128,7 @@ fn copy_if_short(value: &Value) -> Option<Value> {
     let mut copy = value.clone();
     if let Value::Text(bytes)
     | Value::Bytes(bytes)
-    | Value::Json(crate::JsonBinary { body: bytes, .. }) = &mut copy
+    | Value::Json(binlog_catalog::JsonBinary { body: bytes, .. }) = &mut copy
     {
         if bytes.len() > MAX_VALUE_BYTES {
             return None;

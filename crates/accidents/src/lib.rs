@@ -1,6 +1,6 @@
 //! Detects likely accidents, for the pump's metric, `reparo activity` and the console.
 //!
-//! This module is internal: its items may change in any release.
+//! This crate is internal: its items may change in any release.
 //!
 //! An accident is a DDL that deletes data, or a transaction that deletes or updates far more rows
 //! than is *usual* for its table. The usual size is that of the table's fifth largest delete or
@@ -17,10 +17,11 @@ mod tests;
 
 use std::collections::{HashMap, VecDeque};
 
+use binlog_catalog::internals::{REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark};
+use binlog_catalog::{
+    ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction,
+};
 use binlog_types::{CommitTs, RecordId, TableId};
-
-use crate::undo_marks::{REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark};
-use crate::{ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction};
 use sample::Sample;
 use statements::Loss;
 
@@ -207,7 +208,7 @@ impl Detector {
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
             let table = &changes[0].table;
             self.open.is_from_reparo |= *table.schema == *REPARO_SCHEMA;
-            let is_small = txn.chunk == crate::Chunk::WHOLE
+            let is_small = txn.chunk == binlog_catalog::Chunk::WHOLE
                 && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
             if is_small || is_internal(&table.schema, &table.table.name) {
                 continue;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::{Chunk, ColumnType, RowChange, TableBuilder, Value};
 use binlog_types::{SchemaVersion, StartTs};
 
 use super::*;
-use crate::{Chunk, ColumnType, RowChange, TableBuilder, Value};
 
 /// Changes the price of the rows in `ids`. `None`: the row does not exist.
 fn change(
