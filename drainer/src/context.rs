@@ -7,9 +7,12 @@ use std::time::Duration;
 use binlog_catalog::internals::SqlName as _;
 use binlog_cluster::RunningNode;
 use binlog_monitor::{Disk, FirstCopyProgress, Sample};
+use binlog_mysql_server::Clients;
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
 use binlog_sink::Doubts;
+use binlog_source::{Leases, SourceOptions};
 use binlog_types::{ClockHandle, CommitTs, Doubt, DoubtCause, Ts};
+use binlog_upkeep::{FirstCopyStatus, PauseRequest, TableStates};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -17,15 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Error;
 use crate::cluster::Cluster;
-use crate::leases::Leases;
 use crate::metrics::Metrics;
-use crate::mysql_clients::Clients;
-use crate::pause::PauseRequest;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
-use crate::source::SourceOptions;
-use crate::table_states::TableStates;
-use crate::upkeep::context::FirstCopyStatus;
 
 /// Once the destination has been busy for this long, the status names it as the bottleneck.
 const BUSY_AFTER: Duration = Duration::from_secs(3);

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use binlog_selection::RouteError;
+use binlog_source::Failure;
 use binlog_types::{CommitTs, utc};
 
 use crate::relay::error::RelayError;
-use crate::selection::routes::RouteError;
-use crate::source::failure::Failure;
 
 /// An error that stops the drainer, or keeps it from starting.
 #[derive(Debug, thiserror::Error)]

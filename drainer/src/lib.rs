@@ -14,11 +14,11 @@
 //! nothing is committed. [`Drainer::start`] and [`Drainer::run_until`] show the order of starting
 //! and stopping.
 //!
-//! `fetch` and `apply` are in `replication`, and use the filters and routes of `selection`. With a
-//! relay log, `apply` first writes the events to `relay`. `membership` talks to the registry, and
-//! `serving` answers HTTP and gRPC. With `-source`, `upkeep` copies and compares tables. With
-//! `-mysql-addr`, `mysql_server` serves MySQL's binlog to the `mysql_clients`. All tasks share one
-//! `context`, which has the `settings`.
+//! `fetch` and `apply` are in `replication`, and use the filters and routes of `binlog_selection`.
+//! With a relay log, `apply` first writes the events to `relay`. `membership` talks to the
+//! registry, and `serving` answers HTTP and gRPC. With `-source`, `binlog_upkeep` copies and
+//! compares tables. With `-mysql-addr`, `binlog_mysql_server` serves MySQL's binlog. All tasks
+//! share one `context`, which has the `settings`.
 //!
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a
 //! setting or an operator says so.
@@ -28,32 +28,23 @@ mod context;
 mod error;
 #[cfg(test)]
 mod fuzz;
-mod leases;
 mod membership;
 mod metrics;
-mod mysql_clients;
 mod mysql_port;
-mod mysql_server;
-mod open_text;
-mod pause;
 mod process;
 mod reader_state;
 mod relay;
 mod replication;
 mod run;
-mod selection;
 mod serving;
 mod settings;
-mod source;
-mod table_states;
-mod upkeep;
 mod upkeep_context;
 
+pub use binlog_selection::{FilterRule, MigrateRule, Route, SourceName};
 pub use error::Error;
 pub use process::main;
 pub use relay::RelayError;
 pub use run::{Drainer, run};
-pub use selection::config::{FilterRule, MigrateRule, Route, SourceName};
 pub use settings::config::{
     CheckpointConfig, Config, Destination, Relay, SourceConfig, Syncer, TableName,
 };

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
+use binlog_mysql_server::{
+    BinlogFiles, BinlogWriter, Context as ServerContext, Port, PortSettings,
+};
+use binlog_source::Source;
 use binlog_types::CommitTs;
 
 use crate::context::Context;
 use crate::error::{Error, refuse};
-use crate::mysql_server::Port;
-use crate::mysql_server::context::{
-    BinlogFiles, BinlogWriter, Context as ServerContext, PortSettings,
-};
 use crate::settings::destination::Output;
-use crate::source::Source;
 
 /// Prepares the server. Checks the TLS files and the source.
 pub(crate) async fn open(context: &Arc<Context>, port: &PortSettings) -> Result<Arc<Port>, Error> {
@@ -36,7 +35,7 @@ pub(crate) async fn open(context: &Arc<Context>, port: &PortSettings) -> Result<
         clock: Arc::clone(&context.clock),
     };
     let source = context.source_options().map(Source::new);
-    Ok(crate::mysql_server::open(server_context, port.clone(), source).await?)
+    Ok(binlog_mysql_server::open(server_context, port.clone(), source).await?)
 }
 
 /// Answers the HTTP endpoint `/locate`. May read one whole file.
@@ -46,7 +45,7 @@ pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value
         return Err("this needs a drainer with -dest-db-type mysql-binlog".to_owned());
     };
     let tail = context.binlog_tail.borrow().clone();
-    crate::mysql_server::locate(&files.dir, &tail, place)
+    binlog_mysql_server::locate(&files.dir, &tail, place)
 }
 
 impl BinlogWriter for Context {

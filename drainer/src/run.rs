@@ -208,7 +208,7 @@ impl Drainer {
                 context
                     .stop
                     .clone()
-                    .run_until_cancelled_owned(crate::mysql_server::run(server, listener)),
+                    .run_until_cancelled_owned(binlog_mysql_server::run(server, listener)),
             );
         }
         let listener = listener::Listener { listener, handshake };

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use binlog_pull::{ConnectOptions, Member, StreamOptions};
 use binlog_sink::Doubts;
 use binlog_types::CommitTs;
+use binlog_upkeep::{Context as UpkeepContext, Replication, Settings};
 use futures::future::BoxFuture;
 
 use crate::context::Context;
 use crate::settings::destination::Output;
-use crate::upkeep::context::{Context as UpkeepContext, Replication};
-use crate::upkeep::settings::Settings;
 
 /// Returns `None` if the destination is no database.
 pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext>> {
@@ -41,7 +40,7 @@ pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext
 /// Ends the upkeep's hold on TiKV's GC, unless the next run needs it.
 pub(crate) async fn release_gc(context: &Arc<Context>) {
     if let Some(context) = upkeep_context(context) {
-        crate::upkeep::release_gc(&context).await;
+        binlog_upkeep::release_gc(&context).await;
     }
 }
 

@@ -9,13 +9,13 @@ use binlog_formats::messages::Decoded;
 use binlog_pull::EventBatch;
 use binlog_sink::{Checkpoint, Sink, SinkQueue};
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
+use binlog_upkeep::{PauseOutcome, PauseQueue, PauseRequest};
 use prometheus::HistogramTimer;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::Error;
 use crate::context::Context;
-use crate::pause::{PauseOutcome, PauseQueue, PauseRequest};
 use crate::relay::{self, Blocking, Ready};
 use crate::replication::doubt_guard;
 use crate::settings::destination::Output;

@@ -11,6 +11,7 @@ use binlog_pull::{ConnectOptions, EventBatch, EventStream, Member, StreamOptions
 use binlog_sink::Checkpoint;
 use binlog_sink::mysql_binlog::Numbering;
 use binlog_types::{CommitTs, SchemaVersion};
+use binlog_upkeep::SourceSettings;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::Error;
@@ -18,7 +19,6 @@ use crate::context::{Context, NewMembers};
 use crate::reader_state::ReaderStateFile;
 use crate::replication::halt;
 use crate::settings::destination::Output;
-use crate::upkeep::settings::SourceSettings;
 
 /// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying
 /// task that there are no more batches. An error that halts MySQL's binlog goes to `halts`,

@@ -6,6 +6,7 @@ use binlog_cluster::{NodeKind, NodeState};
 use binlog_sink::mysql_binlog::{Definitions, Identity, Options};
 use binlog_sink::{Checkpoint, Sink, SinkOptions};
 use binlog_types::{CommitTs, Ts};
+use binlog_upkeep::{Upkeep, diagnose_open_failure};
 
 use crate::Error;
 use crate::context::Context;
@@ -14,7 +15,6 @@ use crate::relay::{self, Blocking, run_blocking};
 use crate::replication::first_start;
 use crate::settings::destination::Output;
 use crate::settings::kafka;
-use crate::upkeep::{Upkeep, diagnose_open_failure};
 use crate::upkeep_context::upkeep_context;
 
 /// What [`open_sink`] returns.

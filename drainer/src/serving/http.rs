@@ -11,15 +11,14 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, put};
 use binlog_catalog::internals::QualifiedName;
 use binlog_cluster::Action;
+use binlog_monitor::{doubt_without_values, without_values};
+use binlog_source::Failure;
 use binlog_types::{CommitTs, DoubtCause, SourceGap};
+use binlog_upkeep::{Detail, requests};
 use serde::Serialize;
 
 use crate::context::Context;
-use crate::open_text::{doubt_without_values, without_values};
 use crate::serving::report;
-use crate::source::failure::Failure;
-use crate::table_states::Detail;
-use crate::upkeep::requests;
 use crate::upkeep_context::upkeep_context;
 
 type ArcContext = Arc<Context>;

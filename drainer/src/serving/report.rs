@@ -5,16 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_database::Destination;
-use binlog_monitor::{Disk, DrainerReport, FreeSpace, MysqlPortReport, Report, Role, Source};
+use binlog_monitor::{
+    Disk, DrainerReport, FreeSpace, MysqlPortReport, Report, Role, Source, doubt_without_values,
+    without_values,
+};
 use binlog_pull::MemberStatus;
 use binlog_types::ClusterId;
+use binlog_upkeep::Detail;
 
 use crate::context::Context;
-use crate::open_text::{doubt_without_values, without_values};
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
 use crate::settings::kafka;
-use crate::table_states::Detail;
 
 /// A pump that is unreachable for a shorter time may just be restarting.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);

@@ -8,20 +8,18 @@ use binlog_catalog::{TableFilter, UnknownDdlPolicy};
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_database::MySqlDestination;
 use binlog_formats::files::WriterOptions;
+use binlog_selection::{EventFilterSettings, EventRules, Routes};
 use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
 use binlog_types::{
     ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention,
 };
+use binlog_upkeep::SourceSettings;
 use jiff::tz::TimeZone;
 
 use crate::error::refuse;
 use crate::reader_state::AcceptSettings;
-use crate::selection::event_filter::EventFilterSettings;
-use crate::selection::event_rules::EventRules;
-use crate::selection::routes::Routes;
 use crate::settings::destination::{self, Output};
 use crate::settings::mysql_binlog::{BinlogSettings, selection_text};
-use crate::upkeep::settings::SourceSettings;
 use crate::{Config, Error, Relay, Syncer, TableName};
 
 const DEFAULT_PORT: u16 = 8249;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use binlog_cli::HostPort;
+use binlog_mysql_server::PortSettings;
 use binlog_sink::mysql_binlog::{Numbering, VirtualColumns};
 use binlog_types::{ByteSize, CommitTs};
 
 use crate::error::{Error, refuse};
-use crate::mysql_server::context::PortSettings;
 use crate::settings::config::{Config, Syncer, TableName};
 use crate::settings::destination::decrypt;
 use crate::settings::source::parse_duration;

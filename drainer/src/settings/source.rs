@@ -6,11 +6,11 @@ use std::time::Duration;
 use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::MySqlDestination;
 use binlog_types::parse_retention;
+use binlog_upkeep::SourceSettings;
 
 use crate::error::{Error, refuse};
 use crate::settings::config::Config;
 use crate::settings::destination::decrypt;
-use crate::upkeep::settings::SourceSettings;
 
 const TIDB_PORT: u16 = 4000;
 

@@ -1,0 +1,93 @@
+//! Why a copy or a comparison has stopped, and how it can go on.
+
+use binlog_database::error_class::{ErrorClass, classify, is_full};
+use binlog_selection::RouteError;
+
+/// An error, classified by how the work can go on.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// A server is down or busy. The work can continue later.
+    #[error("{0}")]
+    Transient(String),
+    /// The destination is out of disk space.
+    #[error("{0}")]
+    Full(String),
+    /// The work must begin again, with a new snapshot.
+    #[error("{0}")]
+    Outdated(String),
+    /// An operator must help.
+    #[error("{0}")]
+    Permanent(String),
+}
+
+impl Failure {
+    fn of(is_transient: bool, error: &impl ToString) -> Self {
+        if is_transient {
+            Failure::Transient(error.to_string())
+        } else {
+            Failure::Permanent(error.to_string())
+        }
+    }
+
+    /// The table's definition is no longer that of the snapshot.
+    pub fn changed_by_ddl() -> Self {
+        Failure::Outdated("a DDL has changed the table meanwhile".to_owned())
+    }
+
+    /// TiKV no longer has the versions of the snapshot.
+    pub fn snapshot_collected() -> Self {
+        Failure::Outdated("TiKV's GC has passed the snapshot".to_owned())
+    }
+}
+
+impl From<binlog_snapshot::Error> for Failure {
+    fn from(error: binlog_snapshot::Error) -> Self {
+        if error.is_too_old() {
+            return Failure::snapshot_collected();
+        }
+        match error.cause() {
+            Some(cause) if is_full(cause) => Failure::Full(error.to_string()),
+            cause => Failure::of(
+                cause.is_some_and(|cause| classify(cause) != ErrorClass::Permanent),
+                &error,
+            ),
+        }
+    }
+}
+
+impl From<binlog_snapshot::SwapError> for Failure {
+    fn from(error: binlog_snapshot::SwapError) -> Self {
+        match error {
+            binlog_snapshot::SwapError::Redefined => Failure::Outdated(error.to_string()),
+            _ => Failure::of(error.is_retryable(), &error),
+        }
+    }
+}
+
+impl From<binlog_database::Error> for Failure {
+    fn from(error: binlog_database::Error) -> Self {
+        // SQLite's full disk is not retryable, unlike a server's.
+        if !error.is_retryable() && is_full(error.cause()) {
+            return Failure::Full(error.to_string());
+        }
+        Failure::of(error.is_retryable(), &error)
+    }
+}
+
+impl From<binlog_sink::Error> for Failure {
+    fn from(error: binlog_sink::Error) -> Self {
+        Failure::of(error.is_retryable() || error.may_have_lost_rows(), &error)
+    }
+}
+
+impl From<binlog_cluster::Error> for Failure {
+    fn from(error: binlog_cluster::Error) -> Self {
+        Failure::of(error.is_retryable(), &error)
+    }
+}
+
+impl From<RouteError> for Failure {
+    fn from(error: RouteError) -> Self {
+        Failure::Permanent(error.to_string())
+    }
+}

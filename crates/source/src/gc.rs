@@ -1,0 +1,154 @@
+//! Holds TiKV's GC at the oldest snapshot that the drainer is reading.
+//!
+//! All readers share one service safe point in PD. A new reader lowers it at once.
+//! [`GcHolds::release_unused`] raises it, and removes it after the last reader.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use binlog_cluster::{Error, PdClient};
+use binlog_snapshot::KeptVersions;
+use binlog_types::{CommitTs, Ts};
+use tokio::sync::Mutex;
+
+use crate::leases::{Lease, Leases};
+
+/// How long TiKV's GC stays held after the drainer has stopped.
+const HOLD_FOR: Duration = Duration::from_secs(3600);
+const RELEASE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Keeps the versions of a snapshot in TiKV, until it is dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct GcHold {
+    at: CommitTs,
+    _lease: Lease,
+}
+
+impl GcHold {
+    /// The oldest snapshot that is safe to read. It is later than the wanted one if GC had already
+    /// passed that.
+    pub fn at(&self) -> CommitTs {
+        self.at
+    }
+}
+
+/// The service safe point that PD has.
+#[derive(Debug)]
+enum SafePoint {
+    /// An earlier run, or a request without an answer, may have left one.
+    Unknown,
+    Absent,
+    Held {
+        wanted: CommitTs,
+        granted: CommitTs,
+        _renewal: KeptVersions,
+    },
+}
+
+#[derive(Debug)]
+pub struct GcHolds {
+    pd: PdClient,
+    service: String,
+    leases: Leases,
+    safe_point: Mutex<SafePoint>,
+}
+
+impl GcHolds {
+    pub(super) fn new(pd: PdClient, service: String) -> Self {
+        let safe_point = Mutex::new(SafePoint::Unknown);
+        GcHolds { pd, service, leases: Leases::default(), safe_point }
+    }
+
+    pub(super) async fn hold(&self, at: CommitTs) -> Result<GcHold, Error> {
+        let lease = self.leases.take(at);
+        let mut safe_point = self.safe_point.lock().await;
+        let granted = match *safe_point {
+            SafePoint::Held { wanted, granted, .. } if wanted <= at => granted,
+            _ => self.move_to(&mut safe_point, self.leases.lowest().unwrap_or(at)).await?,
+        };
+        Ok(GcHold { at: at.max(granted), _lease: lease })
+    }
+
+    /// Continues the hold that an earlier run has left at `at`. Call this before any other method,
+    /// because they replace that hold.
+    pub fn inherit(&self, at: CommitTs) -> Lease {
+        self.leases.take(at)
+    }
+
+    /// Lets GC advance as holds are dropped. Runs forever.
+    pub async fn release_unused(&self) -> Infallible {
+        loop {
+            self.release_now().await;
+            tokio::time::sleep(RELEASE_INTERVAL).await;
+        }
+    }
+
+    /// Lets GC advance past the holds that have been dropped so far.
+    pub async fn release_now(&self) {
+        if let Err(error) = self.follow_leases().await {
+            tracing::warn!(%error, "cannot move or release the hold on TiKV's GC");
+        }
+    }
+
+    async fn follow_leases(&self) -> Result<(), Error> {
+        let mut safe_point = self.safe_point.lock().await;
+        match (self.leases.lowest(), &*safe_point) {
+            (None, SafePoint::Absent) => Ok(()),
+            (Some(lowest), SafePoint::Held { wanted, .. }) if lowest == *wanted => Ok(()),
+            (Some(lowest), _) => self.move_to(&mut safe_point, lowest).await.map(drop),
+            (None, _) => {
+                *safe_point = SafePoint::Unknown;
+                self.pd.update_service_safe_point(&self.service, Duration::ZERO, Ts::ZERO).await?;
+                *safe_point = SafePoint::Absent;
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns the safe point that PD has granted.
+    async fn move_to(
+        &self,
+        safe_point: &mut SafePoint,
+        wanted: CommitTs,
+    ) -> Result<CommitTs, Error> {
+        *safe_point = SafePoint::Unknown;
+        let (renewal, granted) =
+            KeptVersions::since(self.pd.clone(), self.service.clone(), wanted.ts(), HOLD_FOR)
+                .await?;
+        let granted = granted.into();
+        *safe_point = SafePoint::Held { wanted, granted, _renewal: renewal };
+        Ok(granted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_testkit::FakeCluster;
+    use binlog_types::TlsConfig;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_oldest_hold_counts_and_none_is_left() {
+        let cluster = FakeCluster::start().unwrap();
+        let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+        cluster.set_gc_safe_point(Ts::new(10));
+        let holds = GcHolds::new(pd, "test".to_owned());
+        let held_at = || cluster.service_safe_points().get("test").map(|at| at.raw());
+
+        let inherited = holds.inherit(CommitTs::new(20));
+        let first = holds.hold(CommitTs::new(30)).await.unwrap();
+        let second = holds.hold(CommitTs::new(30)).await.unwrap();
+        assert_eq!(held_at(), Some(20));
+        assert!(holds.hold(CommitTs::new(5)).await.unwrap().at() >= CommitTs::new(10));
+
+        drop(inherited);
+        drop(first);
+        holds.follow_leases().await.unwrap();
+        assert_eq!(held_at(), Some(30));
+        drop(second);
+        holds.follow_leases().await.unwrap();
+        assert_eq!(held_at(), None);
+    }
+}

@@ -1,0 +1,120 @@
+//! The table of one attempt, and its access to the shared snapshots.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_snapshot::{Comparison, Side, TablePair};
+use binlog_source::Failure;
+use binlog_types::CommitTs;
+use tokio::sync::OnceCell;
+use tokio::time::{Instant, sleep};
+
+use super::snapshots::{Lane, Since, Snapshots};
+use super::verdict::Interruption;
+use crate::access::Access;
+use crate::position;
+use crate::progress::{Progress, report_activity};
+
+/// A table that is compared within this time needs no estimate of its size.
+const SHOW_AFTER: Duration = Duration::from_millis(200);
+
+pub(super) struct ComparedTable<'a> {
+    pub(super) access: &'a Arc<Access>,
+    pub(super) snapshots: &'a Snapshots,
+    pub(super) name: &'a QualifiedName,
+    pub(super) table: TablePair,
+    /// The position of the definition. No lane of this attempt has an earlier one.
+    pub(super) defined_at: CommitTs,
+    /// The finished work, for the status.
+    pub(super) rows: AtomicU64,
+    since: Since,
+    expected_rows: OnceCell<u64>,
+}
+
+impl<'a> ComparedTable<'a> {
+    /// Reads the table's definition at `earliest` or later.
+    pub(super) async fn find(
+        access: &'a Arc<Access>,
+        snapshots: &'a Snapshots,
+        name: &'a QualifiedName,
+        earliest: CommitTs,
+    ) -> Result<Self, Interruption> {
+        let changed_at = access
+            .context
+            .tables
+            .with(name, |state| state.changed_at.max(state.copied_as_of.unwrap_or_default()));
+        let position = earliest.max(changed_at.unwrap_or_default());
+        let since = Since { position, time: Instant::now() };
+        // Wait without a lane, so that other tables can go on.
+        access.wait_until_applied(position).await?;
+        let lane = snapshots.lane(access, name, since).await?;
+        let defined_at = lane.position();
+        lane.give_back().await?;
+        let schema = access.schema_at(defined_at).await?;
+        Ok(ComparedTable {
+            access,
+            snapshots,
+            name,
+            table: access
+                .context
+                .settings
+                .routes
+                .pair(schema.table(name)?)
+                .map_err(Failure::from)?,
+            defined_at,
+            rows: AtomicU64::new(0),
+            since,
+            expected_rows: OnceCell::new(),
+        })
+    }
+
+    /// Borrows a lane whose position is exact for this table.
+    pub(super) async fn lane(&self) -> Result<Lane, Interruption> {
+        let mut lane = Box::pin(self.snapshots.lane(self.access, self.name, self.since)).await?;
+        let at = lane.position();
+        let deadline = lane.deadline();
+        if let Side::Server(reader) = &mut lane.sides.source {
+            let pin = position::pin(self.access, reader, &self.table.source, self.defined_at, at);
+            deadline.limit(pin).await?;
+        }
+        Ok(lane)
+    }
+
+    pub(super) async fn plan(&self) -> Result<Comparison, Interruption> {
+        let mut lane = self.lane().await?;
+        let deadline = lane.deadline();
+        let plan = Box::pin(Comparison::plan(&self.table, &mut lane.sides.replica));
+        let comparison = deadline.limit(plan).await?;
+        lane.give_back().await?;
+        Ok(comparison)
+    }
+
+    /// Call this after a read, too: MySQL's snapshots do not hide a later DDL.
+    pub(super) fn expect_unchanged(&self) -> Result<(), Failure> {
+        position::expect_unchanged(&self.access.context, self.name, self.defined_at)
+    }
+
+    /// Returns TiDB's estimate of the number of rows.
+    pub(super) async fn expected_rows(&self) -> Result<u64, Failure> {
+        let ask = || async {
+            let source = &self.table.source;
+            let mut reader = self.access.reader().await?;
+            let size = reader.table_size(&source.schema, &source.table.name).await?;
+            reader.close().await;
+            Ok(size.rows)
+        };
+        self.expected_rows.get_or_try_init(ask).await.copied()
+    }
+
+    /// Shows the progress in the status and in the log. Ends only with a failure, such as a DDL.
+    pub(super) async fn show_progress<T>(&self) -> Result<T, Failure> {
+        sleep(SHOW_AFTER).await;
+        let title = format!("comparing {}", self.name);
+        let expected_rows = self.expected_rows().await?;
+        let progress = Progress { title, rows: &self.rows, expected_rows };
+        let show = |text| report_activity(&self.access.context, self.name, self.defined_at, text);
+        progress.watch(std::future::pending::<Result<T, Failure>>(), show).await
+    }
+}

@@ -1,0 +1,122 @@
+//! Looks for the objects of a snapshot in the destination. Writes nothing.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{TableKind, TableRef};
+use binlog_database::Session;
+use binlog_snapshot::Fill;
+use binlog_source::{Failure, Schema, stores_rows};
+
+use crate::access::Access;
+use crate::journal::first::{Claim, Content, FirstCopy};
+
+/// What a first copy has to do.
+#[derive(Default)]
+pub(super) struct CopyPlan<'a> {
+    /// The objects that it must create.
+    pub(super) missing: Vec<&'a TableRef>,
+    pub(super) claims: Vec<Claim>,
+}
+
+impl<'a> CopyPlan<'a> {
+    /// Leaves out the tables that are `kept`. Fails if another one to be filled already has rows.
+    pub(super) async fn read(
+        access: &Access,
+        schema: &'a Schema,
+        kept: &[Claim],
+    ) -> Result<Self, Failure> {
+        let kept = BTreeSet::from_iter(kept.iter().map(|claim| &claim.table));
+        let mut session = access.session().await?;
+        let mut survey = CopyPlan::default();
+        let mut filled = Vec::new();
+        for object in schema.objects.values() {
+            let table = QualifiedName::of(object);
+            if kept.contains(&table) {
+                continue;
+            }
+            let target = QualifiedName::of(&access.context.settings.routes.pair(object)?.target);
+            let verb = if !session.has_table(&target.database, &target.table).await? {
+                survey.missing.push(object);
+                drop_verb(&session, object.table.kind)
+            } else if gets_rows(access, object) {
+                if session.has_rows(&target.database, &target.table).await? {
+                    filled.push(target.to_string());
+                }
+                if session.is_sqlite() { "DELETE FROM" } else { "TRUNCATE TABLE" }
+            } else {
+                continue;
+            };
+            let undo =
+                format!("{verb} {}", session.quoted_table_name(&target.database, &target.table));
+            survey.claims.push(Claim { table, target, undo, content: content_of(access, object) });
+        }
+        session.close().await;
+        if !filled.is_empty() {
+            let names = filled.join(", ");
+            return Err(Failure::Permanent(format!(
+                "these tables already have rows in the destination: {names}. Empty them or filter \
+                 them out, or start without -copy"
+            )));
+        }
+        Ok(survey)
+    }
+}
+
+fn drop_verb(session: &Session, kind: TableKind) -> &'static str {
+    match kind {
+        TableKind::View => "DROP VIEW IF EXISTS",
+        TableKind::Sequence if session.has_sequences() => "DROP SEQUENCE IF EXISTS",
+        TableKind::Table | TableKind::Sequence => "DROP TABLE IF EXISTS",
+    }
+}
+
+fn content_of(access: &Access, object: &TableRef) -> Content {
+    if gets_rows(access, object) {
+        Content::Filling { parts: Fill::parts_of(object) }
+    } else if stores_rows(&object) {
+        Content::NoRows
+    } else {
+        Content::Definition
+    }
+}
+
+/// Whether the first copy writes rows into this object.
+pub(super) fn gets_rows(access: &Access, object: &TableRef) -> bool {
+    let rules = &access.context.settings.event_rules;
+    stores_rows(&object) && !rules.keeps_rows_out_of(&object.schema, &object.table.name)
+}
+
+/// Checks that an interrupted copy still has its tables, and that the same ones are to get rows.
+pub(super) async fn expect_unchanged(
+    access: &Access,
+    schema: &Schema,
+    copy: &FirstCopy,
+) -> Result<(), Failure> {
+    let is_filled =
+        |claim: &&Claim| matches!(claim.content, Content::Filling { .. } | Content::Finished(_));
+    let filled =
+        BTreeSet::from_iter(copy.claims.iter().filter(is_filled).map(|claim| &claim.table));
+    // Format 1 has no claims, and fills all tables.
+    let fills_all = !copy.undo.is_empty();
+    let mut session = access.session().await?;
+    for table in schema.tables() {
+        let name = QualifiedName::of(table);
+        if gets_rows(access, table) != (fills_all || filled.contains(&name)) {
+            return Err(Failure::Outdated(format!("the event rules for {name} have changed")));
+        }
+        let target = access.context.settings.routes.target(&name);
+        if !session.has_table(&target.database, &target.table).await? {
+            return Err(Failure::Outdated(format!("the destination no longer has {target}")));
+        }
+    }
+    for claim @ Claim { target, .. } in &copy.claims {
+        if claim.finished().is_some_and(|finished| finished.rows > 0)
+            && !session.has_rows(&target.database, &target.table).await?
+        {
+            return Err(Failure::Outdated(format!("{target} has been emptied in the destination")));
+        }
+    }
+    session.close().await;
+    Ok(())
+}

@@ -1,0 +1,199 @@
+//! Copies, compares and repairs the tables of a replica. docs/design/upkeep.md explains the method.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! A *request* asks to copy or compare a table. Requests wait in [`TableStates`].
+//!
+//! - `requests` adds and cancels an operator's requests. `planning` adds the drainer's own:
+//!   `repairs` decides about a table in doubt, and `sweep` about a doubt that names no table.
+//!   `new_tables` puts tables in doubt after a change of the filter.
+//! - `permission` says which tables may be changed, and `advice` what helps the others.
+//! - `scheduler` carries the requests out, and `results` records how they have ended.
+//! - `first_copy` copies all tables before the replication starts.
+//! - `table_copy` copies one table again, and `catch_up` brings that copy up to date.
+//! - Both kinds of copy check their `privileges`, create tables with `definitions`, and record
+//!   their steps in the `journal`.
+//! - `comparing` compares a table at an exact `position`, and `row_repair` writes the rows that
+//!   differ. What a repair replaces is `saved`. `views` checks or recreates a view.
+//! - `access` connects to the source and the destination, with a `schema_cache`. `progress` reports
+//!   to the operator.
+
+mod access;
+mod advice;
+mod catch_up;
+mod comparing;
+mod context;
+mod definitions;
+mod first_copy;
+mod journal;
+mod new_tables;
+mod pause;
+mod permission;
+mod planning;
+mod position;
+mod privileges;
+mod progress;
+mod repairs;
+pub mod requests;
+mod results;
+mod row_repair;
+mod saved;
+mod scheduler;
+mod schema_cache;
+mod settings;
+mod sweep;
+mod table_copy;
+mod table_states;
+mod views;
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_database::{Destination, Session};
+use binlog_source::Failure;
+use binlog_types::CommitTs;
+
+use self::access::Access;
+use self::journal::{Journal, Selection};
+use self::scheduler::Scheduler;
+
+pub use context::{Context, FirstCopyStatus, Replication};
+pub use pause::{PauseOutcome, PauseQueue, PauseRequest};
+pub use settings::{Settings, SourceSettings};
+pub use table_states::{Detail, TableStates};
+
+/// How often the drainer looks for saved rows and tables whose time is over.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// The task that copies, compares and repairs beside the replication.
+#[derive(Debug)]
+pub struct Upkeep {
+    access: Arc<Access>,
+    journal: Journal,
+    needs_first_copy: bool,
+}
+
+/// Looks for a more helpful error after the destination has failed to open, such as a list of
+/// missing privileges. Does so only with `-copy`.
+pub async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Failure> {
+    let access = Access::open(context).await.ok()?.filter(|access| access.settings.copy)?;
+    match first_copy::check_access(&access).await {
+        Err(failure @ Failure::Permanent(_)) => Some(failure),
+        _ => None,
+    }
+}
+
+/// Removes the hold on TiKV's GC after the upkeep was aborted, unless the next run needs it to
+/// resume a copy.
+pub async fn release_gc(context: &Arc<Context>) {
+    let first_copy = context
+        .first_copy
+        .running(context.settings.copies_first(), context.replication.checkpoint());
+    let is_copying =
+        first_copy.is_some() || context.tables.lock().all().any(|state| state.copy.is_some());
+    if !is_copying && let Some(source) = context.open_source() {
+        source.gc.release_now().await;
+    }
+}
+
+impl Upkeep {
+    /// Prepares the destination for the replication. Call this before the sink gets events. `None`:
+    /// there is no `-source`.
+    pub async fn open(
+        context: &Arc<Context>,
+        checkpoint: Option<CommitTs>,
+    ) -> Result<Option<Self>, Failure> {
+        let destination = &context.settings.destination;
+        let access = Access::open(context).await?.map(Arc::new);
+        let needs_first_copy =
+            checkpoint.is_none() && access.as_ref().is_some_and(|access| access.settings.copy);
+        // Without a checkpoint, the saved states are about another destination.
+        if access.is_some() && checkpoint.is_some() {
+            context.tables.load()?;
+        }
+        let journal = Journal::open(context, destination).await?;
+        if needs_first_copy && let Some(access) = &access {
+            Box::pin(first_copy::prepare(access, &journal)).await?;
+        } else {
+            Box::pin(first_copy::finish_earlier_run(context, &journal, destination, checkpoint))
+                .await?;
+            Box::pin(table_copy::finish_swaps(context, &journal, destination, checkpoint)).await?;
+        }
+        create_routed_databases(context, destination).await?;
+        let Some(access) = access else {
+            journal.discard_copies().await?;
+            journal.close().await;
+            return Ok(None);
+        };
+        if !needs_first_copy {
+            Box::pin(update_selection(&access, &journal, checkpoint)).await?;
+        }
+        Ok(Some(Upkeep { access, journal, needs_first_copy }))
+    }
+
+    /// Runs until the drainer aborts it. Only a failure of the first copy ends it.
+    pub async fn run(self) -> Result<(), Failure> {
+        let Upkeep { access, journal, needs_first_copy } = self;
+        if needs_first_copy {
+            Box::pin(first_copy::run(&access, &journal)).await?;
+        }
+        let scheduler = Scheduler::new(Arc::clone(&access), journal);
+        tokio::select! {
+            never = Box::pin(planning::run(&access)) => match never {},
+            never = Box::pin(scheduler.run()) => match never {},
+            never = Box::pin(access.gc.release_unused()) => match never {},
+            never = Box::pin(expire_saved(&access)) => match never {},
+        }
+    }
+}
+
+async fn expire_saved(access: &Access) -> Infallible {
+    loop {
+        if let Err(error) = saved::expire(access).await {
+            tracing::warn!(%error, "cannot remove the saved rows and tables whose time is over");
+        }
+        tokio::time::sleep(EXPIRY_INTERVAL).await;
+    }
+}
+
+async fn create_routed_databases(
+    context: &Context,
+    destination: &Destination,
+) -> Result<(), Failure> {
+    let databases: BTreeSet<&str> = context.settings.routes.databases_of_moved_tables().collect();
+    for database in databases {
+        let mut session = Session::open(destination).await?;
+        session.create_database(database).await?;
+        session.close().await;
+    }
+    Ok(())
+}
+
+/// Checks the source, and adds the tables that the filter or the routes have not selected before.
+async fn update_selection(
+    access: &Access,
+    journal: &Journal,
+    checkpoint: Option<CommitTs>,
+) -> Result<(), Failure> {
+    match access.reader().await {
+        Err(Failure::Transient(why)) => {
+            tracing::warn!(why, "-source does not answer; the replication does not need it")
+        }
+        reader => reader?.close().await,
+    }
+    let selection = Selection::from_settings(&access.context.settings);
+    let earlier = journal.selection();
+    if earlier.as_ref() == Some(&selection) {
+        return Ok(());
+    }
+    journal.discard_copies().await?;
+    if let Some(checkpoint) = checkpoint {
+        let added = new_tables::add(access, earlier.as_ref(), checkpoint).await;
+        // A start that fails again and again must not hold GC.
+        access.gc.release_now().await;
+        added?;
+    }
+    journal.save_selection(selection).await
+}

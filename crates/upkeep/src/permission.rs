@@ -1,0 +1,160 @@
+//! The rule "destroy nothing": which tables the drainer may change, and on whose request.
+//!
+//! The rule rests on the settings and on the doubts, which are saved in the destination. So it also
+//! holds after the data directory is lost.
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_source::Failure;
+use binlog_types::{ByteSize, CommitTs, Doubt, DoubtCause};
+
+use super::access::Access;
+use crate::table_states::{CompareRequest, CopyRequest, TableState};
+
+/// Why the drainer must not change a table by itself.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Protection {
+    #[error("it may differ on purpose: {0}")]
+    OnPurpose(&'static str),
+    #[error("-repairs-per-day 0 forbids repairs")]
+    RepairsAreOff,
+    #[error("{0}, and the drainer changes such a table only with -repair")]
+    NeedsRepairFlag(String),
+}
+
+pub(super) const FOUND_DIFFERENCE: &str = "a comparison has found a difference";
+
+impl Access {
+    /// Fails if the drainer must not change the table without an operator's request. A writer asks
+    /// again inside its pause, because only then are all skips up to its position known.
+    pub(super) fn may_change(&self, name: &QualifiedName) -> Result<(), Failure> {
+        let doubts = self.doubts_about(name);
+        match self.context.tables.lock().get(name) {
+            Some(state) => self.expect_no_protection(state, &doubts),
+            None => self.expect_no_protection(&TableState::new(name), &doubts),
+        }
+    }
+
+    /// Returns the request to copy a table. Fails if it is cancelled, suspended or not allowed.
+    pub(super) fn may_copy(&self, name: &QualifiedName) -> Result<CopyRequest, Failure> {
+        let doubts = self.doubts_about(name);
+        let ended = || Failure::Permanent("its order has ended".to_owned());
+        let mut states = self.context.tables.lock();
+        let state = states.get_mut(name).ok_or_else(ended)?;
+        self.suspend_after_skip(state, &doubts);
+        let request = state.copy.ok_or_else(ended)?;
+        if request == CopyRequest::Repair {
+            self.expect_no_protection(state, &doubts)?;
+        }
+        Ok(request)
+    }
+
+    /// Whether a comparison also repairs. With `-repair`, it does so unasked, which saves a second
+    /// pass over the table.
+    pub(super) fn may_repair(&self, state: &TableState, request: CompareRequest) -> bool {
+        let doubts = self.doubts_about(&state.name);
+        let is_wanted = request.repairs || (self.settings.repair && !state.is_lossy);
+        // A table that is set aside gets no changes, so repaired rows would not stay equal.
+        let is_set_aside = doubts.iter().any(|doubt| doubt.cause == DoubtCause::SetAside);
+        is_wanted && !is_set_aside && self.protection(state, &doubts).is_none()
+    }
+
+    pub(super) fn awaits_repair(&self, state: &TableState) -> bool {
+        state.comparison.is_some_and(|request| self.may_repair(state, request))
+    }
+
+    /// The size above which a copy must give up.
+    pub(super) fn copy_limit(&self, request: CopyRequest) -> Option<ByteSize> {
+        (request == CopyRequest::Repair).then_some(self.settings.repair_max_size)
+    }
+
+    fn expect_no_protection(&self, state: &TableState, doubts: &[Doubt]) -> Result<(), Failure> {
+        match self.protection(state, doubts) {
+            Some(protection) => Err(Failure::Permanent(protection.to_string())),
+            None => Ok(()),
+        }
+    }
+
+    /// `doubts` are all that cover the table.
+    pub(super) fn protection(&self, state: &TableState, doubts: &[Doubt]) -> Option<Protection> {
+        if let Some(reason) = self.reason_to_differ(&state.name, doubts) {
+            return Some(Protection::OnPurpose(reason));
+        }
+        if state.is_suspended {
+            return Some(Protection::OnPurpose("its copy is suspended"));
+        }
+        if self.settings.repairs_per_day == 0 {
+            return Some(Protection::RepairsAreOff);
+        }
+        if self.settings.repair {
+            return None;
+        }
+        known_difference(state, doubts).map(|why| Protection::NeedsRepairFlag(why.to_owned()))
+    }
+
+    /// Returns why a table may differ from the source on purpose, or `None` if it should be equal.
+    pub(super) fn reason_to_differ(
+        &self,
+        name: &QualifiedName,
+        doubts: &[Doubt],
+    ) -> Option<&'static str> {
+        let rules = &self.context.settings.event_rules;
+        if self.settings.has_own_definitions {
+            Some("sync-ddl or sync-mode leaves its definition to you")
+        } else if rules.may_skip_events_of(&name.database, &name.table) {
+            Some("an event rule leaves out some of its changes")
+        } else {
+            skips_in(doubts).next().map(|_| "an operator has skipped a change")
+        }
+    }
+
+    /// Suspends an operator's copy if a change of the table was skipped after the request. The skip
+    /// may have rescued rows that the copy would remove.
+    pub(super) fn suspend_after_skip(&self, state: &mut TableState, doubts: &[Doubt]) {
+        if state.copy != Some(CopyRequest::Operator) {
+            return;
+        }
+        let skipped = self.context.replication.skipped_commits();
+        if let Some(skip) = later_skip(&state.overridden_skips, doubts, &skipped) {
+            state.suspend_copy(&format!("an operator has since skipped commit_ts {skip}"));
+        }
+    }
+}
+
+fn known_difference<'a>(state: &TableState, doubts: &'a [Doubt]) -> Option<&'a str> {
+    let is_known =
+        |doubt: &&Doubt| matches!(doubt.cause, DoubtCause::Differs | DoubtCause::SetAside);
+    if let Some(doubt) = doubts.iter().find(is_known) {
+        return Some(&doubt.reason);
+    }
+    // The difference outlasts `binlogctl trust`. It does not stop the copy that its own comparison
+    // has requested. A view has no rows to lose.
+    (state.differs() && state.copy.is_none() && !state.is_view).then_some(FOUND_DIFFERENCE)
+}
+
+/// The commit_ts of the skips that `doubts` name.
+pub(super) fn skips_in(doubts: &[Doubt]) -> impl Iterator<Item = CommitTs> {
+    doubts.iter().filter(|doubt| doubt.cause == DoubtCause::Skip).map(|doubt| doubt.since)
+}
+
+/// Returns a skip that may concern a table, and is not among the `overridden` ones. A doubt names
+/// only a table's first skip. So any of the `skipped` commits after that one counts.
+fn later_skip(overridden: &[CommitTs], doubts: &[Doubt], skipped: &[CommitTs]) -> Option<CommitTs> {
+    let first = skips_in(doubts).min()?;
+    let further = skipped.iter().copied().filter(|skip| *skip > first);
+    skips_in(doubts).chain(further).find(|skip| !overridden.contains(skip))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_overrides_only_the_skips_before_it() {
+        let [first, second] = [10, 20].map(CommitTs::new);
+        let doubts = [Doubt::new(("d", "t"), first, DoubtCause::Skip, "")];
+        assert_eq!(later_skip(&[], &[], &[first]), None);
+        assert_eq!(later_skip(&[], &doubts, &[]), Some(first));
+        assert_eq!(later_skip(&[first], &doubts, &[first]), None);
+        assert_eq!(later_skip(&[first], &doubts, &[first, second]), Some(second));
+    }
+}
