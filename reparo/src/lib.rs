@@ -16,9 +16,10 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 //!
-//! The crate `binlog_recovery` does the work. Here, `flags`, `groups` and `programs` declare the
-//! command line, `command` picks the subcommand, and `settings` builds its [`Task`]. `process` runs
-//! the task and prints its report. `library` offers the same commands as functions.
+//! The crates `restore`, `undo`, `undo-ddl` and `inspect` do the work. Here, `flags`, `groups` and
+//! `programs` declare the command line, `command` picks the subcommand, and `settings` builds its
+//! [`Task`]. `process` runs the task and prints its report. `library` offers the same commands as
+//! functions.
 
 mod command;
 mod flags;
@@ -33,18 +34,34 @@ mod report_json;
 mod report_output;
 mod settings;
 
-pub use binlog_recovery::{
-    ActionsSettings, Activity, ActivitySettings, AppZone, BackupReport, BackupSettings,
-    BackupToLoad, BackupWindow, BoundCondition, ChangeFormat, Condition, ConditionError, Conflict,
-    CopiedTable, Counts, DdlSummary, DestinationSettings, DiffReport, DiffSettings, DrillReport,
-    DrillSettings, Error, FollowedKey, Format, LookSettings, LookSummary, Loss, MemoryLimits, Plan,
-    ProveReport, ProveSettings, RestoreSettings, RowCounts, Summary, TableChanges, TableComparison,
-    TableCopyReport, TableCopySettings, TableDigest, TransactionId, TransactionSummary, UndoError,
-    UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings, Window, actions, advice_for_losses,
-    deletes_rows, end_of_interval, source_arguments, start_of_interval, with_progress,
-    write_undo_script,
+pub use binlog_changes::MemoryLimits;
+pub use binlog_inspect::{
+    Activity, ActivitySettings, BackupWindow, DdlSummary, DiffReport, DiffSettings, FollowedKey,
+    LookSettings, LookSummary, TransactionSummary, Window, deletes_rows, end_of_interval,
+    start_of_interval,
 };
+pub use binlog_restore::{
+    BackupReport, BackupSettings, CopiedTable, DestinationSettings, DrillReport, DrillSettings,
+    Plan, ProveReport, ProveSettings, RestoreSettings, TableChanges, TableComparison,
+    TableCopyReport, TableCopySettings, TableDigest,
+};
+pub use binlog_task::Error;
+pub use binlog_task::advice::common_flags::source_arguments;
+pub use binlog_task::advice::flashback::advice_for_losses;
+pub use binlog_task::advice::loss::Loss;
+pub use binlog_task::backup_to_load::BackupToLoad;
+pub use binlog_task::bookkeeping::action_log::{ActionsSettings, actions};
+pub use binlog_task::error::undo::UndoError;
+pub use binlog_task::output::change_output::ChangeFormat;
+pub use binlog_task::output::text::Format;
+pub use binlog_task::reading::counts::{Counts, RowCounts};
+pub use binlog_task::reading::progress_bar::with_progress;
+pub use binlog_task::reading::summary::Summary;
+pub use binlog_task::selection::condition::{BoundCondition, Condition, ConditionError};
+pub use binlog_task::selection::transaction_id::TransactionId;
+pub use binlog_task::selection::undo_options::{AppZone, UndoOptions};
 pub use binlog_types::utc;
+pub use binlog_undo::{Conflict, UndoPlan, UndoReport, UndoScope, UndoSettings, write_undo_script};
 pub use command::{Command, shown_commands};
 #[doc(hidden)]
 pub use flags::Flags;

@@ -5,13 +5,21 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
-use binlog_recovery::{
-    ActionLog, Activity, ActivitySettings, BackupReport, BackupSettings, Context, DiffReport,
-    DiffSettings, DrillReport, DrillSettings, Error, LookSettings, LookSummary, Masks,
-    MemoryLimits, Plan, ProveReport, ProveSettings, RestoreSettings, Summary, TableCopyReport,
-    TableCopySettings, UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings,
+use binlog_changes::MemoryLimits;
+use binlog_inspect::{
+    Activity, ActivitySettings, DiffReport, DiffSettings, LookSettings, LookSummary,
 };
+use binlog_restore::{
+    BackupReport, BackupSettings, DrillReport, DrillSettings, Plan, ProveReport, ProveSettings,
+    RestoreSettings, TableCopyReport, TableCopySettings,
+};
+use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::output::masks::Masks;
+use binlog_task::reading::summary::Summary;
+use binlog_task::selection::undo_options::UndoOptions;
+use binlog_task::{Context, Error};
 use binlog_types::{ClockHandle, CommitTs, hide_values};
+use binlog_undo::{UndoPlan, UndoReport, UndoScope, UndoSettings};
 
 /// Whether `-format` is `csv-excel`. [`LogSettings::install`](crate::LogSettings::install) sets it.
 /// This is a global, because a new variant of `Format` would break the stable API.
@@ -57,10 +65,7 @@ pub async fn restore(
 ) -> Result<Summary, Error> {
     let context = context();
     context
-        .run_until(
-            shutdown,
-            binlog_recovery::restore(settings, &context, &mut ActionLog::new(None)),
-        )
+        .run_until(shutdown, binlog_restore::restore(settings, &context, &mut ActionLog::new(None)))
         .await
 }
 
@@ -74,7 +79,7 @@ pub async fn restore_with_backup(
     context
         .run_until(
             shutdown,
-            binlog_recovery::restore_with_backup(settings, &context, &mut ActionLog::new(None)),
+            binlog_restore::restore_with_backup(settings, &context, &mut ActionLog::new(None)),
         )
         .await
 }
@@ -85,7 +90,7 @@ pub async fn plan(
     shutdown: impl Future<Output = ()>,
 ) -> Result<Plan, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::plan(settings, &context)).await
+    context.run_until(shutdown, binlog_restore::plan(settings, &context)).await
 }
 
 /// Says what a [`restore_with_backup`] would do. Changes nothing.
@@ -94,7 +99,7 @@ pub async fn plan_with_backup(
     shutdown: impl Future<Output = ()>,
 ) -> Result<Plan, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::plan_with_backup(settings, &context)).await
+    context.run_until(shutdown, binlog_restore::plan_with_backup(settings, &context)).await
 }
 
 /// Takes changes back in a database, or writes a script that does.
@@ -113,7 +118,7 @@ pub async fn undo_with(
 ) -> Result<UndoReport, Error> {
     let context = undo_context(options)?;
     context
-        .run_until(shutdown, binlog_recovery::undo(settings, &context, &mut ActionLog::new(None)))
+        .run_until(shutdown, binlog_undo::undo(settings, &context, &mut ActionLog::new(None)))
         .await
 }
 
@@ -132,17 +137,17 @@ pub async fn plan_undo_with(
     shutdown: impl Future<Output = ()>,
 ) -> Result<UndoPlan, Error> {
     let context = undo_context(options)?;
-    context.run_until(shutdown, binlog_recovery::plan_undo(settings, &context)).await
+    context.run_until(shutdown, binlog_undo::plan_undo(settings, &context)).await
 }
 
 /// Builds an [`UndoPlan`] from the events of the range and all later events.
 #[derive(Debug)]
-pub struct UndoBuilder(binlog_recovery::UndoBuilder);
+pub struct UndoBuilder(binlog_undo::UndoBuilder);
 
 impl UndoBuilder {
     /// Starts without any events.
     pub fn new(scope: UndoScope, limits: MemoryLimits) -> Self {
-        UndoBuilder(binlog_recovery::UndoBuilder::new(scope, limits))
+        UndoBuilder(binlog_undo::UndoBuilder::new(scope, limits))
     }
 
     /// Adds an event. Call this in the order of the stream.
@@ -172,7 +177,7 @@ pub async fn copy_tables(
     context
         .run_until(
             shutdown,
-            binlog_recovery::copy_tables(settings, &context, &mut ActionLog::new(None)),
+            binlog_restore::copy_tables(settings, &context, &mut ActionLog::new(None)),
         )
         .await
 }
@@ -183,7 +188,7 @@ pub async fn look(
     shutdown: impl Future<Output = ()>,
 ) -> Result<LookSummary, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::look(settings, &context)).await
+    context.run_until(shutdown, binlog_inspect::look(settings, &context)).await
 }
 
 /// Counts what changed when.
@@ -192,7 +197,7 @@ pub async fn activity(
     shutdown: impl Future<Output = ()>,
 ) -> Result<Activity, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::activity(settings, &context)).await
+    context.run_until(shutdown, binlog_inspect::activity(settings, &context)).await
 }
 
 /// Writes how rows differ between the start and the end of a range.
@@ -201,7 +206,7 @@ pub async fn diff(
     shutdown: impl Future<Output = ()>,
 ) -> Result<DiffReport, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::diff(settings, &context)).await
+    context.run_until(shutdown, binlog_inspect::diff(settings, &context)).await
 }
 
 /// Compares a database with the binlogs. A difference is not an error: the report lists it.
@@ -210,7 +215,7 @@ pub async fn prove(
     shutdown: impl Future<Output = ()>,
 ) -> Result<ProveReport, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::prove(settings, &context)).await
+    context.run_until(shutdown, binlog_restore::prove(settings, &context)).await
 }
 
 /// Rehearses a restore into a scratch database.
@@ -220,7 +225,7 @@ pub async fn drill(
 ) -> Result<DrillReport, Error> {
     let context = context();
     context
-        .run_until(shutdown, binlog_recovery::drill(settings, &context, &mut ActionLog::new(None)))
+        .run_until(shutdown, binlog_restore::drill(settings, &context, &mut ActionLog::new(None)))
         .await
 }
 
@@ -231,7 +236,7 @@ pub async fn find_changes(
     each: impl FnMut(&Event) -> bool,
 ) -> Result<Summary, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::find_changes(settings, &context, each)).await
+    context.run_until(shutdown, binlog_inspect::find_changes(settings, &context, each)).await
 }
 
 /// Copies a running database into files.
@@ -241,5 +246,5 @@ pub async fn backup(
     shutdown: impl Future<Output = ()>,
 ) -> Result<BackupReport, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::backup(settings, clock, &context)).await
+    context.run_until(shutdown, binlog_restore::backup(settings, clock, &context)).await
 }

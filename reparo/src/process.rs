@@ -6,12 +6,17 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
-use binlog_recovery::{
-    ActionLog, ActionOutcome, CommonFlags, Context, DdlUndoReport, DrillReport, Error, LookSummary,
-    RowCounts, Summary, TableCopyReport, UndoReport, UndoSettings, advice_for_losses,
-    allow_if_harmless, announce_flashback, bytes_text,
-};
+use binlog_inspect::{LookSummary, bytes_text};
+use binlog_restore::{DrillReport, TableCopyReport, allow_if_harmless};
+use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::advice::flashback::{advice_for_losses, announce_flashback};
+use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
+use binlog_task::reading::counts::RowCounts;
+use binlog_task::reading::summary::Summary;
+use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
+use binlog_undo::{UndoReport, UndoSettings};
+use binlog_undo_ddl::DdlUndoReport;
 
 use crate::command::Command;
 use crate::programs::PROGRAM;
@@ -24,8 +29,17 @@ use crate::settings::{LogSettings, RunOptions, Task};
 const FILE_ONLY: &str = "reparo";
 
 /// The crates whose info messages appear on a terminal. Other crates show only warnings and errors.
-const VERBOSE_CRATES: [&str; 5] =
-    ["binlog_reparo", "binlog_recovery", "binlog_snapshot", "binlog_changes", "binlog_range"];
+const VERBOSE_CRATES: [&str; 9] = [
+    "binlog_reparo",
+    "binlog_task",
+    "binlog_undo",
+    "binlog_undo_ddl",
+    "binlog_restore",
+    "binlog_inspect",
+    "binlog_snapshot",
+    "binlog_changes",
+    "binlog_range",
+];
 
 /// Runs one command, and returns the process's exit code. The code is 0 only if the command read
 /// the whole range and found no problem. `args` excludes the program name.
@@ -88,20 +102,19 @@ async fn run_task(
     match task {
         Task::CopyTables(settings) => {
             let mut actions = ActionLog::new((!settings.dry_run).then_some(&settings.destination));
-            let result = binlog_recovery::copy_tables(settings, context, &mut actions).await;
+            let result = binlog_restore::copy_tables(settings, context, &mut actions).await;
             let report = log_end(actions, result, copy_outcome).await?;
             writeln!(std::io::stderr(), "{report}")?;
         }
         Task::Backup(settings) => {
-            let report = binlog_recovery::backup(settings, &SystemClock::handle(), context).await?;
+            let report = binlog_restore::backup(settings, &SystemClock::handle(), context).await?;
             writeln!(std::io::stderr(), "{report}")?;
         }
         Task::Restore(settings) => {
             settings.check_stop()?;
             announce_flashback(&settings.range, settings.range.bounds.through).await;
             let mut actions = ActionLog::new(settings.database());
-            let result =
-                binlog_recovery::restore_with_backup(settings, context, &mut actions).await;
+            let result = binlog_restore::restore_with_backup(settings, context, &mut actions).await;
             let summary = log_end(actions, result, restore_outcome).await?;
             // Use stderr, because stdout may carry the restored data.
             writeln!(std::io::stderr(), "{summary}")?;
@@ -114,7 +127,7 @@ async fn run_task(
         Task::Undo(settings) if context.undo.with_ddl => run_ddl_undo(settings, context).await?,
         Task::Undo(settings) => run_undo(settings, context).await?,
         Task::Look(settings) => {
-            let summary = binlog_recovery::look(settings, context).await?;
+            let summary = binlog_inspect::look(settings, context).await?;
             let hint = match (summary.limit_reached, summary.shown) {
                 (true, _) => "; there may be more (-limit)",
                 (false, 0) => ": no change matches",
@@ -129,17 +142,17 @@ async fn run_task(
         }
         Task::Activity(settings) => {
             let mut output = ReportOutput::open(&log.format, &log.out)?;
-            let activity = binlog_recovery::activity(settings, context).await?;
+            let activity = binlog_inspect::activity(settings, context).await?;
             output.write(&activity, || activity_json(&activity))?;
             writeln!(std::io::stderr(), "done{}", bytes_text(activity.bytes))?;
         }
         Task::Diff(settings) => {
-            let report = binlog_recovery::diff(settings, context).await?;
+            let report = binlog_inspect::diff(settings, context).await?;
             writeln!(std::io::stderr(), "{report}")?;
         }
         Task::Check(settings) => {
             let mut output = ReportOutput::open(&log.format, &log.out)?;
-            let report = binlog_recovery::prove(settings, context).await?;
+            let report = binlog_restore::prove(settings, context).await?;
             output.write(&report, || check_json(&report))?;
             anyhow::ensure!(report.matches(), report.verdict());
         }
@@ -165,13 +178,13 @@ async fn run_task(
         }
         Task::Drill(settings) => {
             let mut actions = ActionLog::new(settings.server.as_ref());
-            let result = binlog_recovery::drill(settings, context, &mut actions).await;
+            let result = binlog_restore::drill(settings, context, &mut actions).await;
             let report = log_end(actions, result, drill_outcome).await?;
             writeln!(std::io::stdout(), "{report}")?;
             anyhow::ensure!(report.comparison.matches(), report.comparison.verdict());
         }
         Task::Plan(settings) => {
-            let plan = binlog_recovery::plan_with_backup(settings, context).await?;
+            let plan = binlog_restore::plan_with_backup(settings, context).await?;
             writeln!(std::io::stdout(), "{plan}")?;
             anyhow::ensure!(
                 plan.refusals.is_empty(),
@@ -184,7 +197,7 @@ async fn run_task(
 
 async fn run_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<()> {
     let mut actions = ActionLog::new(settings.database.as_ref());
-    let result = binlog_recovery::undo(settings, context, &mut actions).await;
+    let result = binlog_undo::undo(settings, context, &mut actions).await;
     let report = log_end(actions, result, undo_outcome).await?;
     writeln!(std::io::stderr(), "{report}")?;
     for line in advice_for_losses(&settings.range, &report.losses).await {
@@ -201,7 +214,7 @@ async fn run_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<
 
 async fn run_ddl_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<()> {
     let mut actions = ActionLog::new(settings.database.as_ref().filter(|_| !settings.dry_run));
-    let result = Box::pin(binlog_recovery::undo_ddl(settings, context, &mut actions)).await;
+    let result = Box::pin(binlog_undo_ddl::undo_ddl(settings, context, &mut actions)).await;
     let report = log_end(actions, result, DdlUndoReport::action_outcome).await?;
     writeln!(std::io::stderr(), "{report}")?;
     anyhow::ensure!(

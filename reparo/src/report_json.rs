@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 
 use binlog_accidents::{Accident, Undone};
-use binlog_recovery::{
-    Activity, Authorship, DdlSummary, LoggedStatement, ProveReport, RowCounts, Summary,
-    TableComparison, TableDigest, TransactionSummary, UpdateGroup,
+use binlog_inspect::{
+    Activity, Authorship, DdlSummary, LoggedStatement, TransactionSummary, UpdateGroup,
 };
+use binlog_restore::{ProveReport, TableComparison, TableDigest};
+use binlog_task::reading::counts::RowCounts;
+use binlog_task::reading::summary::Summary;
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
 

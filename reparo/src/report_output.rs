@@ -4,7 +4,8 @@ use std::fmt::Display;
 use std::io::Write;
 use std::path::Path;
 
-use binlog_recovery::{Error, open_output};
+use binlog_task::Error;
+use binlog_task::output::text::open as open_output;
 use serde_json::Value;
 
 /// Where a report goes, and in which form.

@@ -1,6 +1,6 @@
 //! Who ran a transaction: its entries in TiDB's slow log, or else the queries that may tell.
 
-use binlog_recovery::{Authorship, LoggedStatement};
+use binlog_inspect::{Authorship, LoggedStatement};
 use maud::{Markup, html};
 
 use crate::{parts, text};

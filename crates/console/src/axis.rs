@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_recovery::{end_of_interval, start_of_interval};
+use binlog_inspect::{end_of_interval, start_of_interval};
 use binlog_types::{CommitTs, Range, Ts};
 use maud::{Markup, html};
 

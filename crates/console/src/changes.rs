@@ -168,7 +168,7 @@ mod tests {
     use std::sync::Arc;
 
     use binlog_catalog::{ChangeKind, Chunk, ColumnType, TableBuilder, TableRef};
-    use binlog_recovery::Condition;
+    use binlog_task::selection::condition::Condition;
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;

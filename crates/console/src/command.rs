@@ -3,12 +3,16 @@
 use std::path::Path;
 
 use binlog_catalog::Event;
+use binlog_inspect::{Activity, Authorship};
 use binlog_range::{RangeFeed, RangeSettings, Source};
-use binlog_recovery::{
-    Activity, Authorship, Context, Error, Histogram, OwnUndos, Request, SeenEvent, Subcommand,
-    Summary, UndoPlan, require_keys, shell_command,
-};
+use binlog_task::advice::shell::{Subcommand, shell_command};
+use binlog_task::reading::summary::Summary;
+use binlog_task::request::settings::require_keys;
+use binlog_task::request::{Histogram, Request};
+use binlog_task::selection::own_undo::{OwnUndos, SeenEvent};
+use binlog_task::{Context, Error};
 use binlog_types::{Range, RecordId};
+use binlog_undo::UndoPlan;
 
 use crate::console::Console;
 use crate::scope::Scope;
@@ -55,16 +59,16 @@ impl<'a> Command<'a> {
 
     /// Runs `reparo activity`.
     pub(crate) async fn activity(&self, histogram: Histogram) -> anyhow::Result<Activity> {
-        let settings = binlog_recovery::activity_settings(histogram, self.range()?);
+        let settings = binlog_inspect::activity_settings(histogram, self.range()?);
         let context = self.context();
-        Ok(Box::pin(binlog_recovery::activity(&settings, &context)).await?)
+        Ok(Box::pin(binlog_inspect::activity(&settings, &context)).await?)
     }
 
     /// Runs `reparo look`, and calls `each` for the events until it returns false.
     pub(crate) async fn look(&self, each: impl FnMut(&Event) -> bool) -> anyhow::Result<Summary> {
-        let settings = binlog_recovery::look_settings(&self.request, self.range()?)?;
+        let settings = binlog_inspect::look_settings(&self.request, self.range()?)?;
         let context = self.context();
-        Ok(Box::pin(binlog_recovery::find_changes(&settings, &context, each)).await?)
+        Ok(Box::pin(binlog_inspect::find_changes(&settings, &context, each)).await?)
     }
 
     /// Like [`Command::look`], and tells which events are reparo's undos. A filter on rows hides
@@ -78,15 +82,15 @@ impl<'a> Command<'a> {
         if let Request { condition: None, changed: None, key: None, .. } = self.request {
             range.tables = range.tables.with_undo_marks();
         }
-        let settings = binlog_recovery::look_settings(&self.request, range)?;
+        let settings = binlog_inspect::look_settings(&self.request, range)?;
         let context = self.context();
         let classify = |event: &Event| undos.classify(event).is_none_or(|seen| each(&seen));
-        Ok(Box::pin(binlog_recovery::find_changes(&settings, &context, classify)).await?)
+        Ok(Box::pin(binlog_inspect::find_changes(&settings, &context, classify)).await?)
     }
 
     /// Looks a transaction up in the slow log of `-live`.
     pub(crate) async fn who_ran(&self, record: RecordId) -> Authorship {
-        Box::pin(binlog_recovery::who_ran(record, &self.context())).await
+        Box::pin(binlog_inspect::who_ran(record, &self.context())).await
     }
 
     /// Returns the values of `-table` for all that the pumps have captured since the start of the
@@ -103,14 +107,14 @@ impl<'a> Command<'a> {
 
     /// Plans `reparo undo`.
     pub(crate) async fn plan_undo(&self) -> anyhow::Result<UndoPlan> {
-        let settings = binlog_recovery::undo_settings(
+        let settings = binlog_undo::undo_settings(
             &self.request,
             self.range()?,
             self.console.settings.memory.clone(),
         );
         require_keys(&settings.range, "undo")?;
         let context = self.context();
-        Ok(Box::pin(binlog_recovery::plan_undo(&settings, &context)).await?)
+        Ok(Box::pin(binlog_undo::plan_undo(&settings, &context)).await?)
     }
 
     pub(crate) fn range(&self) -> Result<RangeSettings, Error> {

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use binlog_cli::without_password;
 use binlog_monitor::page::{Link, Page};
-use binlog_recovery::{Masks, source_arguments};
+use binlog_task::advice::common_flags::source_arguments;
+use binlog_task::output::masks::Masks;
 use binlog_types::{ClockHandle, Ts};
 use maud::html;
 use tokio::sync::Semaphore;

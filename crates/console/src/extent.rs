@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use binlog_inspect::Window;
 use binlog_monitor::page::Tone;
 use binlog_range::RangeSettings;
-use binlog_recovery::Window;
 use binlog_types::{CommitTs, Range};
 use maud::{Markup, html};
 
@@ -38,7 +38,7 @@ impl Extent {
         let only_tables = Scope { table: scope.table.clone(), ..Scope::default() };
         let tables = Command::of_range(console, &only_tables).range()?.tables;
         let range = RangeSettings { tables, ..console.settings.window.range.clone() };
-        let window = Box::pin(binlog_recovery::window(&range, &[])).await?;
+        let window = Box::pin(binlog_inspect::window(&range, &[])).await?;
         Self::of(console, &window).await
     }
 

@@ -2,8 +2,8 @@
 //! and the largest delete.
 
 use binlog_accidents::{Accident, AccidentKind, Undone};
+use binlog_inspect::{Activity, TransactionSummary, UpdateGroup};
 use binlog_monitor::page::Tone;
-use binlog_recovery::{Activity, TransactionSummary, UpdateGroup};
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 

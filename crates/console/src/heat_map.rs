@@ -1,6 +1,7 @@
 //! The heat map: a line for each table, a column for each interval.
 
-use binlog_recovery::{Activity, RowCounts};
+use binlog_inspect::Activity;
+use binlog_task::reading::counts::RowCounts;
 use maud::{Markup, html};
 
 use crate::axis::Axis;

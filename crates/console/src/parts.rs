@@ -5,7 +5,8 @@ use std::fmt::Display;
 
 use binlog_cli::error_text;
 use binlog_monitor::page::Tone;
-use binlog_recovery::{RowCounts, Summary};
+use binlog_task::reading::counts::RowCounts;
+use binlog_task::reading::summary::Summary;
 use binlog_types::{GapReason, SourceGap, Ts};
 use maud::{Markup, Render, html};
 

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::internals::SCRATCH_PREFIX;
-use binlog_recovery::{Activity, RowCounts};
+use binlog_inspect::Activity;
+use binlog_task::reading::counts::RowCounts;
 
 /// A peak has at least this many rows.
 pub(crate) const MIN_ROWS: u64 = 20;

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use binlog_cli::tls::Handshake;
 use binlog_cli::{LogTo, catch_signals, error_text, init_terminal_logging};
-use binlog_recovery::Masks;
+use binlog_task::output::masks::Masks;
 use binlog_types::{ClockHandle, SystemClock, Ts};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

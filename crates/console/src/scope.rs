@@ -2,10 +2,12 @@
 
 use anyhow::{anyhow, ensure};
 use binlog_range::BoundsSettings;
-use binlog_recovery::{
-    ChangedColumns, Request, TableRequest, TransactionId, parse_app_zone, parse_condition,
-    parse_seen_tso, parse_transactions,
+use binlog_task::request::tables::TableRequest;
+use binlog_task::request::{
+    Request, parse_app_zone, parse_condition, parse_seen_tso, parse_transactions,
 };
+use binlog_task::selection::changed_columns::ChangedColumns;
+use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{
     CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date,
 };
@@ -273,8 +275,8 @@ fn table_pattern(name: &str) -> String {
 mod tests {
     use std::ffi::OsString;
 
-    use binlog_recovery::{Subcommand, Target, shell_command};
     use binlog_reparo::{Command, Task};
+    use binlog_task::advice::shell::{Subcommand, Target, shell_command};
 
     use super::*;
     use crate::settings::Settings;
@@ -332,7 +334,7 @@ mod tests {
         let Settings { source, memory, .. } = console_settings();
         let request = scope.undo_request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
-        let run = Task::Undo(Box::new(binlog_recovery::undo_settings(&request, range, memory)));
+        let run = Task::Undo(Box::new(binlog_undo::undo_settings(&request, range, memory)));
         let shown = pasted(&Subcommand::Undo(Target::Stdout), &scope);
         assert_eq!(format!("{run:?}"), format!("{shown:?}"));
 
@@ -343,7 +345,7 @@ mod tests {
         };
         let request = row.look_request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
-        let run = Task::Look(binlog_recovery::look_settings(&request, range).unwrap());
+        let run = Task::Look(binlog_inspect::look_settings(&request, range).unwrap());
         let shown = pasted(&Subcommand::Look, &row);
         assert_eq!(format!("{run:?}"), format!("{shown:?}"));
     }

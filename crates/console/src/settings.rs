@@ -4,12 +4,15 @@
 use std::ffi::OsString;
 use std::sync::LazyLock;
 
+use binlog_changes::MemoryLimits;
 use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program, absolute_path};
+use binlog_database::MySqlDestination;
 use binlog_range::{FileDecoding, RangeSettings, Source};
-use binlog_recovery::{
-    CommonFlags, Context, InheritedFlags, MemoryLimits, MySqlDestination, RequestSource,
-};
 use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, inherited_flags};
+use binlog_task::Context;
+use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::advice::inherited_flags::InheritedFlags;
+use binlog_task::request::settings::RequestSource;
 use binlog_types::{ByteSize, Ts, parse_zone};
 use jiff::tz::TimeZone;
 use serde::Deserialize;

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::{absolute_path, error_text, shell_word, tls_files};
+use binlog_database::MySqlDestination;
 use binlog_monitor::page::Tone;
-use binlog_recovery::{
-    AppZone, Conflict, MySqlDestination, Subcommand, Target, TransactionId, UndoPlan, UndoReport,
-    write_undo_script,
-};
+use binlog_task::advice::shell::{Subcommand, Target};
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_task::selection::undo_options::AppZone;
 use binlog_types::RecordId;
+use binlog_undo::{Conflict, UndoPlan, UndoReport, write_undo_script};
 use maud::{Markup, html};
 
 use crate::command::Command;

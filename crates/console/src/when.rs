@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use axum::extract::{Query, State};
 use axum::response::Response;
-use binlog_recovery::{Activity, Histogram, Subcommand};
+use binlog_inspect::Activity;
+use binlog_task::advice::shell::Subcommand;
+use binlog_task::request::Histogram;
 use binlog_types::{CommitTs, Range, Ts};
 use maud::{Markup, html};
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::Response;
+use binlog_inspect::{BackupWindow, Window};
 use binlog_monitor::page::Tone;
-use binlog_recovery::{BackupWindow, Subcommand, Window};
+use binlog_task::advice::shell::Subcommand;
 use binlog_types::{CommitTs, Range, SourceGap};
 use maud::{Markup, html};
 
@@ -24,7 +25,7 @@ pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
 
 async fn answer(console: &Console) -> anyhow::Result<Markup> {
     let settings = &console.settings.window;
-    let mut window = Box::pin(binlog_recovery::window(&settings.range, &settings.backups)).await?;
+    let mut window = Box::pin(binlog_inspect::window(&settings.range, &settings.backups)).await?;
     window.source = console.settings.common_flags.restore_flags();
     let subcommand = Subcommand::Window(settings.backups.clone());
     let command = Command::of_range(console, &Scope::default()).for_shell(&subcommand);

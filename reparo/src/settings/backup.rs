@@ -1,7 +1,8 @@
 //! The settings of `reparo backup`.
 
 use binlog_bucket::Location;
-use binlog_recovery::{BackupSettings, Error};
+use binlog_restore::BackupSettings;
+use binlog_task::Error;
 
 use super::invocation::{Invocation, positive};
 use super::output::Env;

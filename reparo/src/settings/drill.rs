@@ -1,7 +1,8 @@
 //! The settings of `reparo drill`.
 
 use binlog_database::Destination;
-use binlog_recovery::{DrillSettings, Error};
+use binlog_restore::DrillSettings;
+use binlog_task::Error;
 use binlog_types::{Ts, parse_retention};
 
 use super::invocation::{Invocation, positive};

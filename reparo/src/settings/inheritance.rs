@@ -8,7 +8,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use binlog_cli::{Flag, Group, Program, absolute_path, shell_word};
-use binlog_recovery::{InheritedFlag, InheritedFlags, UNKNOWN_FILE};
+use binlog_task::advice::common_flags::UNKNOWN_FILE;
+use binlog_task::advice::inherited_flags::{InheritedFlag, InheritedFlags};
 use toml::{Table, Value};
 
 use super::output::Env;

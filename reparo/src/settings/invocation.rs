@@ -3,11 +3,13 @@
 
 use std::path::PathBuf;
 
+use binlog_changes::MemoryLimits;
 use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Source};
-use binlog_recovery::{
-    BackupToLoad, ChangedColumns, Error, MemoryLimits, Request, RequestSource, parse_condition,
-    parse_transactions, require_keys,
-};
+use binlog_task::Error;
+use binlog_task::backup_to_load::BackupToLoad;
+use binlog_task::request::settings::{RequestSource, require_keys};
+use binlog_task::request::{Request, parse_condition, parse_transactions};
+use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_types::{ByteSize, Ts, with_date};
 use jiff::tz::TimeZone;
 

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
-use binlog_recovery::{Error, Masks};
+use binlog_task::Error;
+use binlog_task::output::masks::Masks;
 use binlog_types::set_output_zone;
 use serde::Deserialize;
 

@@ -4,8 +4,8 @@
 //! where to read (`origin`), which range and tables (`selection`), and where to write (`output`).
 //! `task` then calls the module of the command, such as `undo`, which adds the command's own flags.
 //!
-//! The flags that select changes become a [`binlog_recovery::Request`]. The console uses the same
-//! type. `run_options` has what a task lacks, and `inheritance` the flags of printed commands.
+//! The flags that select changes become a [`binlog_task::request::Request`]. The console uses the
+//! same type. `run_options` has what a task lacks, and `inheritance` the flags of printed commands.
 
 mod backup;
 mod drill;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use binlog_bucket::Location;
 use binlog_range::{ClusterAccess, FileDecoding, NamedSources, RunningPumps, Source};
-use binlog_recovery::Error;
+use binlog_task::Error;
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
 use crate::flags::{Flags, REGISTRY};

@@ -1,9 +1,10 @@
 //! The settings of the commands that only show something.
 
-use binlog_recovery::{
-    ActionsSettings, ActivitySettings, DiffSettings, Error, Histogram, LookSettings, ProveSettings,
-    parse_interval,
-};
+use binlog_inspect::{ActivitySettings, DiffSettings, LookSettings, parse_interval};
+use binlog_restore::ProveSettings;
+use binlog_task::Error;
+use binlog_task::bookkeeping::action_log::ActionsSettings;
+use binlog_task::request::Histogram;
 
 use super::invocation::{Invocation, positive};
 use super::output::{Env, Kind};
@@ -23,7 +24,7 @@ pub(super) fn look(invocation: &Invocation, env: Env) -> Result<LookSettings, Er
         format,
         output_path: output.path.clone(),
         limit,
-        ..binlog_recovery::look_settings(&request, range)?
+        ..binlog_inspect::look_settings(&request, range)?
     })
 }
 
@@ -35,7 +36,7 @@ pub(super) fn activity(invocation: &Invocation) -> Result<ActivitySettings, Erro
     Ok(ActivitySettings {
         csv_path: flags.csv.clone(),
         svg_path: flags.svg.clone(),
-        ..binlog_recovery::activity_settings(histogram, range)
+        ..binlog_inspect::activity_settings(histogram, range)
     })
 }
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use binlog_recovery::{DestinationSettings, Error, RestoreSettings};
+use binlog_restore::{DestinationSettings, RestoreSettings};
+use binlog_task::Error;
 
 use super::invocation::Invocation;
 use super::output::Env;

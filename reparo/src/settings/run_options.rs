@@ -2,7 +2,11 @@
 
 use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
-use binlog_recovery::{BackupToLoad, ChangedColumns, Context, Error, InheritedFlags, UndoOptions};
+use binlog_task::advice::inherited_flags::InheritedFlags;
+use binlog_task::backup_to_load::BackupToLoad;
+use binlog_task::selection::changed_columns::ChangedColumns;
+use binlog_task::selection::undo_options::UndoOptions;
+use binlog_task::{Context, Error};
 
 use super::invocation::parse_size;
 use super::output::Env;

@@ -1,6 +1,6 @@
 //! Which tables the flags select.
 
-use binlog_recovery::TableRequest;
+use binlog_task::request::tables::TableRequest;
 
 use crate::flags::{Flags, TableName};
 

@@ -2,7 +2,8 @@
 
 use binlog_database::Destination;
 use binlog_range::RequiredNames;
-use binlog_recovery::{DestinationSettings, Error, TableCopySettings};
+use binlog_restore::{DestinationSettings, TableCopySettings};
+use binlog_task::Error;
 
 use super::invocation::Invocation;
 use super::output::{Env, Kind};

@@ -2,9 +2,10 @@
 
 use std::num::NonZeroU32;
 
-use binlog_recovery::{
-    Error, UndoOptions, UndoRequest, UndoSettings, parse_app_zone, parse_seen_tso,
-};
+use binlog_task::Error;
+use binlog_task::request::{UndoRequest, parse_app_zone, parse_seen_tso};
+use binlog_task::selection::undo_options::UndoOptions;
+use binlog_undo::UndoSettings;
 
 use super::invocation::Invocation;
 use super::output::{Env, Kind};
@@ -62,7 +63,7 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
         script_path: output.path.clone(),
         dry_run: flags.dry_run,
         restart: flags.restart,
-        ..binlog_recovery::undo_settings(&request, range, invocation.memory()?)
+        ..binlog_undo::undo_settings(&request, range, invocation.memory()?)
     };
     let selects_all = settings.transactions.is_empty() && settings.condition.is_none();
     if settings.database.is_some() && !invocation.bounds.has_start() && selects_all {

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
+use binlog_inspect::Window;
 use binlog_range::RangeSettings;
-use binlog_recovery::{Error, Window};
+use binlog_task::Error;
 use binlog_types::Ts;
 use toml::Value;
 
@@ -56,5 +57,5 @@ impl Flags {
 /// # Errors
 /// [`Error`] if the source cannot be read, or if a path neither is a backup nor contains one.
 pub async fn window(settings: &WindowSettings) -> Result<Window, Error> {
-    binlog_recovery::window(&settings.range, &settings.backups).await
+    binlog_inspect::window(&settings.range, &settings.backups).await
 }

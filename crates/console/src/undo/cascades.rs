@@ -1,7 +1,8 @@
 //! The rows that foreign keys changed together with the selected ones, if the undo leaves them out.
 
 use binlog_monitor::page::Tone;
-use binlog_recovery::{UndoReport, table_argument};
+use binlog_task::advice::common_flags::table_argument;
+use binlog_undo::UndoReport;
 use maud::{Markup, html};
 
 use crate::parts::notice;

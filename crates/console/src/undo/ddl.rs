@@ -3,12 +3,15 @@
 use std::path::Path;
 
 use binlog_formats::backup::BackupKind;
+use binlog_inspect::BackupWindow;
 use binlog_monitor::page::Tone;
 use binlog_range::Source;
-use binlog_recovery::{
-    BackupWindow, Loss, Subcommand, Target, UndoReport, advice_for_losses, table_argument,
-};
+use binlog_task::advice::common_flags::table_argument;
+use binlog_task::advice::flashback::advice_for_losses;
+use binlog_task::advice::loss::Loss;
+use binlog_task::advice::shell::{Subcommand, Target};
 use binlog_types::CommitTs;
+use binlog_undo::UndoReport;
 use maud::{Markup, html};
 
 use crate::command::Command;
@@ -30,7 +33,7 @@ pub(super) async fn offers(
     let mut sections = Vec::new();
     let mut backups = Vec::new();
     if !report.losses.is_empty() && !settings.backups.is_empty() {
-        match Box::pin(binlog_recovery::window(&settings.range, &settings.backups)).await {
+        match Box::pin(binlog_inspect::window(&settings.range, &settings.backups)).await {
             Ok(window) => backups = window.backups,
             // TiKV may still have the rows, so the commands are needed all the same.
             Err(error) => {

@@ -1,0 +1,25 @@
+//! Shows what the binlogs have. Nothing here changes a database.
+//!
+//! This crate is internal: its items may change in any release. The items that `binlog_reparo`
+//! re-exports are stable.
+//!
+//! - [`look()`]: the changes of rows.
+//! - [`activity()`]: what changed when, and what looks like an accident.
+//! - [`diff()`]: how rows differ between two moments.
+//! - [`window()`]: what can be restored.
+
+mod activity;
+mod diff;
+mod look;
+mod requests;
+mod window;
+
+pub use activity::interval::{end_of_interval, parse_interval, start_of_interval};
+pub use activity::{
+    Activity, ActivitySettings, Authorship, DdlSummary, LoggedStatement, TransactionSummary,
+    UpdateGroup, activity, deletes_rows, who_ran,
+};
+pub use diff::{DiffReport, DiffSettings, diff};
+pub use look::{FollowedKey, LookSettings, LookSummary, bytes_text, find_changes, look};
+pub use requests::{activity_settings, look_settings};
+pub use window::{BackupWindow, Window, window};

@@ -1,0 +1,184 @@
+//! The report of `reparo window`, as text and as JSON.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use binlog_formats::backup::Backup;
+use binlog_range::Holding;
+use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::advice::suggestions;
+use binlog_types::{CommitTs, Range, local_time, utc};
+use serde_json::{Value, json};
+
+/// A range reaches the present if it ends within this time of the newest binlog. Some lag is
+/// normal, because an idle pump advances only every few seconds.
+const MAX_LAG: Duration = Duration::from_secs(60);
+
+/// The note for pumps that together capture only some tables.
+pub(super) const LACKS_TABLES: &str = "note: these pumps do not have all tables";
+
+/// What can be restored.
+#[derive(Clone, Debug)]
+pub struct Window {
+    /// The flags that name the source.
+    pub source: String,
+    /// The range and the gaps of each pump.
+    pub holdings: Vec<Holding>,
+    /// The ranges in which no binlog is missing.
+    pub complete_ranges: Vec<Range>,
+    /// The newest binlog of any pump.
+    pub newest: CommitTs,
+    /// Notes on whether the sources are complete.
+    pub notes: Vec<String>,
+    /// The backups, the oldest first.
+    pub backups: Vec<BackupWindow>,
+    /// Whether the user named backups.
+    pub names_backups: bool,
+}
+
+/// A backup, and the moments that can be restored on top of it.
+#[derive(Clone, Debug)]
+pub struct BackupWindow {
+    /// The path of the backup.
+    pub path: PathBuf,
+    /// The backup's metadata, or `None` if it cannot be read.
+    pub backup: Option<Backup>,
+    /// Any moment in this range can be restored. None: the binlogs cannot roll this backup forward.
+    pub range: Option<Range>,
+    /// Why `range` is missing, or ends early.
+    pub problem: Option<String>,
+}
+
+impl Window {
+    /// Whether a restore up to the present is possible from one of the named backups. If none was
+    /// named, assumes that a suitable backup exists.
+    pub fn reaches_present(&self) -> bool {
+        let is_recent = |range: &Range| {
+            let lag_millis =
+                self.newest.ts().physical().saturating_sub(range.through.ts().physical());
+            Duration::from_millis(lag_millis) <= MAX_LAG
+        };
+        if self.names_backups {
+            self.backups.iter().filter_map(|backup| backup.range.as_ref()).any(is_recent)
+        } else {
+            self.complete_ranges.last().is_some_and(is_recent)
+        }
+    }
+
+    /// The result in a sentence.
+    pub fn verdict(&self) -> &'static str {
+        match (self.reaches_present(), self.names_backups) {
+            (true, _) if self.notes.iter().any(|note| note == LACKS_TABLES) => {
+                "a restore up to the present is possible, but only of the captured tables"
+            }
+            (true, _) => "a restore up to the present is possible",
+            (false, true) => "NO BACKUP can be restored up to the present",
+            (false, false) => "BINLOGS ARE MISSING: a restore up to the present is not possible",
+        }
+    }
+
+    /// Returns the command that restores the newest backup that can be rolled forward, if any.
+    pub fn restore_command(&self) -> Option<String> {
+        let newest = self.backups.iter().rfind(|backup| backup.range.is_some())?;
+        let common = CommonFlags { source: self.source.clone(), ..CommonFlags::default() };
+        Some(suggestions::restore_backup(&common, &newest.path))
+    }
+
+    /// Returns the report as one JSON object.
+    pub fn to_json(&self) -> String {
+        let range = |range: &Range| {
+            json!({
+                "after": range.after.to_string(),
+                "after_time": utc(range.after.ts()),
+                "through": range.through.to_string(),
+                "through_time": utc(range.through.ts()),
+            })
+        };
+        let with = |mut object: Value, name: &str, value: Value| {
+            object[name] = value;
+            object
+        };
+        let holdings = self.holdings.iter().map(|holding| {
+            let gaps = holding.gaps.iter();
+            let gaps =
+                gaps.map(|gap| with(range(&gap.range), "reason", gap.reason.to_string().into()));
+            let object = with(range(&holding.range), "name", holding.name.clone().into());
+            with(object, "gaps", gaps.collect())
+        });
+        let backups = self.backups.iter().map(|backup| {
+            let tso = backup.backup.as_ref().map(|backup| backup.tso);
+            json!({
+                "path": backup.path.display().to_string(),
+                "commit_ts": tso.map(|tso| tso.to_string()),
+                "time": tso.map(|tso| utc(tso.ts())),
+                "restorable": backup.range.as_ref().map(range),
+                "problem": backup.problem,
+            })
+        });
+        let report = json!({
+            "binlogs": holdings.collect::<Value>(),
+            "complete": self.complete_ranges.iter().map(range).collect::<Value>(),
+            "backups": backups.collect::<Value>(),
+            "notes": self.notes,
+            "reaches_present": self.reaches_present(),
+        });
+        report.to_string()
+    }
+}
+
+fn range_text(range: &Range) -> String {
+    let start = if range.after == CommitTs::ZERO {
+        "the beginning".to_owned()
+    } else {
+        local_time(range.after.ts())
+    };
+    format!("{start} to {}", local_time(range.through.ts()))
+}
+
+impl fmt::Display for Window {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "binlogs:")?;
+        for holding in &self.holdings {
+            writeln!(f, "  {}: {}", holding.name, range_text(&holding.range))?;
+            for gap in &holding.gaps {
+                writeln!(f, "    GAP: {}: {}", range_text(&gap.range), gap.reason)?;
+            }
+        }
+        for note in &self.notes {
+            writeln!(f, "  {note}")?;
+        }
+        writeln!(f, "complete, in all pumps together:")?;
+        for range in &self.complete_ranges {
+            writeln!(f, "  {}", range_text(range))?;
+        }
+        if self.complete_ranges.is_empty() {
+            writeln!(f, "  nothing")?;
+        }
+        if self.backups.is_empty() {
+            let hint = "a restore needs a full backup from one of these ranges. -full-backup DIR \
+                        checks yours";
+            writeln!(f, "{hint}")?;
+        } else {
+            writeln!(f, "backups:")?;
+        }
+        for BackupWindow { path, backup, range, problem } in &self.backups {
+            write!(f, "  {}", path.display())?;
+            if let Some(backup) = backup {
+                write!(f, ", from {}", local_time(backup.tso.ts()))?;
+            }
+            match range {
+                Some(range) => write!(f, ": any moment up to {}", local_time(range.through.ts()))?,
+                None => write!(f, ": CANNOT BE CONTINUED")?,
+            }
+            match problem {
+                Some(problem) => writeln!(f, ", because {problem}")?,
+                None => writeln!(f)?,
+            }
+        }
+        if let Some(command) = self.restore_command() {
+            writeln!(f, "to restore:\n  {command}")?;
+        }
+        f.write_str(self.verdict())
+    }
+}

@@ -1,0 +1,31 @@
+//! The settings of `reparo drill`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use binlog_changes::MemoryLimits;
+use binlog_database::Destination;
+use binlog_range::RangeSettings;
+use binlog_task::backup_to_load::BackupToLoad;
+use binlog_types::Ts;
+
+/// What to restore in a drill, and where.
+#[derive(Clone, Debug)]
+pub struct DrillSettings {
+    /// The binlogs.
+    pub range: RangeSettings,
+    /// How far back the range reaches. `None` if the user gave a start.
+    pub length: Option<Duration>,
+    /// The full backup to load first.
+    pub backup: Option<BackupToLoad>,
+    /// The server for the scratch databases. None: a temporary SQLite file.
+    pub server: Option<Destination>,
+    /// Memory for rows, and the directory of the temporary file.
+    pub memory: MemoryLimits,
+    /// Connections that write in parallel.
+    pub workers: usize,
+    /// The file for Prometheus. Empty: none.
+    pub metrics_path: PathBuf,
+    /// The present time.
+    pub now: Ts,
+}

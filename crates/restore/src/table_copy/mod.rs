@@ -1,0 +1,175 @@
+//! `reparo restore -live`: copies tables of a running database as they were at a moment, without a
+//! backup.
+//!
+//! - If TiDB still has the row versions of that moment, reparo reads them directly.
+//! - Otherwise, reparo copies the current rows, and uses the binlogs to undo the later changes in
+//!   the copy. Before copying, it checks that each changed row in the live table matches its last
+//!   image in the binlogs.
+//!
+//! The live tables are never modified ([`SnapshotReader`]). A copy is renamed to its final name
+//! only when it is complete.
+//!
+//! This file runs the copy that `settings` describes, and fills the `report`. `changes` reads and
+//! checks the later changes, which `chunks` groups for the queries.
+
+mod changes;
+mod chunks;
+mod report;
+mod settings;
+
+use binlog_snapshot::{
+    CopyTarget, CopyWriter, KeptVersions, RevertedRow, SnapshotReader, SourceTable, TableSize,
+    copy_names, read_before_drops,
+};
+use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::output::masks::Masks;
+use binlog_task::{Context, Error};
+use binlog_types::{ByteSize, CommitTs, Range, local_time};
+use changes::LaterChanges;
+use tokio::time::Instant;
+
+use crate::restore::table::RestoreTable;
+
+pub use report::{CopiedTable, TableCopyReport};
+pub use settings::TableCopySettings;
+
+/// Used to estimate the time. The real speed depends on the servers.
+const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
+
+/// Copies the selected tables. If a stop interrupts the copy, the next run deletes the incomplete
+/// tables. Adds an entry to `log` before it changes the destination.
+///
+/// # Errors
+/// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state
+/// at the moment is not known. [`Error::CopyExists`] if a table of that name exists. Any [`Error`]
+/// if a database or the binlogs cannot be read.
+pub async fn copy_tables(
+    settings: &TableCopySettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<TableCopyReport, Error> {
+    tokio::select! {
+        () = context.stopped() => Err(Error::CopyInterrupted),
+        report = Box::pin(copy(settings, &context.masks, log)) => report,
+    }
+}
+
+async fn copy(
+    settings: &TableCopySettings,
+    masks: &Masks,
+    log: &mut ActionLog,
+) -> Result<TableCopyReport, Error> {
+    let started = Instant::now();
+    let mut reader = SnapshotReader::connect(&settings.live).await?;
+    let cluster = &settings.range.cluster;
+    let _kept_versions = KeptVersions::of(&mut reader, &cluster.pd_urls, &cluster.tls).await;
+    let mut later_changes = None;
+    let moment = settings.range.bounds.through;
+    let snapshot = match moment {
+        Some(moment) => read_before_drops(&mut reader, moment, &settings.range.tables).await?,
+        None => None,
+    };
+    if let Some(asked) = moment
+        && let Some(earlier) = snapshot.filter(|chosen| *chosen < asked)
+    {
+        tracing::warn!(
+            "at {}, a DDL had begun to drop data. The copy has the tables as they were just \
+             before that, at {}",
+            local_time(asked.ts()),
+            local_time(earlier.ts())
+        );
+    }
+    let moment = snapshot.or(moment);
+    let reads_moment = snapshot.is_some();
+    if !reads_moment {
+        reader.read_now().await?;
+    }
+    let mut tables = SourceTable::read_all(&mut reader, &settings.range.tables).await?;
+    let new_name = |name: &str| settings.range.renames.new_name(name).cloned();
+    let target = CopyTarget {
+        destination: &settings.destination,
+        new_name: &new_name,
+        workers: settings.workers,
+        batch_rows: settings.batch_rows,
+    };
+    let has_tables = !tables.is_empty();
+    // Detect name conflicts now, because reading the binlogs may take a long time.
+    copy_names(&target, &tables).await?;
+    if let Some(moment) = moment
+        && !reads_moment
+    {
+        let changes = LaterChanges::read(settings, &mut reader, moment, masks).await?;
+        tables.retain(|table| table.existed_before(&changes.created_tables));
+        later_changes = Some(changes.check(&mut reader, masks).await?);
+    }
+    if tables.is_empty() {
+        let mut tables = settings.tables_text.clone();
+        if let Some(moment) = moment
+            && has_tables
+        {
+            tables += &format!(" (created after {})", local_time(moment.ts()));
+        }
+        return Err(Error::NoSuchTable { tables });
+    }
+    let mut report = TableCopyReport { moment, reads_moment, ..TableCopyReport::default() };
+    for (table, copy) in tables.iter().zip(copy_names(&target, &tables).await?) {
+        let TableSize { rows, bytes } = table.size;
+        tracing::info!(
+            "{copy} becomes a copy of {}: about {rows} rows and {}, which take about {} s",
+            table.name(),
+            ByteSize(bytes),
+            rows / ASSUMED_ROWS_PER_SECOND + 1
+        );
+        report.tables.push(CopiedTable { source: table.name(), copy, rows: 0 });
+    }
+    if let Some(changes) = &later_changes {
+        report.changes_to_take_back = changes.count();
+        report.gaps.clone_from(&changes.gaps);
+    }
+    if settings.dry_run {
+        report.is_dry_run = true;
+        return Ok(report);
+    }
+    log.begin(Range { after: CommitTs::ZERO, through: moment.unwrap_or_default() }).await;
+    let mut lock = RestoreTable::open(&settings.destination).await?;
+    let rows = lock.keep_lock_during(write_copies(&target, &tables, reader, later_changes)).await?;
+    lock.close().await;
+    for (copied, rows) in report.tables.iter_mut().zip(rows) {
+        copied.rows = rows;
+    }
+    report.elapsed = started.elapsed();
+    Ok(report)
+}
+
+/// Copies the rows, and takes `later_changes` back in the copies. Returns the number of rows of
+/// each copy.
+async fn write_copies(
+    target: &CopyTarget<'_>,
+    tables: &[SourceTable],
+    mut reader: SnapshotReader,
+    later_changes: Option<LaterChanges>,
+) -> Result<Vec<u64>, Error> {
+    let mut writer = CopyWriter::start(target, tables).await?;
+    for table in tables {
+        writer.copy_rows(table, &mut reader).await?;
+    }
+    reader.close().await;
+    if let Some(changes) = later_changes {
+        writer.finish_rows().await?;
+        if changes.count() > 0 {
+            tracing::info!("taking {} later row changes back in the copy", changes.count());
+        }
+        let mut chunks = changes.into_chunks();
+        while let Some(chunk) = chunks.next().await {
+            let rows = chunk.into_iter().map(|change| RevertedRow {
+                table: change.table,
+                present: change.expected,
+                earlier: change.wanted,
+                copies: change.copies,
+            });
+            writer.take_back(rows.collect()).await?;
+        }
+        chunks.finish().await?;
+    }
+    Ok(writer.finish().await?)
+}

@@ -1,0 +1,358 @@
+//! The errors of all commands.
+//!
+//! This file defines [`Error`], `messages` has its texts, and `conversions` maps the errors of
+//! lower crates to it. `undo` and `in_place` define two nested error types.
+
+mod conversions;
+pub mod in_place;
+mod messages;
+pub mod undo;
+pub mod undo_ddl;
+
+use std::path::PathBuf;
+
+use binlog_types::CommitTs;
+
+use crate::error::in_place::InPlaceError;
+use crate::error::undo::UndoError;
+use crate::error::undo_ddl::DdlUndoError;
+use crate::selection::condition::ConditionError;
+
+impl Error {
+    /// Returns a closure that wraps an error of the destination. Everything at or below `position`
+    /// is restored.
+    #[doc(hidden)]
+    pub fn sink<E: Into<binlog_sink::Error>>(position: CommitTs) -> impl Fn(E) -> Self {
+        move |source| Error::Sink { position, source: source.into() }
+    }
+
+    /// Wraps an error of the tables in which reparo keeps its progress.
+    #[doc(hidden)]
+    pub fn own_table(source: impl Into<binlog_sink::Error>) -> Self {
+        Error::RestoreTable { source: source.into() }
+    }
+}
+
+/// Why a command failed. Anything restored before the error stays in the destination.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The range cannot be read.
+    #[error(transparent)]
+    Range(#[from] binlog_range::Error),
+    /// The settings contradict each other or cannot be read.
+    Config(String),
+    /// A restore into a database was requested without a stop position.
+    NoStop,
+    /// The destination is the cluster that the binlogs come from.
+    SourceCluster {
+        /// The databases that would be overwritten.
+        databases: String,
+    },
+    /// The same restore is complete, and a second run may double rows.
+    AlreadyRestored {
+        /// Why rows cannot be compared.
+        why: String,
+    },
+    /// Reparo refuses to restore these tables in the source cluster.
+    #[error(transparent)]
+    InPlace(#[from] InPlaceError),
+    /// The destination already has a table with a name that `-rename` would create.
+    NewNameTaken {
+        /// As `db.table`.
+        table: String,
+    },
+    /// The destination contains rows that somebody else changed, or that an earlier restore wrote.
+    LiveDestination {
+        /// Some of the rows that differ.
+        rows: String,
+    },
+    /// A restore-only flag was given to another command.
+    RestoreOnlyFlag(&'static str),
+    /// The thread that reads temporary files has panicked.
+    ReaderPanicked {
+        /// Everything at or below this commit_ts is restored.
+        position: CommitTs,
+    },
+    /// The destination database returned an error.
+    Sink {
+        /// Everything at or below this commit_ts is restored.
+        position: CommitTs,
+        /// The cause.
+        #[source]
+        source: binlog_sink::Error,
+    },
+    /// The output cannot be written.
+    Output {
+        /// The path of the file, or `stdout`.
+        path: String,
+        /// The cause.
+        #[source]
+        source: std::io::Error,
+    },
+    /// Parquet files cannot be written. The cause is boxed, because not every build has its type.
+    #[error(transparent)]
+    Parquet(Box<dyn std::error::Error + Send + Sync>),
+    /// A condition cannot be used.
+    #[error(transparent)]
+    Condition(#[from] ConditionError),
+    /// A temporary file cannot be written or read.
+    TemporaryFile {
+        /// The directory of the files.
+        directory: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// Never returned, because temporary files have no size limit. Kept for compatibility.
+    TooManyRows {
+        /// How many bytes rows may take in memory.
+        max_bytes: usize,
+        /// The number of temporary files.
+        files: usize,
+    },
+    /// A row was written before a DDL changed its table, and cannot be converted to the present
+    /// columns.
+    RowConversion {
+        /// As `db.table`.
+        table: String,
+        /// The cause.
+        #[source]
+        source: binlog_catalog::Error,
+    },
+    /// The table that holds the restore state in the destination cannot be read or written.
+    RestoreTable {
+        /// The cause.
+        #[source]
+        source: binlog_sink::Error,
+    },
+    /// The saved restore state cannot be parsed.
+    RestoreTableUnreadable {
+        /// The content of the row.
+        row: String,
+    },
+    /// Another restore is running into this destination.
+    RestoreInProgress,
+    /// Another restore was interrupted.
+    OtherRestore {
+        /// Describes the interrupted restore.
+        interrupted: String,
+        /// Describes this restore.
+        requested: String,
+    },
+    /// `-continue` was given, but the destination is text.
+    ContinueNeedsDatabase,
+    /// `-continue` cannot resume an interrupted restore, because an earlier version of reparo did
+    /// not save its start.
+    UnknownStart {
+        /// Describes the interrupted restore.
+        interrupted: String,
+    },
+    /// The range changes a table that does not exist in the destination.
+    MissingTable {
+        /// As `db.table`.
+        table: String,
+        /// The first transaction with such a row.
+        commit_ts: CommitTs,
+    },
+    /// Rows have columns that the destination's table does not have.
+    MissingColumns {
+        /// As `db.table`.
+        table: String,
+        /// The names of the missing columns.
+        columns: Vec<String>,
+        /// The first transaction with such a row.
+        commit_ts: CommitTs,
+    },
+    /// The destination cannot execute a DDL.
+    DdlFailed {
+        /// The commit_ts of the DDL.
+        commit_ts: CommitTs,
+        /// The text of the DDL.
+        statement: String,
+        /// The message of the server.
+        why: String,
+    },
+    /// An undo did not start, or did not finish.
+    #[error(transparent)]
+    Undo(#[from] UndoError),
+    /// The undo of a DDL did not start, or did not finish.
+    #[error(transparent)]
+    UndoDdl(#[from] DdlUndoError),
+    /// The action log of a database cannot be read.
+    ActionLog {
+        /// The cause.
+        #[source]
+        source: binlog_sink::Error,
+    },
+    /// The live database cannot be read.
+    LiveDatabase {
+        /// The cause.
+        #[source]
+        source: binlog_sink::Error,
+    },
+    /// A full backup cannot be read.
+    #[error(transparent)]
+    Backup(#[from] binlog_formats::backup::Error),
+    /// The backup contains TIMESTAMP values, but does not record their time zone.
+    UnknownTimeZone {
+        /// The directory of the backup.
+        backup: PathBuf,
+        /// As `db.table`.
+        table: String,
+    },
+    /// The destination holds only part of the full backup, and reparo will not load over existing
+    /// tables.
+    NotLoaded {
+        /// The cause.
+        why: String,
+    },
+    /// The backup cannot be loaded into this destination.
+    CannotLoad {
+        /// Why, and what to do.
+        why: String,
+    },
+    /// An interrupted load blocks this one.
+    OtherLoad {
+        /// Describes the interrupted load.
+        interrupted: String,
+        /// Describes this load.
+        requested: String,
+    },
+    /// The destination does not have the backup yet, and only BR can load it.
+    NeedsBr {
+        /// The `br restore` command.
+        command: String,
+    },
+    /// The destination cannot create a table of the backup.
+    NotCreated {
+        /// A database, or `db.table`.
+        object: String,
+        /// The message of the server.
+        why: String,
+        /// The statement.
+        statement: String,
+    },
+    /// The destination refuses rows of the backup.
+    LoadFailed {
+        /// A database, or `db.table`.
+        object: String,
+        /// The cause.
+        #[source]
+        source: binlog_sink::Error,
+    },
+    /// The live database has none of the selected tables.
+    NoSuchTable {
+        /// Describes the selection.
+        tables: String,
+    },
+    /// TiDB has garbage-collected the row versions of the requested moment, and no binlog source
+    /// was given.
+    OldRowsDeleted {
+        /// The requested moment. The copy should include all commits at or below it.
+        moment: CommitTs,
+        /// `moment` as a local time.
+        time: String,
+    },
+    /// A DDL replaced the table after the requested moment, and no binlog contains the earlier
+    /// rows.
+    TableReplaced {
+        /// As `db.table`.
+        table: String,
+        /// What happened to it, for example `was truncated`.
+        cause: &'static str,
+        /// When this happened.
+        commit_ts: CommitTs,
+        /// `commit_ts` as a local time.
+        time: String,
+        /// How the user can recover the rows.
+        advice: String,
+    },
+    /// Some changes made after the requested moment cannot be undone in the copy.
+    NotTakenBack {
+        /// The reasons, each with the number of affected rows.
+        reasons: String,
+    },
+    /// Some rows of the live table differ from their last image in the binlogs.
+    LiveTableDiffers {
+        /// Some of the rows that differ.
+        rows: String,
+    },
+    /// A table with the copy's name already exists.
+    CopyExists {
+        /// As `db.table`.
+        table: String,
+    },
+    /// The destination does not accept the definition of a table.
+    CopyNotCreated {
+        /// The statement.
+        statement: String,
+        /// The message of the server.
+        why: String,
+    },
+    /// The copy cannot be written.
+    CopyFailed {
+        /// The cause.
+        #[source]
+        source: binlog_sink::Error,
+    },
+    /// A signal ended the command while it loaded a backup.
+    LoadInterrupted,
+    /// After the load, a table's row count differs from the backup's.
+    WrongRowCount {
+        /// The table, and both numbers.
+        why: String,
+    },
+    /// A copy has fewer or more rows than it should.
+    CopyIncomplete {
+        /// As `db.table`.
+        table: String,
+        /// The number of rows that it should have.
+        expected: u64,
+        /// The number of rows that it has.
+        found: u64,
+    },
+    /// The backup failed, and left an incomplete directory.
+    BackupFailed {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: Box<Error>,
+    },
+    /// A signal ended the copy.
+    CopyInterrupted,
+    /// The backup's output path already exists.
+    BackupExists {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// Another backup is writing to the directory.
+    BackupRunning {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// TiDB has garbage-collected row versions that the backup needs.
+    BackupTooOld {
+        /// The moment of the backup.
+        time: String,
+    },
+    /// A signal ended the backup.
+    BackupInterrupted,
+    /// A chart cannot be drawn.
+    Chart {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        why: String,
+    },
+    /// Internal: a sending thread stops because its receiver failed. Users see the receiver's error
+    /// instead.
+    ReceiverClosed,
+    /// A signal ended the command.
+    Interrupted {
+        /// Everything at or below this commit_ts is restored.
+        position: CommitTs,
+        /// The end of the range.
+        through: CommitTs,
+    },
+}

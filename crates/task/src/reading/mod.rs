@@ -1,0 +1,11 @@
+//! Reads a range of binlogs for a command.
+//!
+//! `read_events` passes each event to the command, keeps the `counts`, and moves the
+//! `progress_bar`. `summary` describes the range at the end. `producer` moves blocking work to a
+//! separate thread.
+
+pub mod counts;
+pub mod producer;
+pub mod progress_bar;
+pub mod read_events;
+pub mod summary;

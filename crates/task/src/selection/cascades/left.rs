@@ -1,0 +1,107 @@
+//! Describes the rows of cascades that an undo leaves out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_types::RecordId;
+
+use super::links::Certainty;
+use crate::advice::flashback::full_name;
+use crate::selection::transaction_id::TransactionId;
+
+/// More transactions than this do not fit into a printed command.
+const MAX_TRANSACTIONS: usize = 100;
+
+/// The unselected rows that a cascade has changed together with selected ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LeftCascades {
+    tables: BTreeMap<String, LeftRows>,
+    /// The other tables that the cascades of left-out parents can have changed.
+    pub(super) related: BTreeSet<String>,
+    /// Ends one above [`MAX_TRANSACTIONS`].
+    transactions: Vec<RecordId>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct LeftRows {
+    /// Rows that referred to a value which their parent has lost.
+    pub(super) certain: u64,
+    /// Rows that the transaction may as well have changed itself.
+    pub(super) possible: u64,
+    pub(super) is_uncaptured: bool,
+    /// Whether the table has parents of selected rows.
+    pub(super) has_parents: Option<Certainty>,
+}
+
+impl LeftCascades {
+    /// Notes that the transaction has left-out rows in `table`, and returns the table's counts.
+    pub(super) fn entry(&mut self, record: RecordId, table: &QualifiedName) -> &mut LeftRows {
+        if self.transactions.last() != Some(&record) && self.transactions.len() <= MAX_TRANSACTIONS
+        {
+            self.transactions.push(record);
+        }
+        self.tables.entry(full_name(&table.database, &table.table)).or_default()
+    }
+
+    /// Whether there are no such rows.
+    pub fn is_empty(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    /// The tables with left-out rows, as `DB.TABLE`.
+    pub fn names(&self) -> Vec<String> {
+        self.tables.keys().cloned().collect()
+    }
+
+    /// The tables that an undo from the same source should select, too.
+    pub fn tables(&self) -> Vec<String> {
+        let captured = self.tables.iter().filter(|(_, rows)| !rows.is_uncaptured);
+        let mut tables = self.related.clone();
+        tables.extend(captured.map(|(name, _)| name.clone()));
+        tables.into_iter().collect()
+    }
+
+    /// The transactions with left-out rows. `None`: too many to name.
+    pub fn transactions(&self) -> Option<Vec<TransactionId>> {
+        let ids = self.transactions.iter().copied().map(TransactionId::Both);
+        (self.transactions.len() <= MAX_TRANSACTIONS).then(|| ids.collect())
+    }
+
+    /// A sentence for the parents in each table, and one for its children.
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (name, rows) in &self.tables {
+            lines.extend(rows.has_parents.map(|certainty| describe_parents(name, certainty)));
+            if rows.is_uncaptured || rows.certain + rows.possible > 0 {
+                lines.push(rows.describe(name));
+            }
+        }
+        lines
+    }
+}
+
+impl LeftRows {
+    fn describe(self, table: &str) -> String {
+        if self.is_uncaptured {
+            return format!(
+                "a foreign key may have changed rows of {table} together with the selected ones, \
+                 but the pump does not capture this table. Add it to this undo, and read a pump \
+                 that has it, or use -from tikv://, while TiKV still has the rows"
+            );
+        }
+        let verb = if self.possible == 0 { "has changed" } else { "may have changed" };
+        let rows = self.certain + self.possible;
+        format!(
+            "a foreign key {verb} {rows} rows of {table} together with the selected ones, and this \
+             undo leaves them out"
+        )
+    }
+}
+
+fn describe_parents(table: &str, certainty: Certainty) -> String {
+    let verb = if certainty == Certainty::Certain { "have" } else { "may have" };
+    format!(
+        "parents in {table} {verb} lost their keys together with the selected rows, and this undo \
+         leaves them out: without them, these rows refer to nothing"
+    )
+}

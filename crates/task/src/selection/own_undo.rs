@@ -1,0 +1,86 @@
+//! Recognises the transactions of an undo by their mark: their change of the undo table.
+//!
+//! Read with a filter from [`TableFilter::with_undo_marks`]. Only then is the mark in the first
+//! chunk of its transaction.
+
+use std::borrow::Cow;
+
+use binlog_catalog::internals::{UndoMark, is_undo_mark};
+use binlog_catalog::{Event, SchemaChange, TableFilter, Transaction};
+use binlog_pull::filter_event;
+use binlog_types::RecordId;
+
+/// A transaction of an undo, in the binlogs.
+pub struct UndoPart {
+    /// Whether the undo has ended with it.
+    pub is_last: bool,
+}
+
+/// Recognises a transaction of the undo `id`. Returns `None` for any other transaction. `txn` must
+/// be the first chunk of the transaction.
+pub fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
+    let mark = UndoMark::of(txn).find(|mark| mark.id == id)?;
+    Some(UndoPart { is_last: mark.state == "finished" })
+}
+
+/// Tells which events of a stream belong to an undo, and takes the marks out of them.
+#[derive(Debug)]
+pub struct OwnUndos {
+    tables: TableFilter,
+    last_marked: Option<RecordId>,
+}
+
+/// An event with only the tables that the user has selected.
+#[derive(Debug)]
+pub struct SeenEvent<'a> {
+    /// The event.
+    pub event: Cow<'a, Event>,
+    /// Whether it is a transaction of an undo, or a chunk of one.
+    pub is_undo: bool,
+}
+
+impl OwnUndos {
+    /// `tables` is the user's filter, without the marks.
+    pub fn new(tables: TableFilter) -> Self {
+        OwnUndos { tables, last_marked: None }
+    }
+
+    /// Call this for each event, in order. Returns `None` if the event concerns only the marks.
+    pub fn classify<'a>(&mut self, event: &'a Event) -> Option<SeenEvent<'a>> {
+        match event {
+            Event::Transaction(txn) => self.classify_transaction(event, txn),
+            Event::Ddl(ddl) => {
+                let mut tables = ddl.changes.iter().flat_map(SchemaChange::tables);
+                if !tables.any(|table| is_undo_mark(&table.schema, &table.table.name)) {
+                    return Some(SeenEvent { event: Cow::Borrowed(event), is_undo: false });
+                }
+                let selected = filter_event(event.clone(), &self.tables)?;
+                Some(SeenEvent { event: Cow::Owned(selected), is_undo: false })
+            }
+        }
+    }
+
+    fn classify_transaction<'a>(
+        &mut self,
+        event: &'a Event,
+        txn: &Transaction,
+    ) -> Option<SeenEvent<'a>> {
+        let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+        if UndoMark::of(txn).next().is_none() {
+            let is_undo = self.last_marked == Some(record);
+            return Some(SeenEvent { event: Cow::Borrowed(event), is_undo });
+        }
+        self.last_marked = Some(record);
+        let mut selected = txn.clone();
+        // Ask the filter only about the marks: `-rename` may have changed the other names.
+        selected.changes.retain(|change| {
+            let database = &change.table.schema;
+            let table = &change.table.table.name;
+            !is_undo_mark(database, table) || self.tables.allows(database, table)
+        });
+        if selected.changes.is_empty() {
+            return None;
+        }
+        Some(SeenEvent { event: Cow::Owned(Event::Transaction(selected)), is_undo: true })
+    }
+}

@@ -1,0 +1,127 @@
+//! Walks a side table, with one transaction for each batch of rows.
+//!
+//! TiDB has no savepoints while it writes binlogs: see `executeSavepoint` in
+//! <https://github.com/pingcap/tidb/blob/v7.1.0/executor/simple.go>. So a batch that fails is
+//! rolled back and halved, until the row that the database refuses is alone.
+
+use std::time::Duration;
+
+use binlog_cli::Progress;
+use binlog_database::error_class::{ErrorClass, classify, server_code};
+use binlog_task::Error;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use tokio::time::{Instant, sleep_until};
+
+use super::run::{Run, TableUndo};
+use super::side_table::{ROW, RowState};
+
+const DEFAULT_MAX_ROWS: usize = 2000;
+/// The first batch is small, because rows may be large.
+const FIRST_ROWS: usize = 250;
+/// A batch doubles only if the last one has held its locks for less than this.
+const QUICK: Duration = Duration::from_millis(100);
+/// A batch below this size doubles even on a slow server.
+const SMALL_ROWS: usize = 128;
+/// The most attempts in a row that may end in a deadlock or another passing error.
+const MAX_ATTEMPTS: u32 = 20;
+
+/// NULL, a duplicate, a value that does not fit, a row without a partition, invalid JSON, a failed
+/// CHECK, and TiDB's limits for the size of a transaction, a row and a statement's memory.
+const REFUSALS: [u32; 19] = [
+    1048, 1062, 1264, 1265, 1292, 1365, 1366, 1406, 1411, 1525, 1526, 1586, 1690, 3140, 3819, 4025,
+    8004, 8025, 8175,
+];
+
+/// What to do with the rows of a side table.
+pub(super) trait BatchWork {
+    /// Works on `rows` in the open transaction, and counts them in the journal's entry.
+    async fn apply(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        rows: Vec<u64>,
+    ) -> Result<(), Error>;
+}
+
+/// Applies `work` once to each row for which `condition` holds.
+pub(super) async fn for_each_batch(
+    run: &mut Run<'_>,
+    table: &mut TableUndo,
+    condition: &str,
+    work: &mut impl BatchWork,
+) -> Result<(), Error> {
+    let max_rows = run.settings.batch_rows.unwrap_or(DEFAULT_MAX_ROWS).max(1);
+    let mut size = FIRST_ROWS.min(max_rows);
+    let mut position = 0;
+    let mut attempts = 0;
+    let mut progress = Progress::start(0, table.entry.copied_rows);
+    loop {
+        let rest = format!("{ROW} > {position} AND {condition}");
+        let rows = table.entry.side.find(&mut run.server, &rest, size).await?;
+        let Some(&last) = rows.last() else { return Ok(()) };
+        let started = Instant::now();
+        match Box::pin(commit_batch(run, table, &rows, work)).await {
+            Ok(()) if size < SMALL_ROWS || started.elapsed() < QUICK => {
+                size = max_rows.min(size * 2);
+            }
+            Ok(()) => {}
+            Err(error) if is_refusal(&error) && rows.len() == 1 => {
+                tracing::debug!(%error, row = last, "the live table refuses a row");
+                table.entry.side.mark(&mut run.server, &rows, RowState::Refused).await?;
+            }
+            Err(error) if is_refusal(&error) || (passes(&error) && attempts < MAX_ATTEMPTS) => {
+                attempts += 1;
+                size = rows.len().div_ceil(2);
+                continue;
+            }
+            Err(error) => return Err(error),
+        }
+        position = last;
+        attempts = 0;
+        let text = format!("{}: at row {position} of {}", table.name(), table.entry.copied_rows);
+        if let Some(time_left) = progress.update(position, || text.clone()) {
+            tracing::info!("{text}{time_left}");
+        }
+        if let Some(rate) = run.context.undo.rows_per_second {
+            sleep_until(started + Duration::from_secs(rows.len() as u64) / rate.get()).await;
+        }
+    }
+}
+
+async fn commit_batch(
+    run: &mut Run<'_>,
+    table: &mut TableUndo,
+    rows: &[u64],
+    work: &mut impl BatchWork,
+) -> Result<(), Error> {
+    let committed = table.entry.clone();
+    let transaction = async {
+        table.entry.begin(&mut run.server).await?;
+        work.apply(run, table, rows.to_vec()).await?;
+        table.entry.commit(&mut run.server).await
+    };
+    let result = transaction.await;
+    if result.is_err() {
+        // If the batch has committed after all, this old revision stops the next one.
+        table.entry = committed;
+        run.server.execute("ROLLBACK").await?;
+    }
+    result
+}
+
+/// Whether the database refuses a statement because of the rows in it.
+pub(super) fn is_refusal(error: &Error) -> bool {
+    match error {
+        Error::UndoDdl(DdlUndoError::ValueChanged) => true,
+        Error::UndoDdl(DdlUndoError::Database(error)) => {
+            server_code(error.cause()).is_some_and(|code| REFUSALS.contains(&code))
+        }
+        _ => false,
+    }
+}
+
+/// Whether another attempt in the same connection may succeed. A new one would lack the lock.
+fn passes(error: &Error) -> bool {
+    let Error::UndoDdl(DdlUndoError::Database(error)) = error else { return false };
+    classify(error.cause()) == ErrorClass::Retry
+}

@@ -1,0 +1,108 @@
+//! Reads the binlogs of some tables, under all names that they have in a range.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::TableFilter;
+use binlog_catalog::internals::QualifiedName;
+use binlog_pull::EventBatch;
+use binlog_range::{
+    Bounds, CheckedRange, RangeFeed, RangeReader, RangeSettings, RequiredNames, Selection,
+};
+use binlog_task::Error;
+use binlog_types::{CommitTs, SchemaVersion};
+
+/// Returns the settings that read the tables `names` without gaps. Without `through`, the range
+/// ends at the newest binlog.
+pub(super) fn range_of(
+    source: &RangeSettings,
+    names: &BTreeSet<QualifiedName>,
+    after: CommitTs,
+    through: Option<CommitTs>,
+) -> Result<RangeSettings, Error> {
+    let patterns: Vec<_> =
+        names.iter().map(|name| (exactly(&name.database), exactly(&name.table))).collect();
+    let tables = TableFilter::new(&[], &patterns, &[], &[]);
+    Ok(RangeSettings {
+        bounds: Bounds { after, through, ..Bounds::default() },
+        tables: tables.map_err(|error| Error::Config(error.to_string()))?,
+        required_names: RequiredNames::default(),
+        allow_gaps: false,
+        ..source.clone()
+    })
+}
+
+/// Returns the pattern for one name. A leading `~` would make it a regular expression.
+fn exactly(name: &str) -> String {
+    if !name.starts_with('~') {
+        return name.to_owned();
+    }
+    let escaped: String = name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect();
+    format!("~^{escaped}$")
+}
+
+/// An open range. Its batches may have events of other tables, too.
+pub(super) struct Binlogs {
+    /// `None`: the range is read to its end.
+    reader: Option<RangeReader>,
+    pub(super) checked: CheckedRange,
+    tables: TableFilter,
+    /// The schema with which to begin, if it is not that of the range's start.
+    schema: Option<SchemaVersion>,
+}
+
+impl Binlogs {
+    pub(super) async fn open(settings: &RangeSettings) -> Result<Self, Error> {
+        let checked = Box::pin(CheckedRange::open(settings)).await?;
+        Self::from_range(checked, &settings.tables).await
+    }
+
+    pub(super) async fn from_range(
+        checked: CheckedRange,
+        tables: &TableFilter,
+    ) -> Result<Self, Error> {
+        let mut binlogs = Binlogs { reader: None, checked, tables: tables.clone(), schema: None };
+        binlogs.rewind().await?;
+        Ok(binlogs)
+    }
+
+    /// Reads the rows as if no DDL had followed `version` before the range. Files ignore this.
+    pub(super) async fn with_schema(
+        settings: &RangeSettings,
+        version: SchemaVersion,
+    ) -> Result<Self, Error> {
+        let checked = Box::pin(CheckedRange::open(settings)).await?;
+        let tables = settings.tables.clone();
+        let mut binlogs = Binlogs { reader: None, checked, tables, schema: Some(version) };
+        binlogs.rewind().await?;
+        Ok(binlogs)
+    }
+
+    /// Starts again at the beginning of the range.
+    pub(super) async fn rewind(&mut self) -> Result<(), Error> {
+        let CheckedRange { feed, range, .. } = &self.checked;
+        if range.is_empty() {
+            return Ok(());
+        }
+        if let (RangeFeed::Pumps(pumps), Some(version)) = (feed, self.schema) {
+            let tables = self.tables.clone();
+            self.reader = Some(pumps.open_reader_with_schema(*range, tables, version)?);
+        } else {
+            let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
+            let all = TableFilter::default().with_undo_marks();
+            let opening = feed.open_selective_reader(*range, all, selection);
+            self.reader = Some(Box::pin(opening).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<EventBatch>, Error> {
+        let Some(reader) = &mut self.reader else { return Ok(None) };
+        // The next batch is often ready at once, so let a signal through.
+        tokio::task::yield_now().await;
+        let batch = Box::pin(reader.next()).await?;
+        if batch.is_last {
+            self.reader = None;
+        }
+        Ok(Some(batch))
+    }
+}

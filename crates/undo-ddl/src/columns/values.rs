@@ -1,0 +1,251 @@
+//! Writes the old values into their rows.
+//!
+//! The side table knows the keys as of its position P, but the application goes on. So a batch
+//! locks its live rows, and writes only those that equal TiDB's snapshot at P. The others wait for
+//! the next round, with a later P. If rounds no longer help, a batch first locks its rows, and then
+//! follows the binlogs up to that moment.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::Column;
+use binlog_catalog::internals::SqlName as _;
+use binlog_database::names::backtick;
+use binlog_snapshot::SnapshotReader;
+use binlog_task::Error;
+use binlog_task::error::undo_ddl::DdlUndoError;
+
+use super::follow::{Commits, follow, is_unwritten};
+use crate::batches::{BatchWork, for_each_batch};
+use crate::join::{ColumnPair, Join, zero_value};
+use crate::run::{Run, TableUndo};
+use crate::server::{parse, text_rows};
+use crate::side_table::{IS_DELETED, MAY_RETURN, ROW, RowState, among, subtract};
+use crate::zone;
+
+/// After so many rounds that lock first, only rows whose keys keep changing are left.
+const MAX_LOCKING_ROUNDS: u32 = 3;
+
+pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let mut last_changed = u64::MAX;
+    let mut locking_rounds = 0;
+    while locking_rounds <= MAX_LOCKING_ROUNDS && table.lineage.lost_track.is_none() {
+        table.entry.begin(&mut run.server).await?;
+        Box::pin(follow(run, table, Commits::Allowed)).await?;
+        table.entry.commit(&mut run.server).await?;
+        let mut round = Box::pin(BackfillPass::open(run, table, locking_rounds > 0)).await?;
+        for_each_batch(run, table, MAY_RETURN, &mut round).await?;
+        let changed = round.changed_rows;
+        if changed == 0 {
+            break;
+        }
+        tracing::info!("{changed} rows have changed meanwhile: reading the newer binlogs");
+        if locking_rounds > 0 || changed >= last_changed - last_changed / 10 {
+            locking_rounds += 1;
+        }
+        last_changed = changed;
+        run.catch_up(std::slice::from_mut(table)).await?;
+    }
+    if table.lineage.lost_track.is_some() {
+        return Ok(());
+    }
+    for_each_batch(run, table, IS_DELETED, &mut Discard).await
+}
+
+/// Removes the values of deleted rows from the side table.
+struct Discard;
+
+impl BatchWork for Discard {
+    async fn apply(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        rows: Vec<u64>,
+    ) -> Result<(), Error> {
+        table.entry.needless_rows += table.entry.side.delete(&mut run.server, &rows).await?;
+        Ok(())
+    }
+}
+
+struct ReturnedColumn {
+    pair: ColumnPair,
+    is_unwritten: String,
+    /// Tells a newer value by the default, if the binlogs do not show the returned column.
+    has_other_value: Option<String>,
+}
+
+/// One pass over the side table.
+struct BackfillPass {
+    key: Vec<ColumnPair>,
+    columns: Vec<ReturnedColumn>,
+    /// The assignments that keep ON UPDATE columns as they are, by the columns' names.
+    kept_times: BTreeMap<String, String>,
+    /// The expression for a hash of a live row.
+    digest: String,
+    /// `None`: the server is not the source, and has no snapshots.
+    snapshot: Option<SnapshotReader>,
+    locks_first: bool,
+    changed_rows: u64,
+}
+
+impl BackfillPass {
+    async fn open(run: &mut Run<'_>, table: &TableUndo, locks_first: bool) -> Result<Self, Error> {
+        let live = run.server.describe(&table.lineage.table).await?;
+        let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
+        let mut snapshot = None;
+        if run.server.is_source {
+            snapshot = Some(open_snapshot(run, table).await?);
+        }
+        let pair_of = |old: &Column| {
+            let pair = pairs.iter().find(|pair| pair.side.name.is_same_name(&old.name));
+            let gone = || Error::Config(format!("a DDL has dropped the column {}", old.name));
+            pair.cloned().ok_or_else(gone)
+        };
+        let mut columns = Vec::new();
+        for old in table.damage.columns().iter().filter(|old| old.is_writable()) {
+            let pair = pair_of(old)?;
+            let is_unseen = table.lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_some());
+            let has_other_value = has_other_value(&pair, old).filter(|_| is_unseen);
+            columns.push(ReturnedColumn {
+                pair,
+                is_unwritten: is_unwritten(old.id),
+                has_other_value,
+            });
+        }
+        let key = table.lineage.key_columns().into_iter().map(|column| pair_of(&column.old));
+        let keep = |c: &Column| (c.name.clone(), format!("l.{0} = l.{0}", backtick(&c.name)));
+        Ok(BackfillPass {
+            key: key.collect::<Result<_, _>>()?,
+            columns,
+            kept_times: live.columns.iter().filter(|c| c.updates_itself()).map(keep).collect(),
+            digest: digest_of(&live.columns),
+            snapshot,
+            locks_first,
+            changed_rows: 0,
+        })
+    }
+
+    /// Locks the live rows, and follows the binlogs up to that moment.
+    async fn lock_and_follow(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        rows: &[u64],
+    ) -> Result<(), Error> {
+        let join = Join::new(&mut run.server, table, &self.key, rows).await?;
+        if !join.find(&mut run.server, rows, "TRUE").await?.is_empty() {
+            run.catch_up(std::slice::from_mut(table)).await?;
+            Box::pin(follow(run, table, Commits::Forbidden)).await?;
+        }
+        self.snapshot = Some(open_snapshot(run, table).await?);
+        Ok(())
+    }
+
+    /// Locks the live rows. Returns those that are as they were at the side table's position.
+    async fn lock_unchanged(
+        &mut self,
+        run: &mut Run<'_>,
+        join: &Join,
+        rows: &[u64],
+    ) -> Result<Vec<u64>, Error> {
+        let Some(snapshot) = &mut self.snapshot else {
+            return join.find(&mut run.server, rows, MAY_RETURN).await;
+        };
+        let sql = join.select(&format!("{ROW}, {}", self.digest), rows, MAY_RETURN);
+        let earlier = digests(snapshot.fetch(&sql).await?)?;
+        let mut present = digests(run.server.fetch(&format!("{sql} FOR UPDATE")).await?)?;
+        let changed = rows.iter().filter(|row| earlier.get(row) != present.get(row));
+        self.changed_rows += changed.count() as u64;
+        present.retain(|row, digest| earlier.get(row) == Some(digest));
+        Ok(present.into_keys().collect())
+    }
+
+    /// Writes the values, and reads them again.
+    async fn write(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+        join: &Join,
+        rows: &[u64],
+    ) -> Result<(), Error> {
+        let Join { hint, tables } = join;
+        let mut checks = Vec::new();
+        for ReturnedColumn { pair, is_unwritten, .. } in &self.columns {
+            let mut assignments = self.kept_times.clone();
+            let assignment = format!("{} = {}", pair.in_live(), pair.in_side());
+            assignments.insert(pair.live.name.clone(), assignment);
+            let assignments = Vec::from_iter(assignments.into_values()).join(", ");
+            let condition = format!("{} AND {is_unwritten}", among(rows));
+            let sql = format!("UPDATE {hint} {tables} SET {assignments} WHERE {condition}");
+            zone::write(run, table, &sql).await?;
+            checks.push(format!("(NOT ({is_unwritten}) OR {})", pair.is_same()));
+        }
+        let correct = join.find(&mut run.server, rows, &checks.join(" AND ")).await?;
+        if correct == rows { Ok(()) } else { Err(DdlUndoError::ValueChanged.into()) }
+    }
+}
+
+impl BatchWork for BackfillPass {
+    async fn apply(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        rows: Vec<u64>,
+    ) -> Result<(), Error> {
+        if self.locks_first {
+            Box::pin(self.lock_and_follow(run, table, &rows)).await?;
+        }
+        if table.lineage.lost_track.is_some() {
+            return Ok(());
+        }
+        let join = Join::new(&mut run.server, table, &self.key, &rows).await?;
+        let mut rows = self.lock_unchanged(run, &join, &rows).await?;
+        let side = &table.entry.side;
+        let mut is_superseded = among(&rows);
+        for column in &self.columns {
+            is_superseded += &format!(" AND NOT ({})", column.is_unwritten);
+            if let Some(condition) = &column.has_other_value {
+                let conflicts = join.find(&mut run.server, &rows, condition).await?;
+                side.mark(&mut run.server, &conflicts, RowState::Conflict).await?;
+                subtract(&mut rows, &conflicts);
+            }
+        }
+        let superseded = side.find(&mut run.server, &is_superseded, rows.len()).await?;
+        table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
+        subtract(&mut rows, &superseded);
+        if !rows.is_empty() {
+            self.write(run, table, &join, &rows).await?;
+            table.entry.returned_rows += side.delete(&mut run.server, &rows).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn open_snapshot(run: &mut Run<'_>, table: &TableUndo) -> Result<SnapshotReader, Error> {
+    let connecting = SnapshotReader::connect_at(&run.server.address, table.entry.followed);
+    let mut reader = Box::pin(connecting).await?;
+    // The hint of a `Join` needs the default database.
+    reader.fetch(&format!("USE {}", backtick(&table.lineage.table.schema))).await?;
+    Ok(reader)
+}
+
+fn digest_of(columns: &[Column]) -> String {
+    let hash = |column: &Column| format!("COALESCE(MD5(l.{}), '-')", backtick(&column.name));
+    let hashes: Vec<String> = columns.iter().filter(|c| c.is_writable()).map(hash).collect();
+    format!("MD5(CONCAT({}))", hashes.join(", "))
+}
+
+fn digests(rows: Vec<Vec<Option<String>>>) -> Result<BTreeMap<u64, String>, Error> {
+    text_rows(rows)?.into_iter().map(|[row, digest]| Ok((parse(&row)?, digest))).collect()
+}
+
+/// Returns the condition that a live value is neither the old one nor the default. `None`: the
+/// default is not constant.
+fn has_other_value(pair: &ColumnPair, old: &Column) -> Option<String> {
+    let value = pair.in_live();
+    let default = match &old.default {
+        Some(text) if old.default_is_expr || old.time_default(text).is_some() => return None,
+        None if old.ty.is_not_null() => zero_value(&old.ty).to_owned(),
+        _ => format!("DEFAULT({value})"),
+    };
+    Some(format!("NOT ({value} <=> {default} OR {})", pair.is_same()))
+}

@@ -1,0 +1,208 @@
+//! The table in which an undo saves how far it is with each table.
+//!
+//! Each transaction of the undo updates its entry, which fences off a second process. It also
+//! writes a mark into the table of undos, which tells readers of the binlogs that it is no
+//! accident.
+
+use binlog_catalog::Ddl;
+use binlog_catalog::internals::DDL_UNDO_PREFIX;
+use binlog_database::{OwnTable, literal};
+use binlog_sink::BEGIN_SQL;
+use binlog_snapshot::SCHEMA;
+use binlog_task::Error;
+use binlog_task::bookkeeping::own_tables::UNDO;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_types::{CommitTs, TableId};
+
+use super::server::{Server, failed, parse, text_rows, unreadable};
+use super::side_table::SideTable;
+
+/// The suffix is the version of this format, and of that of the side tables.
+const JOURNAL: OwnTable = OwnTable::new(
+    SCHEMA,
+    "undo_ddl_1",
+    "job_id BIGINT, table_id BIGINT, stage VARCHAR(16) NOT NULL, revision BIGINT NOT NULL, \
+     side_schema VARCHAR(64) NOT NULL, side_table VARCHAR(64) NOT NULL, definition LONGTEXT, \
+     followed_ts BIGINT UNSIGNED NOT NULL DEFAULT 0, copied_rows BIGINT NOT NULL DEFAULT 0, \
+     returned_rows BIGINT NOT NULL DEFAULT 0, needless_rows BIGINT NOT NULL DEFAULT 0, \
+     reported_rows BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (job_id, table_id)",
+);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    /// The side table is missing or incomplete.
+    #[default]
+    Copying,
+    /// The same, but the scratch database has the old table.
+    Restored,
+    /// The side table is complete, and the live table is untouched.
+    Copied,
+    /// The undo may have created the table, the partitions or the columns, and moved rows.
+    Returning,
+    Complete,
+}
+
+impl Stage {
+    const ALL: [Stage; 5] =
+        [Stage::Copying, Stage::Restored, Stage::Copied, Stage::Returning, Stage::Complete];
+
+    fn text(self) -> &'static str {
+        match self {
+            Stage::Copying => "copying",
+            Stage::Restored => "restored",
+            Stage::Copied => "copied",
+            Stage::Returning => "returning",
+            Stage::Complete => "complete",
+        }
+    }
+}
+
+/// A row of the journal.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Entry {
+    commit_ts: CommitTs,
+    job_id: i64,
+    table_id: i64,
+    /// Counts the writes of the row. 0: the journal does not have it yet.
+    revision: u64,
+    pub(super) stage: Stage,
+    pub(super) side: SideTable,
+    /// SHOW CREATE TABLE from before the DDL. Empty: a backup lacked this view or sequence.
+    pub(super) definition: String,
+    /// The side table has the keys that its rows had at this commit_ts.
+    pub(super) followed: CommitTs,
+    pub(super) copied_rows: u64,
+    pub(super) returned_rows: u64,
+    /// The rows that have left the side table because the live table does not need them.
+    pub(super) needless_rows: u64,
+    /// `returned_rows` at the end of the last run that was not interrupted.
+    pub(super) reported_rows: u64,
+}
+
+impl Entry {
+    /// Reads an entry, or else makes a new one with the side table `side`.
+    pub(super) async fn open(
+        server: &mut Server,
+        ddl: &Ddl,
+        table: TableId,
+        side: SideTable,
+    ) -> Result<Self, Error> {
+        const COLUMNS: &str = "stage, revision, side_schema, side_table, definition, followed_ts, \
+            copied_rows, returned_rows, needless_rows, reported_rows";
+        let new = Entry {
+            commit_ts: ddl.commit_ts,
+            job_id: ddl.job_id.0,
+            table_id: table.0,
+            side,
+            ..Entry::default()
+        };
+        let rows = Box::pin(JOURNAL.select(&mut server.session, COLUMNS, &new.where_key())).await;
+        let Some(row) = text_rows::<10>(rows.map_err(failed)?)?.pop() else { return Ok(new) };
+        let [stage, revision, schema, name, definition, followed, counts @ ..] = row;
+        let [copied, returned, needless, reported] = counts;
+        let known_stage = Stage::ALL.into_iter().find(|known| known.text() == stage);
+        Ok(Entry {
+            revision: parse(&revision)?,
+            stage: known_stage.ok_or_else(|| unreadable(stage))?,
+            side: SideTable { schema, name },
+            definition,
+            followed: CommitTs::new(parse(&followed)?),
+            copied_rows: parse(&copied)?,
+            returned_rows: parse(&returned)?,
+            needless_rows: parse(&needless)?,
+            reported_rows: parse(&reported)?,
+            ..new
+        })
+    }
+
+    pub(super) fn is_new(&self) -> bool {
+        self.revision == 0
+    }
+
+    /// The number of rows that the side table should have.
+    pub(super) fn unsettled_rows(&self) -> u64 {
+        self.copied_rows.saturating_sub(self.returned_rows + self.needless_rows)
+    }
+
+    fn where_key(&self) -> String {
+        format!("WHERE job_id = {} AND table_id = {}", self.job_id, self.table_id)
+    }
+
+    /// Adds a new entry to the journal, or takes an old one over.
+    pub(super) async fn insert(&mut self, server: &mut Server) -> Result<(), Error> {
+        if !self.is_new() {
+            return self.save(server).await;
+        }
+        let sql = format!(
+            "INSERT INTO {} (job_id, table_id, stage, revision, side_schema, side_table) VALUES \
+             ({}, {}, '{}', 1, {}, {})",
+            JOURNAL.quoted(&server.session),
+            self.job_id,
+            self.table_id,
+            self.stage.text(),
+            literal::text(&self.side.schema),
+            literal::text(&self.side.name)
+        );
+        server.execute(&sql).await?;
+        self.revision = 1;
+        Ok(())
+    }
+
+    /// Writes the entry, unless another process has written it since this one did.
+    pub(super) async fn save(&mut self, server: &mut Server) -> Result<(), Error> {
+        let Entry { followed, copied_rows, returned_rows, needless_rows, reported_rows, .. } =
+            *self;
+        let sql = format!(
+            "UPDATE {} SET revision = revision + 1, stage = '{}', definition = {}, followed_ts = \
+             {followed}, copied_rows = {copied_rows}, returned_rows = {returned_rows}, \
+             needless_rows = {needless_rows}, reported_rows = {reported_rows} {} AND revision = {}",
+            JOURNAL.quoted(&server.session),
+            self.stage.text(),
+            literal::text(&self.definition),
+            self.where_key(),
+            self.revision
+        );
+        if server.execute(&sql).await? != 1 {
+            return Err(DdlUndoError::Running.into());
+        }
+        self.revision += 1;
+        Ok(())
+    }
+
+    pub(super) async fn set_stage(&mut self, server: &mut Server, to: Stage) -> Result<(), Error> {
+        self.stage = to;
+        self.save(server).await
+    }
+
+    pub(super) async fn begin(&mut self, server: &mut Server) -> Result<(), Error> {
+        server.execute(BEGIN_SQL).await?;
+        write_mark(server, self.commit_ts, "ddl").await
+    }
+
+    pub(super) async fn commit(&mut self, server: &mut Server) -> Result<(), Error> {
+        self.save(server).await?;
+        server.execute("COMMIT").await.map(drop)
+    }
+}
+
+pub(super) async fn create_tables(server: &mut Server) -> Result<(), Error> {
+    for table in [UNDO, JOURNAL] {
+        Box::pin(table.create(&mut server.session)).await.map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Changes the mark of the undo of the DDL at `ddl`. Other undos ignore these states.
+pub(super) async fn write_mark(
+    server: &mut Server,
+    ddl: CommitTs,
+    state: &str,
+) -> Result<(), Error> {
+    let sql = format!(
+        "INSERT INTO {} VALUES ('{DDL_UNDO_PREFIX}{ddl}', '{state}', USER(), UTC_TIMESTAMP(), 'DDL \
+         {ddl}', {ddl}, {ddl}, '', 1, 0, 0, '') ON DUPLICATE KEY UPDATE state = '{state}', \
+         total_changes = total_changes + 1",
+        UNDO.quoted(&server.session)
+    );
+    server.execute(&sql).await.map(drop)
+}

@@ -1,0 +1,96 @@
+//! `reparo undo -with-ddl`: takes back a DDL that has removed rows or columns, and keeps what was
+//! written since. `docs/design/undo-ddl.md` has the reasons for each step.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! 1. `damage` finds the DDL, and `lineage` follows its tables through later DDLs.
+//! 2. `old_rows` copies what is lost into a `side_table` beside each live one.
+//! 3. `rows` or `columns` creates what is missing, and moves the rows back in `batches`.
+//! 4. `verdict` counts what is still in the side tables, for the `report`.
+//!
+//! `steps` runs the last three, on the state in `run`. The `journal` saves how far each table is.
+
+mod batches;
+mod binlogs;
+mod columns;
+mod damage;
+mod definition;
+mod join;
+mod journal;
+mod lineage;
+mod old_rows;
+mod report;
+mod rows;
+mod run;
+mod server;
+mod side_table;
+mod steps;
+mod verdict;
+mod zone;
+
+use binlog_database::Destination;
+use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::{Context, Error};
+use binlog_undo::UndoSettings;
+
+use self::old_rows::OldRows;
+use self::run::Run;
+use self::server::Server;
+
+pub use report::DdlUndoReport;
+
+/// Takes back the DDL that `settings.transactions` names. Adds an entry to `log` before it changes
+/// the database. The same call resumes an interrupted undo, or retries the rows that are left.
+///
+/// # Errors
+/// [`DdlUndoError::Incomplete`] or [`DdlUndoError::Signal`] if the database may have changed. After
+/// any other error, it has not.
+pub async fn undo_ddl(
+    settings: &UndoSettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<DdlUndoReport, Error> {
+    // Each step survives a crash, so a signal may drop it at any point.
+    tokio::select! {
+        biased;
+        () = context.stopped() => Err(DdlUndoError::Signal.into()),
+        report = Box::pin(check_and_undo(settings, context, log)) => report,
+    }
+}
+
+async fn check_and_undo(
+    settings: &UndoSettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<DdlUndoReport, Error> {
+    let (Some(Destination::MySql(address)), [id]) =
+        (&settings.database, settings.transactions.as_slice())
+    else {
+        return Err(Error::Config("-with-ddl needs one -txn, and -into mysql://…".to_owned()));
+    };
+    let mut server = Box::pin(Server::connect(address)).await?;
+    let _kept_versions = Box::pin(server.keep_versions(&settings.range.cluster)).await?;
+    if !settings.dry_run {
+        server.lock().await?;
+    }
+    let found = Box::pin(damage::find(&settings.range, *id)).await?;
+    Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
+    let mut run = Run::new(settings, context, server, found);
+    let mut tables = Box::pin(run.open_tables()).await?;
+    zone::check_known(&mut run, &tables).await?;
+    let old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;
+    Box::pin(steps::check_account(&mut run, &tables, &old_rows)).await?;
+    if settings.dry_run {
+        Box::pin(steps::show_plan(&mut run, &tables, old_rows)).await?;
+    } else {
+        log.begin(run.report.range).await;
+        Box::pin(steps::undo(&mut run, &mut tables, old_rows)).await.map_err(incomplete)?;
+    }
+    run.server.session.close().await;
+    Ok(run.report)
+}
+
+fn incomplete(error: Error) -> DdlUndoError {
+    DdlUndoError::Incomplete { why: format!("{:#}", anyhow::Error::from(error)) }
+}

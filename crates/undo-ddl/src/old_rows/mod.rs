@@ -1,0 +1,135 @@
+//! Copies what the DDL has removed into the side tables.
+//!
+//! The rows come from a `snapshot` of TiKV's old versions, or else from a `backup`, which is first
+//! restored into a scratch database. `fill` copies them from either. `last_writes` deals with the
+//! transactions that committed while the DDL was running: `job_steps` judges them, and `replay`
+//! repeats them.
+
+mod backup;
+mod fill;
+mod job_steps;
+mod last_writes;
+mod replay;
+mod snapshot;
+
+use binlog_database::names::backtick;
+use binlog_range::CheckedRange;
+use binlog_snapshot::SnapshotReader;
+use binlog_task::Error;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_types::{CommitTs, Range, local_time};
+
+use self::backup::BackupSource;
+use self::job_steps::JobSteps;
+use self::last_writes::{LastWrites, settings_of};
+use super::damage::Damage;
+use super::journal::Stage;
+use super::run::{Run, TableUndo};
+use super::server::{parse, quoted, text_rows};
+
+/// Where the old rows are.
+pub(super) enum OldRows {
+    /// In the side tables already.
+    Copied,
+    Tikv(Box<TikvSource>),
+    Backup(Box<BackupSource>),
+}
+
+pub(super) struct TikvSource {
+    reader: SnapshotReader,
+    last_writes: LastWrites,
+}
+
+impl OldRows {
+    /// Chooses the source, and checks it. Changes nothing.
+    pub(super) async fn choose(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<Self, Error> {
+        let tables: Vec<&TableUndo> =
+            tables.iter().filter(|table| table.entry.stage < Stage::Copied).collect();
+        if tables.is_empty() {
+            return Ok(OldRows::Copied);
+        }
+        let mut why = "-into is not the TiDB that has their old versions";
+        let wants_backup = run.settings.restart && run.context.full_backup.is_some();
+        if run.server.is_source && !wants_backup {
+            let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
+            if let Some(moment) = Box::pin(snapshot::find(run, &mut reader, &tables)).await? {
+                let time = local_time(moment.ts());
+                run.report.say(format!("the old rows come from TiKV's versions of {time}"));
+                let source = Box::pin(TikvSource::open(run, &tables, reader, moment)).await?;
+                return Ok(OldRows::Tikv(Box::new(source)));
+            }
+            why = "TiKV no longer has their old versions, or the account may not read them";
+        }
+        let context = run.context;
+        let backup = context.full_backup.as_ref().ok_or(DdlUndoError::NoOldRows { why })?;
+        let path = backup.path.display();
+        run.report.say(format!("the old rows come from {path} and the binlogs after it"));
+        Ok(OldRows::Backup(Box::new(Box::pin(BackupSource::open(run, &tables, backup)).await?)))
+    }
+
+    pub(super) fn scratch_databases(&self) -> &[String] {
+        match self {
+            OldRows::Backup(backup) => &backup.scratch_databases,
+            _ => &[],
+        }
+    }
+
+    /// Counts the old rows of a table, if that needs no restore.
+    pub(super) async fn count(&mut self, table: &TableUndo) -> Result<Option<u64>, Error> {
+        let OldRows::Tikv(source) = self else { return Ok(None) };
+        let mut sql = format!("SELECT COUNT(*) FROM {}", quoted(&table.before));
+        let names: Vec<String> = table.damage.partitions().iter().map(|p| backtick(p)).collect();
+        if !names.is_empty() {
+            sql += &format!(" PARTITION ({})", names.join(", "));
+        }
+        let mut rows = text_rows(source.reader.fetch(&sql).await?)?;
+        rows.pop().map(|[count]| parse(&count)).transpose()
+    }
+
+    /// Brings all tables to the stage [`Stage::Copied`].
+    pub(super) async fn copy(self, run: &mut Run<'_>, all: &mut [TableUndo]) -> Result<(), Error> {
+        let tables: Vec<&mut TableUndo> =
+            all.iter_mut().filter(|table| table.entry.stage < Stage::Copied).collect();
+        match self {
+            OldRows::Copied => {}
+            OldRows::Tikv(source) => Box::pin(source.copy(run, tables)).await?,
+            OldRows::Backup(source) => Box::pin(source.copy(run, tables)).await?,
+        }
+        for table in all {
+            Box::pin(last_writes::name_missing(run, table)).await?;
+        }
+        backup::drop_scratch_databases(run).await
+    }
+}
+
+impl TikvSource {
+    async fn open(
+        run: &mut Run<'_>,
+        tables: &[&TableUndo],
+        reader: SnapshotReader,
+        moment: CommitTs,
+    ) -> Result<Self, Error> {
+        let range = Range { after: moment, through: run.ddl.commit_ts };
+        let settings = settings_of(run, tables, range)?;
+        let checked = Box::pin(CheckedRange::open(&settings)).await?;
+        let mut steps = Box::pin(JobSteps::read(&run.ddl, &checked)).await?;
+        drop(checked);
+        if tables.iter().any(|table| !matches!(table.damage, Damage::Dropped)) {
+            steps.end_of_wait = Box::pin(snapshot::end_of_wait(run, moment)).await?;
+        }
+        let last_writes = Box::pin(LastWrites::read(run, tables, moment, steps)).await?;
+        Ok(TikvSource { reader, last_writes })
+    }
+
+    async fn copy(mut self, run: &mut Run<'_>, tables: Vec<&mut TableUndo>) -> Result<(), Error> {
+        for table in tables {
+            let schema = table.before.schema.clone();
+            let is_written = self.last_writes.concern(table);
+            Box::pin(fill::fill(run, table, &mut self.reader, &schema, is_written)).await?;
+            Box::pin(self.last_writes.apply(run, table)).await?;
+            fill::finish(run, table, self.last_writes.range.through).await?;
+        }
+        self.reader.close().await;
+        Ok(())
+    }
+}

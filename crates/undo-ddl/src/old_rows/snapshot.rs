@@ -1,0 +1,135 @@
+//! Finds the last snapshot of TiDB that has all that the DDL has removed.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_database::definitions;
+use binlog_snapshot::{SnapshotReader, read_before_drops};
+use binlog_task::Error;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_types::{CommitTs, JobId, Ts};
+
+use crate::binlogs::range_of;
+use crate::damage::partitions_of;
+use crate::definition::Definition;
+use crate::run::{Run, TableUndo};
+
+/// The search ends a day before the DDL's commit.
+const MAX_JOB_MILLIS: u64 = 24 * 3600 * 1000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Snapshot {
+    Collected,
+    Intact,
+    Damaged,
+}
+
+/// Pins `reader` to that snapshot, and returns its moment. `None`: TiKV no longer has it.
+///
+/// A DDL takes effect some steps before its commit_ts. TiDB's list of jobs tells when, but not for
+/// each kind, version and account. So the table's ids and columns have the last word.
+pub(super) async fn find(
+    run: &mut Run<'_>,
+    reader: &mut SnapshotReader,
+    tables: &[&TableUndo],
+) -> Result<Option<CommitTs>, Error> {
+    // One job removes all its tables at the same moment.
+    let Some(table) = tables.first() else { return Ok(None) };
+    let before_commit = run.ddl.commit_ts.ts().prev().into();
+    let names = BTreeSet::from([QualifiedName::of(&table.before)]);
+    let filter = range_of(&run.settings.range, &names, before_commit, None)?.tables;
+    let Some(latest) = read_before_drops(reader, before_commit, &filter).await? else {
+        return Ok(None);
+    };
+    // Go back in growing steps until the table is intact, and then bisect.
+    let mut first_damaged = latest.raw() + 1;
+    let mut earlier = latest.raw();
+    let mut millis = 1;
+    while look(reader, table, earlier).await? == Snapshot::Damaged {
+        if millis > MAX_JOB_MILLIS {
+            return Ok(None);
+        }
+        first_damaged = earlier;
+        earlier = Ts::compose(latest.ts().physical().saturating_sub(millis), 0).raw();
+        millis += millis.div_ceil(2);
+    }
+    while earlier + 1 < first_damaged {
+        let middle = earlier.midpoint(first_damaged);
+        match look(reader, table, middle).await? {
+            Snapshot::Damaged => first_damaged = middle,
+            Snapshot::Intact | Snapshot::Collected => earlier = middle,
+        }
+    }
+    let is_intact = look(reader, table, earlier).await? == Snapshot::Intact;
+    Ok(is_intact.then_some(CommitTs::new(earlier)))
+}
+
+/// Returns the last commit_ts before the job went on from the step that followed `moment`. Each
+/// step rewrites the job's row, and first waits for the transactions with an older schema: see
+/// `HandleDDLJobTable` in <https://github.com/pingcap/tidb/blob/v7.1.0/ddl/ddl_worker.go>.
+///
+/// `None`: TiDB does not show the job.
+pub(super) async fn end_of_wait(
+    run: &mut Run<'_>,
+    moment: CommitTs,
+) -> Result<Option<CommitTs>, Error> {
+    let Some(now) = run.server.now().await? else { return Ok(None) };
+    let job = run.ddl.job_id;
+    let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
+    let mut waiting = moment.raw() + 1;
+    let step = job_step(&mut reader, job, waiting).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "cannot see how long the DDL has waited for transactions");
+        None
+    });
+    if step.is_none() {
+        return Ok(None);
+    }
+    let mut gone_on = now.raw();
+    if job_step(&mut reader, job, gone_on).await? == step {
+        return Err(DdlUndoError::DdlWaits.into());
+    }
+    while waiting + 1 < gone_on {
+        let middle = waiting.midpoint(gone_on);
+        if job_step(&mut reader, job, middle).await? == step {
+            waiting = middle;
+        } else {
+            gone_on = middle;
+        }
+    }
+    reader.close().await;
+    Ok(Some(CommitTs::new(waiting)))
+}
+
+/// Returns a hash of a job's state at `ts`. `None`: it was not running.
+async fn job_step(
+    reader: &mut SnapshotReader,
+    job: JobId,
+    ts: u64,
+) -> Result<Option<String>, Error> {
+    if !reader.read_at(CommitTs::new(ts)).await? {
+        return Err(
+            DdlUndoError::NoOldRows { why: "TiKV has just deleted their old versions" }.into()
+        );
+    }
+    let sql = format!("SELECT MD5(job_meta) FROM mysql.tidb_ddl_job WHERE job_id = {job}");
+    Ok(reader.fetch(&sql).await?.into_iter().flatten().flatten().next())
+}
+
+async fn look(reader: &mut SnapshotReader, table: &TableUndo, ts: u64) -> Result<Snapshot, Error> {
+    if !reader.read_at(CommitTs::new(ts)).await? {
+        return Ok(Snapshot::Collected);
+    }
+    let before = &table.before;
+    let ids = reader.read(definitions::storage_ids(&before.schema, &before.table.name)).await?;
+    let has = |id: i64| ids.contains(&id);
+    let mut is_intact =
+        has(before.table.id.0) && partitions_of(&before.table).iter().all(|part| has(part.id));
+    let dropped = table.damage.columns();
+    if is_intact && !dropped.is_empty() {
+        // In TiDB 6, `information_schema.columns` also has the columns that are being dropped.
+        let statement = reader.create_table_statement(&before.schema, &before.table.name).await?;
+        let definition = Definition::parse(&statement)?;
+        is_intact = dropped.iter().all(|column| definition.column(&column.name).is_ok());
+    }
+    Ok(if is_intact { Snapshot::Intact } else { Snapshot::Damaged })
+}

@@ -1,0 +1,74 @@
+//! What the undo of a DDL has done, or would do.
+
+use std::fmt;
+
+use binlog_catalog::Ddl;
+use binlog_task::bookkeeping::action_log::ActionOutcome;
+use binlog_types::{Range, local_time};
+
+/// The result of [`undo_ddl`](crate::undo_ddl). It shows no values of rows.
+#[derive(Clone, Debug)]
+pub struct DdlUndoReport {
+    pub(super) range: Range,
+    pub(super) returned_rows: u64,
+    pub(super) left_rows: u64,
+    lines: Vec<String>,
+    problem_count: usize,
+    is_dry_run: bool,
+}
+
+impl DdlUndoReport {
+    pub(super) fn new(ddl: &Ddl, is_dry_run: bool) -> Self {
+        let through = ddl.commit_ts;
+        let words: Vec<&str> = ddl.query.split_whitespace().collect();
+        let time = local_time(through.ts());
+        DdlUndoReport {
+            range: Range { after: through.ts().prev().into(), through },
+            returned_rows: 0,
+            left_rows: 0,
+            lines: vec![format!("the DDL at {through} ({time}): {}", words.join(" "))],
+            problem_count: 0,
+            is_dry_run,
+        }
+    }
+
+    pub(super) fn say(&mut self, line: String) {
+        self.lines.push(line);
+    }
+
+    /// Names something that is not as it was before the DDL.
+    pub(super) fn problem(&mut self, text: String) {
+        self.problem_count += 1;
+        self.lines.push(format!("NOT UNDONE: {text}"));
+    }
+
+    /// Whether all rows and definitions are back. For a dry run: whether no obstacle is known.
+    pub fn is_complete(&self) -> bool {
+        self.left_rows == 0 && self.problem_count == 0
+    }
+
+    /// Returns the last line.
+    pub fn outcome(&self) -> String {
+        let DdlUndoReport { returned_rows, left_rows, .. } = self;
+        match (self.is_dry_run, self.problem_count) {
+            (true, 0) => "nothing was changed; only the undo itself finds conflicts".to_owned(),
+            (true, _) => "nothing was changed; the DDL cannot be undone completely".to_owned(),
+            (false, 1..) if *left_rows == 0 => {
+                format!("{returned_rows} rows came back, but a part of the DDL is not undone")
+            }
+            (false, _) => format!("{returned_rows} rows came back, {left_rows} are left"),
+        }
+    }
+
+    /// Returns the result for the action log.
+    pub fn action_outcome(&self) -> ActionOutcome {
+        let detail = if self.is_complete() { "" } else { "a part of the DDL is not undone" };
+        ActionOutcome { range: self.range, rows: self.returned_rows, detail }
+    }
+}
+
+impl fmt::Display for DdlUndoReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.lines.join("\n"))
+    }
+}

@@ -1,0 +1,77 @@
+//! Names the rows whose foreign keys point at a reused id, or at nothing.
+
+use binlog_catalog::internals::SqlName as _;
+use binlog_database::definitions::{self, ForeignKey, Reference};
+use binlog_database::names::{backtick, mysql_table};
+use binlog_task::Error;
+use binlog_task::advice::flashback::full_name;
+
+use crate::run::{Run, TableUndo};
+
+/// Returns the condition that `table` has a row that the child row `c` refers to.
+fn refers_to(key: &ForeignKey, table: &str, columns: &[&str]) -> String {
+    let is_equal = |(reference, column): (&Reference, &&str)| {
+        format!("p.{} = c.{}", backtick(column), backtick(&reference.child))
+    };
+    let conditions: Vec<String> = key.columns.iter().zip(columns).map(is_equal).collect();
+    format!("EXISTS (SELECT 1 FROM {table} p WHERE {})", conditions.join(" AND "))
+}
+
+fn has_parent(key: &ForeignKey) -> String {
+    let columns: Vec<&str> = key.columns.iter().map(|column| &*column.parent).collect();
+    refers_to(key, &mysql_table(&key.parent.database, &key.parent.table), &columns)
+}
+
+fn is_orphan(key: &ForeignKey) -> String {
+    let is_set = |column: &Reference| format!("c.{} IS NOT NULL AND ", backtick(&column.child));
+    format!("{}NOT {}", key.columns.iter().map(is_set).collect::<String>(), has_parent(key))
+}
+
+/// Returns `None` if the side table lacks one of the columns.
+fn has_reused_id(key: &ForeignKey, table: &TableUndo) -> Option<String> {
+    let old_name = |reference: &Reference| {
+        let mut columns = table.lineage.columns.iter().filter(|c| c.old.is_writable());
+        Some(&*columns.find(|c| c.now.name.is_same_name(&reference.parent))?.old.name)
+    };
+    let columns: Vec<&str> = key.columns.iter().map(old_name).collect::<Option<_>>()?;
+    let has_old_parent = refers_to(key, &table.entry.side.quoted(), &columns);
+    Some(format!("{has_old_parent} AND {}", has_parent(key)))
+}
+
+/// Adds a line to the report if `condition` holds for some child rows.
+async fn report(key: &ForeignKey, run: &mut Run<'_>, condition: &str, target: &str) {
+    let name = &key.name;
+    let child = mysql_table(&key.child.database, &key.child.table);
+    let child_name = full_name(&key.child.database, &key.child.table);
+    let sql = format!("SELECT COUNT(*) FROM {child} c WHERE {condition}");
+    let finding = match run.server.number(&sql).await {
+        Ok(0) => return,
+        Ok(count) => format!("{count} rows of {child_name} refer to {target}"),
+        Err(error) => format!("rows of {child_name} may refer to {target} ({error})"),
+    };
+    run.report.say(format!("FOREIGN KEY {name}: {finding}"));
+}
+
+/// Call this after the rows of all tables have returned.
+pub(crate) async fn check_foreign_keys(run: &mut Run<'_>, table: &TableUndo) -> Result<(), Error> {
+    if !table.has_side_table() || !table.damage.columns().is_empty() {
+        return Ok(());
+    }
+    let live = &table.lineage.table;
+    if table.entry.returned_rows > 0 {
+        for key in run.server.read(definitions::foreign_keys_from, live).await? {
+            report(&key, run, &is_orphan(&key), "rows that do not exist").await;
+        }
+    }
+    if table.entry.unsettled_rows() == 0 {
+        return Ok(());
+    }
+
+    let target = format!("ids that both an old and a new row of {} have", table.name());
+    for key in run.server.read(definitions::foreign_keys_to, live).await? {
+        if let Some(condition) = has_reused_id(&key, table) {
+            report(&key, run, &condition, &target).await;
+        }
+    }
+    Ok(())
+}

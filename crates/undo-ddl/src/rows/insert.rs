@@ -1,0 +1,141 @@
+//! Moves rows from the side table into the live table. It never changes a row that is there.
+
+use binlog_catalog::{Column, Table, flag};
+use binlog_database::names::backtick;
+use binlog_task::Error;
+use binlog_task::error::undo_ddl::DdlUndoError;
+
+use super::counters::counter_of;
+use crate::batches::{BatchWork, for_each_batch};
+use crate::join::{ColumnPair, Join, zero_value};
+use crate::run::{Run, TableUndo};
+use crate::server::quoted;
+use crate::side_table::{MAY_RETURN, RowState, among, subtract};
+use crate::zone;
+
+struct Insert {
+    /// `INSERT … SELECT`, without its condition.
+    statement: String,
+    /// The live table's unique indexes over old columns. The INSERT itself meets the others.
+    unique_indexes: Vec<Vec<ColumnPair>>,
+    /// What identifies a row, if both the old and the live table have a key.
+    key: Option<Vec<ColumnPair>>,
+    is_same: String,
+    /// A new row may equal an old one by chance, if a counter has given it the same id.
+    has_counter: bool,
+    /// Empty: no column has another type.
+    would_change: String,
+}
+
+pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    if !table.entry.side.exists(&mut run.server).await? {
+        return Ok(());
+    }
+    let live = run.server.describe(&table.lineage.table).await?;
+    let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
+    let mut insert = Insert::new(table, &live, &pairs);
+    for_each_batch(run, table, MAY_RETURN, &mut insert).await
+}
+
+impl Insert {
+    fn new(table: &TableUndo, live: &Table, pairs: &[ColumnPair]) -> Self {
+        let pair_at = |offset| pairs.iter().find(|pair| pair.live.offset == offset).cloned();
+        let unique_indexes = live.indexes.iter().filter(|index| index.unique);
+        let key = live.key_columns().filter(|_| !table.lineage.key.is_empty());
+        let is_same: Vec<String> = pairs.iter().map(ColumnPair::is_same).collect();
+        let would_change: Vec<String> = pairs.iter().filter_map(ColumnPair::would_change).collect();
+        Insert {
+            statement: insert_statement(table, pairs),
+            unique_indexes: unique_indexes
+                .filter_map(|index| index.columns.iter().map(|part| pair_at(part.offset)).collect())
+                .collect(),
+            key: key.and_then(|offsets| offsets.into_iter().map(pair_at).collect()),
+            has_counter: counter_of(table).is_some(),
+            is_same: is_same.join(" AND "),
+            would_change: would_change.join(" OR "),
+        }
+    }
+
+    /// Returns the rows that the live table has with all their values. `None`: it has no key.
+    async fn find_same(
+        &self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+        rows: &[u64],
+    ) -> Result<Option<Vec<u64>>, Error> {
+        let Some(key) = self.key.as_ref().filter(|_| !rows.is_empty()) else { return Ok(None) };
+        let join = Join::new(&mut run.server, table, key, rows).await?;
+        join.find(&mut run.server, rows, &self.is_same).await.map(Some)
+    }
+
+    /// Removes from `rows` those whose key or unique value a live row has.
+    async fn leave_conflicts(
+        &self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        rows: &mut Vec<u64>,
+    ) -> Result<(), Error> {
+        for index in &self.unique_indexes {
+            let join = Join::new(&mut run.server, table, index, rows).await?;
+            let mut taken = join.find(&mut run.server, rows, "TRUE").await?;
+            subtract(rows, &taken);
+            if !self.has_counter {
+                let same = self.find_same(run, table, &taken).await?.unwrap_or_default();
+                subtract(&mut taken, &same);
+                table.entry.needless_rows +=
+                    table.entry.side.delete(&mut run.server, &same).await?;
+            }
+            table.entry.side.mark(&mut run.server, &taken, RowState::Conflict).await?;
+        }
+        Ok(())
+    }
+}
+
+impl BatchWork for Insert {
+    async fn apply(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        mut rows: Vec<u64>,
+    ) -> Result<(), Error> {
+        self.leave_conflicts(run, table, &mut rows).await?;
+        let side = &table.entry.side;
+        if !self.would_change.is_empty() {
+            let condition = format!("{} AND ({})", among(&rows), self.would_change);
+            let unfit = side.find(&mut run.server, &condition, rows.len()).await?;
+            side.mark(&mut run.server, &unfit, RowState::Refused).await?;
+            subtract(&mut rows, &unfit);
+        }
+        let sql = format!("{} WHERE {}", self.statement, among(&rows));
+        let inserted = zone::write(run, table, &sql).await?;
+        let same = self.find_same(run, table, &rows).await?;
+        if inserted != rows.len() as u64 || same.is_some_and(|same| same != rows) {
+            return Err(DdlUndoError::ValueChanged.into());
+        }
+        table.entry.returned_rows += side.delete(&mut run.server, &rows).await?;
+        Ok(())
+    }
+}
+
+fn insert_statement(table: &TableUndo, pairs: &[ColumnPair]) -> String {
+    let live = &table.lineage.table;
+    let mut names: Vec<String> = pairs.iter().map(|pair| backtick(&pair.live.name)).collect();
+    let mut values: Vec<String> = pairs.iter().map(ColumnPair::in_side).collect();
+    let is_new = |column: &Column| !pairs.iter().any(|pair| pair.live.name == column.name);
+    for column in live.table.columns.iter().filter(|c| is_new(c) && needs_value(c)) {
+        names.push(backtick(&column.name));
+        values.push(zero_value(&column.ty).to_owned());
+    }
+    format!(
+        "INSERT INTO {} ({}) SELECT {} FROM {} s",
+        quoted(live),
+        names.join(", "),
+        values.join(", "),
+        table.entry.side.quoted()
+    )
+}
+
+fn needs_value(column: &Column) -> bool {
+    let has_default = column.default.is_some() || column.ty.flag & flag::AUTO_INCREMENT != 0;
+    column.is_writable() && column.ty.is_not_null() && !has_default
+}

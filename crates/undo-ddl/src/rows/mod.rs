@@ -1,0 +1,85 @@
+//! Takes back a DROP or TRUNCATE of tables or partitions.
+//!
+//! `objects` and `partitions` create what is missing, and `counters` keeps new ids away from the
+//! old ones. `insert` then moves the rows, and `foreign_keys` looks at the tables around them.
+
+mod counters;
+mod foreign_keys;
+mod insert;
+mod objects;
+mod partitions;
+
+use binlog_database::names::backtick;
+use binlog_task::Error;
+
+use super::damage::Damage;
+use super::journal::Stage;
+use super::run::{Run, TableUndo};
+
+pub(super) use self::counters::advance_sequences;
+pub(super) use self::foreign_keys::check_foreign_keys;
+pub(super) use self::insert::put_back;
+pub(super) use self::objects::{create_databases, sort_for_creation};
+
+/// Returns the reason why no row can return.
+pub(super) async fn obstacle(
+    run: &mut Run<'_>,
+    table: &TableUndo,
+) -> Result<Option<String>, Error> {
+    if let Some(why) = homeless_values(run, table).await? {
+        return Ok(Some(why));
+    }
+    let lineage = &table.lineage;
+    let exists = run.server.has_table(&lineage.table.schema, &lineage.table.table.name).await?;
+    let is_ours = table.entry.stage == Stage::Returning && !lineage.is_name_taken;
+    let why = match &table.damage {
+        Damage::Dropped if lineage.is_recovered => {
+            "RECOVER or FLASHBACK has brought it back meanwhile, so you can drop the side table"
+        }
+        Damage::Dropped if exists && !is_ours => {
+            "its name is taken again. Rename that table, and run this command again"
+        }
+        Damage::Dropped if exists || table.entry.returned_rows == 0 => return Ok(None),
+        _ if !exists => "the database does not have this table",
+        Damage::Truncated if lineage.has_recovered_copy && lineage.key.is_empty() => {
+            "FLASHBACK has recovered its rows. Without a key, reparo cannot tell whether you have \
+             copied them back"
+        }
+        Damage::Truncated => return Ok(None),
+        _ => return partitions::obstacle(run, table).await,
+    };
+    Ok(Some(why.to_owned()))
+}
+
+/// Names a column that a later DDL has dropped, if the old rows would lose values with it.
+async fn homeless_values(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<String>, Error> {
+    let side = &table.entry.side;
+    for column in table.lineage.dropped_later() {
+        let name = backtick(&column.name);
+        let has_values = if !column.is_writable() {
+            false
+        } else if table.entry.stage < Stage::Copied {
+            true
+        } else {
+            side.has_values(&mut run.server, &column.name).await?
+        };
+        if has_values {
+            return Ok(Some(format!(
+                "a later DDL has dropped the column {name}. Undo that one first, or give up the \
+                 old values with ALTER TABLE {} DROP COLUMN {name}. Then run this command again",
+                side.quoted()
+            )));
+        }
+    }
+    Ok(None)
+}
+
+/// Makes the live table ready for the old rows.
+pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    match &table.damage {
+        Damage::Dropped => objects::create(run, table).await,
+        Damage::Truncated => counters::raise(run, table).await,
+        Damage::DroppedPartitions(_) => partitions::create(run, table).await,
+        Damage::TruncatedPartitions(_) | Damage::Columns(_) => Ok(()),
+    }
+}

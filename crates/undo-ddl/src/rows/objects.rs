@@ -1,0 +1,101 @@
+//! Creates dropped databases, tables, views and sequences.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::sql::{backtick, tokens};
+use binlog_catalog::{Database, SchemaChange, TableKind};
+use binlog_snapshot::{dead_foreign_key_note, remove_dead_foreign_keys};
+use binlog_task::Error;
+use binlog_undo::marker;
+
+use super::counters;
+use crate::definition::Definition;
+use crate::journal::Stage;
+use crate::run::{Run, TableUndo};
+use crate::server::failed;
+
+/// Creates the dropped database, and those of the side tables, unless they exist.
+pub(crate) async fn create_databases(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
+    for change in &run.ddl.changes {
+        if let SchemaChange::DropDatabase { database, tables: dropped } = change
+            && (dropped.is_empty() || !tables.is_empty())
+        {
+            run.server.execute(&create_database(database)).await?;
+        }
+    }
+    for table in tables {
+        let creation = run.server.session.create_database(&table.entry.side.schema);
+        Box::pin(creation).await.map_err(failed)?;
+    }
+    Ok(())
+}
+
+fn create_database(database: &Database) -> String {
+    let mut sql = format!("CREATE DATABASE IF NOT EXISTS {}", backtick(&database.name));
+    for (option, value) in [("CHARACTER SET", &database.charset), ("COLLATE", &database.collate)] {
+        if !value.is_empty() {
+            sql += &format!(" {option} {}", backtick(value));
+        }
+    }
+    sql
+}
+
+/// Puts sequences before tables, and each view after all that its definition names.
+pub(crate) fn sort_for_creation(tables: &mut [TableUndo]) {
+    let name_of = |table: &TableUndo| table.before.table.name.folded();
+    let views = tables.iter().filter(|table| table.before.table.kind == TableKind::View);
+    let mut unranked: BTreeMap<String, String> =
+        views.map(|view| (name_of(view), view.entry.definition.folded())).collect();
+    let mut ranks = BTreeMap::new();
+    for table in tables.iter() {
+        rank_view(name_of(table), &mut unranked, &mut ranks);
+    }
+    tables.sort_by_cached_key(|table| {
+        (table.before.table.kind != TableKind::Sequence, ranks.get(&name_of(table)))
+    });
+}
+
+/// Ranks the views that the view `name` uses, and then that view. `unranked` has the definitions.
+fn rank_view(
+    name: String,
+    unranked: &mut BTreeMap<String, String>,
+    ranks: &mut BTreeMap<String, usize>,
+) {
+    let Some(definition) = unranked.remove(&name) else { return };
+    for used in tokens(&definition).filter_map(|word| word.name()) {
+        rank_view(used, unranked, ranks);
+    }
+    ranks.insert(name, ranks.len());
+}
+
+/// Creates the object under its own name. A rename would hide its rows from a replica that filters
+/// out the first name.
+pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let live = table.lineage.table.clone();
+    if run.server.has_table(&live.schema, &live.table.name).await? {
+        return Ok(());
+    }
+    let mut statement = table.entry.definition.clone();
+    if statement.is_empty() {
+        table.block("the backup lacks its definition".to_owned());
+        return table.entry.set_stage(&mut run.server, Stage::Copying).await;
+    }
+    for key in remove_dead_foreign_keys(&mut statement) {
+        run.report.say(dead_foreign_key_note(&table.name(), &key));
+    }
+    if let Some(counter) = counters::above_old_rows(run, table).await? {
+        statement = Definition::parse(&statement)?.with_option(&counter.to_string());
+    }
+    let marked = statement.replacen(" `", &format!(" {} `", marker(run.ddl.job_id)), 1);
+    if let Some(refusal) = run.server.try_ddl(&live.schema, &marked).await? {
+        table.block(format!("the database does not create it: {refusal}"));
+        return table.entry.set_stage(&mut run.server, Stage::Copied).await;
+    }
+    run.report.say(format!("{}: created", table.name()));
+    if live.table.kind == TableKind::View && run.server.show_create(&live).await? != statement {
+        run.report
+            .say(format!("{}: check its definer and text. It was: {statement}", table.name()));
+    }
+    Ok(())
+}

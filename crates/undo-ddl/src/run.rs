@@ -1,0 +1,214 @@
+//! The state that all steps of an undo share.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::ddl::{Statement, StatementEffect};
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Column, Ddl, Event, TableFilter, TableKind, TableRef};
+use binlog_task::advice::flashback::full_name;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::{Context, Error};
+use binlog_undo::{UndoSettings, marker};
+
+use super::binlogs::{Binlogs, range_of};
+use super::damage::{Damage, DamagedTable, FoundDdl, damaged_tables};
+use super::definition::Definition;
+use super::journal::{Entry, Stage};
+use super::lineage::Lineage;
+use super::report::DdlUndoReport;
+use super::server::{Server, quoted};
+use super::side_table::SideTable;
+
+pub(crate) struct Run<'a> {
+    pub(super) settings: &'a UndoSettings,
+    pub(super) context: &'a Context,
+    pub(super) server: Server,
+    pub(super) ddl: Ddl,
+    pub(super) report: DdlUndoReport,
+}
+
+/// The undo of one table, view or sequence.
+pub(crate) struct TableUndo {
+    pub(super) before: TableRef,
+    pub(super) damage: Damage,
+    pub(super) lineage: Lineage,
+    pub(super) entry: Entry,
+    /// What this run could not bring back, besides single rows.
+    pub(super) problems: Vec<String>,
+    /// Whether one of the problems keeps all rows in the side table.
+    pub(super) is_blocked: bool,
+}
+
+impl TableUndo {
+    /// Returns the present name, for people.
+    pub(super) fn name(&self) -> String {
+        full_name(&self.lineage.table.schema, &self.lineage.table.table.name)
+    }
+
+    pub(super) fn block(&mut self, why: String) {
+        self.problems.push(why);
+        self.is_blocked = true;
+    }
+
+    /// Whether the DDL has removed stored values.
+    pub(super) fn has_side_table(&self) -> bool {
+        let table = &self.before.table;
+        match &self.damage {
+            Damage::Columns(columns) => columns.iter().any(Column::is_writable),
+            _ => table.kind == TableKind::Table && !table.temporary,
+        }
+    }
+
+    /// Returns the old columns that the side table has.
+    pub(super) fn saved_columns(&self) -> Vec<&Column> {
+        let dropped = self.damage.columns();
+        let key = self.lineage.key_columns();
+        let needs_all = dropped.is_empty() || key.is_empty();
+        let is_saved = |column: &&Column| {
+            needs_all || dropped.contains(column) || key.iter().any(|part| part.old == **column)
+        };
+        self.before.table.columns.iter().filter(|c| c.is_writable()).filter(is_saved).collect()
+    }
+
+    /// Names the defaults that the saved definition lacks, because a backup had no sequence.
+    pub(super) fn check_defaults(&mut self) -> Result<(), Error> {
+        let columns = match &self.damage {
+            Damage::Dropped => &self.before.table.columns,
+            damage => damage.columns(),
+        };
+        for column in columns.iter().filter(|column| column.default_is_expr) {
+            let definition = Definition::parse(&self.entry.definition)?;
+            let line = definition.column(&column.name)?;
+            if !line.contains(" DEFAULT ") || line.contains(" DEFAULT NULL") {
+                self.problems.push(format!("the column {} lacks its default", column.name));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        settings: &'a UndoSettings,
+        context: &'a Context,
+        server: Server,
+        found: FoundDdl,
+    ) -> Self {
+        let report = DdlUndoReport::new(&found.ddl, settings.dry_run);
+        Run { settings, context, server, ddl: found.ddl, report }
+    }
+
+    /// Returns the tables that still need an undo. Changes nothing.
+    pub(super) async fn open_tables(&mut self) -> Result<Vec<TableUndo>, Error> {
+        let damaged = damaged_tables(&self.ddl, &self.settings.range.tables);
+        if damaged.is_empty() {
+            self.report.say("by the binlogs, the database had no selected table".to_owned());
+        }
+        self.note_other_tables();
+        let mut tables = Vec::new();
+        for DamagedTable { before, damage } in damaged {
+            let side = SideTable::beside(&before, self.ddl.commit_ts);
+            let entry = Entry::open(&mut self.server, &self.ddl, before.table.id, side).await?;
+            let lineage = Lineage::new(&before, &self.ddl, damage.columns());
+            let problems = Vec::new();
+            tables.push(TableUndo { before, damage, lineage, entry, problems, is_blocked: false });
+        }
+        for table in tables.extract_if(.., |table| table.entry.stage == Stage::Complete) {
+            let name = table.name();
+            self.report.say(match table.entry.unsettled_rows() {
+                0 => format!("{name}: an earlier run has brought it back"),
+                rows => format!("{name}: nothing to do, as the last {rows} old rows were removed"),
+            });
+        }
+        self.catch_up(&mut tables).await?;
+        let is_needless = |table: &mut TableUndo| {
+            table.lineage.is_recovered && !table.lineage.is_dropped_later() && table.entry.is_new()
+        };
+        for table in tables.extract_if(.., is_needless) {
+            self.report.say(format!("{}: RECOVER or FLASHBACK has brought it back", table.name()));
+        }
+        for table in &mut tables {
+            self.place_side_table(table).await?;
+        }
+        Ok(tables)
+    }
+
+    async fn place_side_table(&mut self, table: &mut TableUndo) -> Result<(), Error> {
+        if !table.entry.is_new() {
+            return Ok(());
+        }
+        let side = &mut table.entry.side;
+        side.schema = table.lineage.table.schema.to_string();
+        if side.exists(&mut self.server).await? {
+            return Err(DdlUndoError::SideTableExists { table: side.to_string() }.into());
+        }
+        Ok(())
+    }
+
+    /// Counts the tables of the DDL that the user has not selected.
+    pub(super) fn unselected_tables(&self) -> usize {
+        let selected = damaged_tables(&self.ddl, &self.settings.range.tables);
+        damaged_tables(&self.ddl, &TableFilter::default()).len() - selected.len()
+    }
+
+    fn note_other_tables(&mut self) {
+        let others = self.unselected_tables();
+        if others > 0 {
+            self.report.say(format!("-table leaves out {others} tables of this DDL"));
+        }
+        if self.ddl.job_type == job_type::MULTI_SCHEMA_CHANGE {
+            let text = "only the dropped columns and their indexes return: other parts of this \
+                        ALTER stay in effect";
+            self.report.say(text.to_owned());
+        }
+        let effects = Statement::parse(&self.ddl.query).effects();
+        if effects.iter().filter(|effect| matches!(effect, StatementEffect::Drop(_))).count() > 1 {
+            let text = "each table of this statement has a commit_ts of its own, and needs its own \
+                        undo: see `reparo activity`";
+            self.report.say(text.to_owned());
+        }
+    }
+
+    /// Follows the tables through all DDLs up to now.
+    pub(super) async fn catch_up(&mut self, tables: &mut [TableUndo]) -> Result<(), Error> {
+        let Some(after) = tables.iter().map(|table| table.lineage.position).min() else {
+            return Ok(());
+        };
+        let names: BTreeSet<QualifiedName> =
+            tables.iter().flat_map(|table| table.lineage.names.clone()).collect();
+        let now = self.server.now().await?;
+        // Begin one tick earlier, so that the range is never empty.
+        let range = range_of(&self.settings.range, &names, after.ts().prev().into(), now)?;
+        let mut binlogs = Box::pin(Binlogs::open(&range)).await?;
+        while let Some(batch) = binlogs.next().await? {
+            for event in &batch.events {
+                if let Event::Ddl(ddl) = event {
+                    tables.iter_mut().for_each(|table| table.lineage.add_ddl(ddl));
+                }
+            }
+            for doubt in &batch.remarks.doubts {
+                tables.iter_mut().for_each(|table| table.lineage.add_doubt(doubt));
+            }
+        }
+        for table in tables {
+            table.lineage.position = table.lineage.position.max(binlogs.checked.range.through);
+        }
+        Ok(())
+    }
+
+    /// Alters the live table. Returns the server's message if it refuses.
+    pub(super) async fn alter(
+        &mut self,
+        table: &TableUndo,
+        clause: &str,
+    ) -> Result<Option<String>, Error> {
+        let live = &table.lineage.table;
+        let sql = format!("ALTER TABLE {} {} {clause}", quoted(live), marker(self.ddl.job_id));
+        let refusal = self.server.try_ddl(&live.schema, &sql).await?;
+        if refusal.is_none() {
+            self.report.say(format!("{}: {clause}", table.name()));
+        }
+        Ok(refusal)
+    }
+}

@@ -1,0 +1,225 @@
+//! The table beside the live one, in which old rows wait.
+//!
+//! **Invariant:** a row leaves it in the transaction that puts the row back. So no row returns
+//! twice, and what the table has is what is left.
+
+use std::fmt;
+
+use binlog_catalog::internals::SCRATCH_PREFIX;
+use binlog_catalog::{Table, TableRef};
+use binlog_database::names::{backtick, mysql_table};
+use binlog_task::Error;
+use binlog_task::advice::flashback::full_name;
+use binlog_types::CommitTs;
+
+use super::server::{Server, failed, parse, text_rows, unreadable};
+
+/// The column that numbers the rows. It is the primary key.
+pub(super) const ROW: &str = "_reparo_row";
+/// The column with the [`RowState`].
+pub(super) const STATE: &str = "_reparo_state";
+/// The column that lists the old ids of the dropped columns that have newer values in this row.
+pub(super) const WRITTEN: &str = "_reparo_written";
+/// The condition for the rows that may still return.
+pub(super) const MAY_RETURN: &str = "_reparo_state NOT IN ('deleted', 'reused', 'ambiguous')";
+/// The condition for the values whose rows were deleted since.
+pub(super) const IS_DELETED: &str = "_reparo_state IN ('deleted', 'reused')";
+
+const MAX_NAME_CHARS: usize = 64;
+
+/// Why a row is in the side table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RowState {
+    Waiting,
+    Conflict,
+    Refused,
+    Deleted,
+    /// Deleted, and another row has had its key since.
+    Reused,
+    Ambiguous,
+}
+
+impl RowState {
+    const ALL: [Self; 6] = [
+        Self::Waiting,
+        Self::Conflict,
+        Self::Refused,
+        Self::Deleted,
+        Self::Reused,
+        Self::Ambiguous,
+    ];
+
+    fn text(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Conflict => "conflict",
+            Self::Refused => "refused",
+            Self::Deleted => "deleted",
+            Self::Reused => "reused",
+            Self::Ambiguous => "ambiguous",
+        }
+    }
+
+    /// Returns a condition, which is also an assignment.
+    pub(super) fn sql(self) -> String {
+        format!("{STATE} = '{}'", self.text())
+    }
+
+    pub(super) fn reason(self) -> &'static str {
+        match self {
+            Self::Waiting => "the live table lacks their rows, or these keep changing",
+            Self::Conflict => "a newer row or value is in their place",
+            Self::Refused => "the live table cannot store them unchanged",
+            Self::Deleted | Self::Reused => "their rows were deleted since",
+            Self::Ambiguous => {
+                "the binlogs do not tell which live rows they belong to, or what a \
+                 transaction during the DDL did to them"
+            }
+        }
+    }
+}
+
+/// Returns the condition for the rows with these numbers, which must ascend.
+pub(super) fn among(rows: &[u64]) -> String {
+    match rows {
+        [] => "FALSE".to_owned(),
+        [first, .., last] if last - first + 1 == rows.len() as u64 => {
+            format!("{ROW} BETWEEN {first} AND {last}")
+        }
+        _ => {
+            let numbers: Vec<String> = rows.iter().map(u64::to_string).collect();
+            format!("{ROW} IN ({})", numbers.join(","))
+        }
+    }
+}
+
+/// Removes `taken`, which must ascend, from `rows`.
+pub(super) fn subtract(rows: &mut Vec<u64>, taken: &[u64]) {
+    rows.retain(|row| taken.binary_search(row).is_err());
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct SideTable {
+    pub(super) schema: String,
+    pub(super) name: String,
+}
+
+impl SideTable {
+    pub(super) fn beside(table: &TableRef, ddl: CommitTs) -> Self {
+        let mut name = format!("{SCRATCH_PREFIX}{ddl}_{}", table.table.name);
+        if name.chars().count() > MAX_NAME_CHARS {
+            let suffix = format!("_{}", table.table.id.0);
+            name = name.chars().take(MAX_NAME_CHARS - suffix.len()).chain(suffix.chars()).collect();
+        }
+        SideTable { schema: table.schema.to_string(), name }
+    }
+
+    pub(super) fn quoted(&self) -> String {
+        mysql_table(&self.schema, &self.name)
+    }
+
+    pub(super) async fn exists(&self, server: &mut Server) -> Result<bool, Error> {
+        server.has_table(&self.schema, &self.name).await
+    }
+
+    /// A table that does not exist has no columns.
+    pub(super) async fn describe(&self, server: &mut Server) -> Result<Table, Error> {
+        let found = Box::pin(server.session.describe(&self.schema, &self.name)).await;
+        Ok(found.map_err(failed)?.unwrap_or_default())
+    }
+
+    pub(super) async fn has_values(
+        &self,
+        server: &mut Server,
+        column: &str,
+    ) -> Result<bool, Error> {
+        let is_set = format!("{} IS NOT NULL", backtick(column));
+        let has_column = self.describe(server).await?.column(column).is_some();
+        Ok(has_column && !self.find(server, &is_set, 1).await?.is_empty())
+    }
+
+    /// Creates the table with the columns and indexes `parts`, besides its own columns.
+    pub(super) async fn create(&self, server: &mut Server, parts: &[String]) -> Result<(), Error> {
+        let sql = format!(
+            "CREATE TABLE {} ({ROW} BIGINT NOT NULL, {STATE} VARCHAR(9) NOT NULL DEFAULT \
+             'waiting', {WRITTEN} TEXT, {}, PRIMARY KEY ({ROW}) /*T![clustered_index] CLUSTERED \
+             */) CHARACTER SET utf8mb4",
+            self.quoted(),
+            parts.join(", ")
+        );
+        server.execute(&sql).await.map(drop)
+    }
+
+    pub(super) async fn remove(&self, server: &mut Server) -> Result<(), Error> {
+        server.execute(&format!("DROP TABLE IF EXISTS {}", self.quoted())).await.map(drop)
+    }
+
+    pub(super) async fn count(&self, server: &mut Server) -> Result<u64, Error> {
+        Ok(self.count_by_state(server).await?.iter().map(|(_, count)| count).sum())
+    }
+
+    /// A table that does not exist has no rows.
+    pub(super) async fn count_by_state(
+        &self,
+        server: &mut Server,
+    ) -> Result<Vec<(RowState, u64)>, Error> {
+        if !self.exists(server).await? {
+            return Ok(Vec::new());
+        }
+        let sql = format!("SELECT {STATE}, COUNT(*) FROM {} GROUP BY 1 ORDER BY 1", self.quoted());
+        let mut counts = Vec::new();
+        for [text, count] in text_rows(server.fetch(&sql).await?)? {
+            let state = RowState::ALL.into_iter().find(|state| state.text() == text);
+            counts.push((state.ok_or_else(|| unreadable(text))?, parse(&count)?));
+        }
+        Ok(counts)
+    }
+
+    /// Returns the numbers of the first `limit` rows for which `condition` holds.
+    pub(super) async fn find(
+        &self,
+        server: &mut Server,
+        condition: &str,
+        limit: usize,
+    ) -> Result<Vec<u64>, Error> {
+        let table = self.quoted();
+        let sql = format!("SELECT {ROW} FROM {table} s WHERE {condition} ORDER BY 1 LIMIT {limit}");
+        server.values(&sql).await
+    }
+
+    pub(super) async fn update(
+        &self,
+        server: &mut Server,
+        assignments: &str,
+        condition: &str,
+    ) -> Result<(), Error> {
+        let sql = format!("UPDATE {} SET {assignments} WHERE {condition}", self.quoted());
+        server.execute(&sql).await.map(drop)
+    }
+
+    pub(super) async fn mark(
+        &self,
+        server: &mut Server,
+        rows: &[u64],
+        state: RowState,
+    ) -> Result<(), Error> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        self.update(server, &state.sql(), &among(rows)).await
+    }
+
+    /// Returns the number of deleted rows.
+    pub(super) async fn delete(&self, server: &mut Server, rows: &[u64]) -> Result<u64, Error> {
+        if rows.is_empty() {
+            return Ok(0);
+        }
+        server.execute(&format!("DELETE FROM {} WHERE {}", self.quoted(), among(rows))).await
+    }
+}
+
+impl fmt::Display for SideTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&full_name(&self.schema, &self.name))
+    }
+}

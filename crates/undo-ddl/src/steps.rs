@@ -1,0 +1,140 @@
+//! The order of the steps, and their description for `-dry-run`.
+
+use binlog_catalog::internals::DDL_UNDO_FINISHED;
+use binlog_database::Grants;
+use binlog_snapshot::SCHEMA;
+use binlog_task::Error;
+use binlog_task::error::undo_ddl::DdlUndoError;
+
+use super::damage::Damage;
+use super::journal::{self, Stage};
+use super::old_rows::OldRows;
+use super::run::{Run, TableUndo};
+use super::server::failed;
+use super::{columns, rows, verdict};
+
+const ON_OWN_TABLES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];
+const ON_USER_TABLES: [&str; 8] =
+    ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "INDEX"];
+
+/// Checks the privileges before the first change.
+pub(super) async fn check_account(
+    run: &mut Run<'_>,
+    tables: &[TableUndo],
+    old_rows: &OldRows,
+) -> Result<(), Error> {
+    let mut grants = Grants::of(&mut run.server.session).await.map_err(failed)?;
+    grants.require(&ON_OWN_TABLES, SCHEMA, None);
+    for table in tables {
+        grants.require(&ON_USER_TABLES, &table.entry.side.schema, None);
+    }
+    for database in old_rows.scratch_databases() {
+        grants.require(&ON_USER_TABLES, database, None);
+    }
+    let grants = grants.missing().join(" ");
+    if grants.is_empty() { Ok(()) } else { Err(DdlUndoError::MissingGrants { grants }.into()) }
+}
+
+/// Adds to the report what [`undo`] would do.
+pub(super) async fn show_plan(
+    run: &mut Run<'_>,
+    tables: &[TableUndo],
+    mut old_rows: OldRows,
+) -> Result<(), Error> {
+    for table in tables {
+        let name = table.name();
+        let side = &table.entry.side;
+        if table.entry.stage >= Stage::Copied {
+            let count = side.count(&mut run.server).await?;
+            run.report.say(format!("{name}: {count} rows of an earlier run wait in {side}"));
+        } else if table.has_side_table() {
+            let count = old_rows.count(table).await?;
+            let count = count.map_or("the".to_owned(), |count| count.to_string());
+            run.report.say(format!("{name}: would copy {count} old rows into {side}"));
+        }
+        let obstacle = obstacle(run, table).await?;
+        match obstacle.or_else(|| columns::why_values_stay(table)) {
+            Some(why) => run.report.problem(format!("{name}: {why}")),
+            None => run.report.say(format!("{name}: would {}", table.damage.remedy())),
+        }
+    }
+    Ok(())
+}
+
+/// Does all that earlier runs have not done.
+pub(super) async fn undo(
+    run: &mut Run<'_>,
+    tables: &mut [TableUndo],
+    old_rows: OldRows,
+) -> Result<(), Error> {
+    journal::create_tables(&mut run.server).await?;
+    rows::create_databases(run, tables).await?;
+    for table in tables.iter_mut() {
+        table.entry.insert(&mut run.server).await?;
+    }
+    Box::pin(old_rows.copy(run, tables)).await?;
+    run.catch_up(tables).await?;
+    rows::sort_for_creation(tables);
+    for table in tables.iter_mut() {
+        Box::pin(create(run, table)).await?;
+    }
+    run.catch_up(tables).await?;
+    for table in tables.iter_mut() {
+        Box::pin(put_back(run, table)).await?;
+    }
+    Box::pin(rows::advance_sequences(run, tables)).await?;
+    for table in tables.iter_mut() {
+        Box::pin(rows::check_foreign_keys(run, table)).await?;
+        Box::pin(verdict::conclude(run, table)).await?;
+    }
+    if run.report.is_complete() && run.unselected_tables() == 0 {
+        journal::write_mark(&mut run.server, run.ddl.commit_ts, DDL_UNDO_FINISHED).await?;
+    }
+    Ok(())
+}
+
+/// Returns the reason why nothing can return to the live table.
+async fn obstacle(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<String>, Error> {
+    if table.lineage.is_dropped_later() {
+        return Ok(Some("a later DDL has dropped the table: undo that one first".to_owned()));
+    }
+    match &table.damage {
+        Damage::Columns(_) => columns::obstacle(run, table).await,
+        _ => rows::obstacle(run, table).await,
+    }
+}
+
+/// Creates the missing table, partitions or columns.
+async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    if let Some(why) = obstacle(run, table).await? {
+        table.block(why);
+        return Ok(());
+    }
+    table.entry.set_stage(&mut run.server, Stage::Returning).await?;
+    table.check_defaults()?;
+    match &table.damage {
+        Damage::Columns(_) => columns::create(run, table).await,
+        _ => rows::create(run, table).await,
+    }
+}
+
+async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    if table.is_blocked {
+        return Ok(());
+    }
+    if let Some(why) = obstacle(run, table).await? {
+        table.block(why);
+        return Ok(());
+    }
+    let ids = run.server.storage_ids(&table.lineage.table).await?;
+    match &table.damage {
+        Damage::Columns(_) => Box::pin(columns::put_back(run, table)).await?,
+        _ => Box::pin(rows::put_back(run, table)).await?,
+    }
+    if !ids.is_subset(&run.server.storage_ids(&table.lineage.table).await?) {
+        let text = "a DDL has replaced the table or a partition during the undo, and may have \
+                    removed rows again: see `reparo activity`";
+        table.problems.push(text.to_owned());
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! Counts what is still in a side table, and accounts for each row that was copied into it.
+
+use binlog_task::Error;
+
+use super::damage::Damage;
+use super::journal::Stage;
+use super::run::{Run, TableUndo};
+use super::side_table::RowState;
+
+/// Adds the result for `table` to the report. Drops the side table if it is empty.
+pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let waiting = account_for_rows(run, table).await?;
+    let name = table.name();
+    for problem in &table.problems {
+        run.report.problem(format!("{name}: {problem}"));
+    }
+    let entry = &mut table.entry;
+    if waiting == 0 {
+        entry.side.remove(&mut run.server).await?;
+    }
+    // Whoever removes the last rows has dealt with them. The report says that once.
+    if waiting == 0 && (table.problems.is_empty() || entry.unsettled_rows() > 0) {
+        entry.stage = Stage::Complete;
+    }
+    entry.reported_rows = entry.returned_rows;
+    entry.save(&mut run.server).await
+}
+
+/// Returns the number of rows in the side table.
+async fn account_for_rows(run: &mut Run<'_>, table: &mut TableUndo) -> Result<u64, Error> {
+    let name = table.name();
+    let entry = &table.entry;
+    let side = &entry.side;
+    let returned = entry.returned_rows.saturating_sub(entry.reported_rows);
+    run.report.returned_rows += returned;
+    if table.has_side_table() {
+        run.report.say(format!("{name}: {returned} of {} old rows came back", entry.copied_rows));
+    }
+    if entry.needless_rows > 0 {
+        let fate = match table.damage {
+            Damage::Columns(_) => {
+                "were deleted since, or have newer values. They need no old value"
+            }
+            _ => "were there already, with all their values",
+        };
+        run.report.say(format!("{name}: {} rows {fate}", entry.needless_rows));
+    }
+    let mut waiting = 0;
+    for (state, count) in side.count_by_state(&mut run.server).await? {
+        waiting += count;
+        let reason = match state {
+            RowState::Waiting if table.is_blocked => "see below",
+            state => state.reason(),
+        };
+        run.report.say(format!("LEFT: {count} rows of {name} are in {side}: {reason}"));
+    }
+    let removed = entry.unsettled_rows().saturating_sub(waiting);
+    if removed > 0 {
+        table.problems.push(format!("somebody has removed {removed} old rows from {side}"));
+    }
+    run.report.left_rows += waiting + removed;
+    Ok(waiting)
+}

@@ -1,0 +1,92 @@
+//! Asks the database which rows are not as the undo expects or wants them.
+
+use binlog_database::Session;
+use binlog_sink::{GuardedGroup, RowState, WriteZone};
+use binlog_task::Error;
+use binlog_task::error::undo::UndoError;
+
+pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
+    UndoError::StatementFailed { source: source.into() }.into()
+}
+
+/// How to read rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReadMode {
+    /// Outside a transaction, and again after a lost connection.
+    Retrying,
+    /// An open transaction sees its own changes, and other rows as they were at its start.
+    Snapshot,
+    /// An open transaction sees the newest rows, and locks them.
+    Locking,
+}
+
+pub(super) async fn fetch(
+    session: &mut Session,
+    sql: &str,
+    reading: ReadMode,
+) -> Result<Vec<Vec<Option<String>>>, Error> {
+    let rows = match reading {
+        ReadMode::Retrying => session.fetch_texts(sql).await,
+        ReadMode::Snapshot => session.fetch_in_transaction(sql).await,
+        ReadMode::Locking => session.fetch_in_transaction(&format!("{sql} FOR UPDATE")).await,
+    };
+    rows.map_err(failed)
+}
+
+/// Returns the numbers in the result of a query.
+pub(super) async fn fetch_numbers(
+    session: &mut Session,
+    sql: &str,
+    reading: ReadMode,
+) -> Result<Vec<u64>, Error> {
+    let texts = fetch(session, sql, reading).await?.into_iter().flatten().flatten();
+    Ok(texts.filter_map(|text| text.parse().ok()).collect())
+}
+
+pub(super) async fn count(
+    session: &mut Session,
+    sql: &str,
+    reading: ReadMode,
+) -> Result<u64, Error> {
+    Ok(fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(0))
+}
+
+/// Returns the indexes of the changes whose rows are not in `state`. In a keyless table, these are
+/// all.
+pub(super) async fn rows_not_in(
+    session: &mut Session,
+    group: &GuardedGroup,
+    state: RowState,
+    reading: ReadMode,
+) -> Result<Vec<usize>, Error> {
+    let all = 0..group.changes().len();
+    let Some(sql) = group.state_query(state) else { return Ok(all.collect()) };
+    let bits = fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(u64::MAX);
+    Ok(all.filter(|index| bits >> index & 1 == 1).collect())
+}
+
+/// For each change, asks in which zone to write it. `None`: none is known to be right.
+pub(super) async fn zones(
+    session: &mut Session,
+    group: &GuardedGroup,
+) -> Result<Vec<Option<WriteZone>>, Error> {
+    if !group.needs_zone() {
+        return Ok(vec![Some(WriteZone::Utc); group.changes().len()]);
+    }
+    for statement in group.zone_choice() {
+        if let Err(error) = session.execute(&statement).await {
+            // If this fails, too, the connection is lost. A new one begins in UTC.
+            let _ = session.execute(WriteZone::Utc.statement()).await;
+            return Err(failed(error));
+        }
+    }
+    let mut zones = vec![None; group.changes().len()];
+    for zone in WriteZone::ALL {
+        let bits =
+            count(session, &format!("SELECT {}", zone.variable()), ReadMode::Snapshot).await?;
+        for index in (0..zones.len()).filter(|index| bits >> index & 1 == 1) {
+            zones[index] = Some(zone);
+        }
+    }
+    Ok(zones)
+}

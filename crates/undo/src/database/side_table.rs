@@ -1,0 +1,155 @@
+//! Saves the rows of a unit that spans transactions. Whenever the undo stops, each such row is in
+//! its table or here.
+//!
+//! | `state` | the entry |
+//! |---|---|
+//! | `begun` | The unit that starts at this step has changed rows. |
+//! | `removed` | This step has removed a row. The statement inserts it as it was then. |
+//! | `left` | This step could not happen. The statement, if any, writes the wanted values. |
+
+use std::ops::Range;
+
+use binlog_database::Session;
+use binlog_sink::{GuardedChange, GuardedGroups, Phase};
+use binlog_snapshot::SCHEMA;
+use binlog_task::Error;
+use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
+
+use super::differences::{ReadMode, failed, fetch_numbers};
+use super::obstacles::{Exclusions, Obstacle};
+use crate::planning::parts::{Part, Piece};
+
+/// Servers refuse statements that are too long.
+const MAX_STATEMENT_BYTES: usize = 256 << 10;
+const ROWS_PER_DELETE: usize = 5000;
+
+pub(super) struct SideTable<'a> {
+    pub(super) session: &'a mut Session,
+    pub(super) undo_id: &'a str,
+}
+
+impl SideTable<'_> {
+    /// Call this before the transaction of a piece. It tells `exclusions` what the earlier pieces
+    /// have done, perhaps in an interrupted run.
+    pub(super) async fn prepare(
+        &mut self,
+        part: &Part,
+        piece: Piece,
+        exclusions: &mut Exclusions,
+    ) -> Result<(), Error> {
+        if exclusions.has_unit(piece.unit) || exclusions.begun_unit == Some(piece.unit) {
+            return Ok(());
+        }
+        if !part.continues_unit() {
+            return Ok(());
+        }
+        let done = piece.unit_start..part.steps.start;
+        if self.rows("begun", &done).await?.is_empty() {
+            exclusions.add_unit(piece.unit);
+            return Ok(());
+        }
+        exclusions.begun_unit = Some(piece.unit);
+        for row in self.rows("left", &done).await? {
+            exclusions.add_row(row, Obstacle::Changed { found: 0 });
+        }
+        Ok(())
+    }
+
+    /// Saves what the open transaction has done with a piece.
+    pub(super) async fn save(
+        &mut self,
+        part: &Part,
+        piece: Piece,
+        exclusions: &Exclusions,
+    ) -> Result<(), Error> {
+        if exclusions.has_unit(piece.unit) {
+            return Ok(());
+        }
+        let id = self.session.text_literal(self.undo_id);
+        let mut values = String::new();
+        if !part.continues_unit() {
+            values = format!("({id}, 'begun', {}, {}, '', 0, ''),", piece.unit_start, piece.unit);
+        }
+        for group in &part.groups {
+            for (index, change) in group.changes().iter().enumerate() {
+                let label = part.label(group, index);
+                let (state, statement) = match (exclusions.contains(label), change.phase()) {
+                    (false, Phase::Delete) => ("removed", insert_of_removed(change)),
+                    (false, _) => continue,
+                    (true, Phase::Delete) => ("left", String::new()),
+                    (true, _) => ("left", group.only(index).statement().to_owned()),
+                };
+                let table = format!("{}.{}", change.table.schema, change.table.table.name);
+                let table = self.session.text_literal(&table);
+                let statement = self.session.text_literal(&statement);
+                values += &format!(
+                    "({id}, '{state}', {}, {}, {table}, {}, {statement}),",
+                    label.position, label.row, change.copies
+                );
+                if values.len() >= MAX_STATEMENT_BYTES {
+                    self.insert(&std::mem::take(&mut values)).await?;
+                }
+            }
+        }
+        self.insert(&values).await
+    }
+
+    async fn insert(&mut self, values: &str) -> Result<(), Error> {
+        let Some(values) = values.strip_suffix(',') else { return Ok(()) };
+        let sql = format!("INSERT INTO {} VALUES {values}", UNDO_ROWS.quoted(self.session));
+        self.session.execute(&sql).await.map(drop).map_err(failed)
+    }
+
+    /// Deletes the entries of the unit with these committed steps, if all its rows came back.
+    pub(super) async fn clean_up(&mut self, steps: Range<u64>) -> Result<(), Error> {
+        if !self.rows("left", &steps).await?.is_empty() {
+            return Ok(());
+        }
+        for state in ["removed", "begun"] {
+            for start in steps.clone().step_by(ROWS_PER_DELETE) {
+                let end = steps.end.min(start + ROWS_PER_DELETE as u64);
+                let sql = format!("DELETE {}", self.source(state, &(start..end)));
+                self.session.execute_with_retry(&sql).await.map_err(failed)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the user where to look, if this undo has left a unit in part.
+    pub(super) async fn note(&mut self) -> Result<Option<String>, Error> {
+        let exists = UNDO_ROWS.exists(self.session).await.map_err(failed)?;
+        if !exists || self.rows("begun", &(0..u64::MAX)).await?.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "some rows that change together came back only in part. So a row may be MISSING, or \
+             there twice. These are the rows that the undo removed or could not write: SELECT \
+             state, statement FROM {SCHEMA}.{} WHERE undo_id = '{}' AND statement <> ''",
+            UNDO_ROWS.name, self.undo_id
+        )))
+    }
+
+    /// The numbers of the rows with such entries.
+    async fn rows(&mut self, state: &str, steps: &Range<u64>) -> Result<Vec<u64>, Error> {
+        let sql = format!("SELECT plan_row {}", self.source(state, steps));
+        fetch_numbers(self.session, &sql, ReadMode::Retrying).await
+    }
+
+    fn source(&self, state: &str, Range { start, end }: &Range<u64>) -> String {
+        format!(
+            "FROM {} WHERE undo_id = {} AND state = '{state}' AND step >= {start} AND step < {end}",
+            UNDO_ROWS.quoted(self.session),
+            self.session.text_literal(self.undo_id)
+        )
+    }
+}
+
+/// Writes the INSERT of one copy of the row that `removal` deletes.
+fn insert_of_removed(removal: &GuardedChange) -> String {
+    let mut insert = GuardedChange { copies: 1, ..removal.clone() };
+    insert.wanted = insert.expected.take();
+    let mut open = GuardedGroups::new(None);
+    let mut groups = open.add(insert, 0);
+    groups.extend(open.finish());
+    groups.iter().map(|group| group.statement()).collect()
+}

@@ -1,0 +1,108 @@
+//! Writes the units of a part in an open transaction, each one whole or not at all.
+//!
+//! TiDB has no savepoints while it writes binlogs. So this locks and checks the rows of a unit
+//! before it changes the first one. If a statement still fails, the unit is excluded, and the
+//! transaction begins again.
+
+use binlog_sink::GuardedGroup;
+use binlog_task::Error;
+
+use super::differences::ReadMode;
+use super::group_writer::{GroupWriter, WriteOutcome, changed_rows};
+use super::obstacles::{Exclusions, FailedChange, Obstacle, OnConflict};
+use crate::planning::parts::{Content, Part};
+use crate::planning::schedule::StepKind;
+use crate::report::UndoReport;
+
+/// After an error, the caller must roll the transaction back.
+pub(super) struct UnitWriter<'a> {
+    pub(super) groups: GroupWriter<'a>,
+    pub(super) on_conflict: OnConflict,
+    pub(super) exclusions: &'a mut Exclusions,
+    /// Gets the rows that this leaves as they are.
+    pub(super) report: &'a mut UndoReport,
+    /// The transaction has changed rows that are excluded now. It may go on to find more of them,
+    /// but it must not commit.
+    pub(super) must_repeat: bool,
+}
+
+impl UnitWriter<'_> {
+    pub(super) async fn write(&mut self, part: &Part) -> Result<(), Error> {
+        if part.content != Content::SingleRows && self.on_conflict != OnConflict::Stop {
+            self.lock_units(part).await?;
+        }
+        self.exclusions.report(self.groups.session, part, self.on_conflict, self.report).await?;
+        for group in &part.groups {
+            let indexes = part.choose(group, |label| !self.exclusions.contains(label));
+            if indexes.len() == group.changes().len() {
+                self.write_group(part, group).await?;
+            } else if !indexes.is_empty() {
+                self.write_group(part, &group.subset(&indexes)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn lock_units(&mut self, part: &Part) -> Result<(), Error> {
+        for group in &part.groups {
+            // A row that returns was checked for its removal.
+            let indexes = part.choose(group, |label| {
+                label.share != StepKind::Return && !self.exclusions.contains(label)
+            });
+            if indexes.is_empty() {
+                continue;
+            }
+            let group = group.subset(&indexes);
+            for miss in self.groups.lock(&group).await? {
+                self.exclusions.add(part.label(&group, miss.index), miss.obstacle);
+                self.must_repeat |= part.continues_unit() && self.exclusions.begun_unit.is_none();
+            }
+        }
+        Ok(())
+    }
+
+    async fn write_group(&mut self, part: &Part, group: &GuardedGroup) -> Result<(), Error> {
+        let written = Box::pin(self.groups.write(group)).await?;
+        if let Some(miss) = written.misses.first()
+            && self.on_conflict != OnConflict::Skip
+        {
+            return Err(miss.error(group, &self.report.masks));
+        }
+        if written.were_wanted > 0 && self.on_conflict == OnConflict::Stop {
+            return Err(self.first_difference(group).await);
+        }
+        if part.content == Content::SingleRows && !written.is_spoiled {
+            self.report_single_rows(group, &written);
+            return Ok(());
+        }
+        for miss in &written.misses {
+            self.exclusions.add(part.label(group, miss.index), miss.obstacle);
+        }
+        self.must_repeat |= written.is_spoiled || !written.misses.is_empty();
+        Ok(())
+    }
+
+    fn report_single_rows(&mut self, group: &GuardedGroup, written: &WriteOutcome) {
+        let phase = group.phase();
+        self.report.add_unchanged(&group.changes()[0].table, phase, written.were_wanted);
+        for miss in &written.misses {
+            let mut change = group.changes()[miss.index].clone();
+            // Some copies of a keyless row may be deleted.
+            if let Obstacle::Changed { found } = miss.obstacle {
+                change.copies -= found;
+            }
+            self.report.skip(&change, phase, &miss.reason(group));
+        }
+    }
+
+    /// Rolls back, and names a row that the statement has not found.
+    async fn first_difference(&mut self, group: &GuardedGroup) -> Error {
+        // If the connection is lost, the server rolls back.
+        let _ = self.groups.session.execute("ROLLBACK").await;
+        let unknown = FailedChange { index: 0, obstacle: Obstacle::Changed { found: 0 } };
+        match changed_rows(self.groups.session, group, ReadMode::Retrying).await {
+            Ok(misses) => misses.first().unwrap_or(&unknown).error(group, &self.report.masks),
+            Err(error) => error,
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! `reparo undo`: undoes changes that the user selects by range, table, transaction or condition.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! Each affected row is reset to its values before the first selected change. Reparo also reads the
+//! binlogs after the range. A row that changed again there is a conflict: the report lists it, and
+//! by default the row is left unchanged. Every statement is guarded by the row's expected current
+//! values, so it never overwrites a change that the binlogs do not show.
+//!
+//! `reading` feeds the binlogs to `planning`, which decides about each row and each unit. `script`
+//! writes the plan as SQL, and `database` runs it.
+
+mod database;
+#[cfg(test)]
+#[path = "../../../fuzz/drive.rs"]
+mod drive;
+mod next_command;
+mod planning;
+mod reading;
+mod report;
+mod script;
+mod settings;
+#[cfg(test)]
+#[path = "../../../fuzz/text_row.rs"]
+mod text_row;
+
+use binlog_catalog::internals::DDL_UNDO_PREFIX;
+use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::output::text;
+use binlog_task::{Context, Error};
+use database::progress::nothing_changed;
+use database::{EarlierRun, UndoInDatabase};
+use reading::{SelectedChanges, read_changes};
+
+pub use planning::builder::UndoBuilder;
+pub use planning::conversions::returned::{marker, undone_job};
+pub use planning::plan::UndoPlan;
+pub use planning::rows::changes_unique_key;
+pub use planning::selector::UndoScope;
+pub use planning::tables::FollowedTables;
+pub use report::{Conflict, UndoReport};
+pub use script::write as write_undo_script;
+pub use settings::{UndoSettings, undo_settings};
+
+/// Reads the selected changes and all later ones, and plans the undo. Uses no database.
+///
+/// # Errors
+/// [`Error`] if the binlogs cannot be read.
+pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<UndoPlan, Error> {
+    Ok(Box::pin(read_changes(settings, &settings.range, &EarlierRun::default(), context))
+        .await?
+        .plan)
+}
+
+/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or
+/// undoes them in a database. Adds an entry to `log` before it changes the destination.
+///
+/// # Errors
+/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an
+/// [`UndoError`](binlog_task::error::undo::UndoError) that says what has changed. When writing a
+/// SQL script, conflicts are not errors: they only appear in the report.
+pub async fn undo(
+    settings: &UndoSettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<UndoReport, Error> {
+    if settings.undo_id.as_ref().is_some_and(|id| id.starts_with(DDL_UNDO_PREFIX)) {
+        let text = "-of-undo cannot take back the undo of a DDL: its rows exist nowhere else";
+        return Err(Error::Config(text.to_owned()));
+    }
+    let Some(database) = &settings.database else {
+        let mut plan = plan_undo(settings, context).await?;
+        if let Some(warning) = plan.size_warning() {
+            tracing::warn!("{warning}");
+        }
+        if !settings.dry_run {
+            let (mut out, name) = text::open(&settings.script_path)?;
+            write_undo_script(&mut plan, &mut out, &name)?;
+        }
+        return Ok(plan.report().clone());
+    };
+    let mut undo =
+        Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
+    let earlier_run = undo.earlier_run();
+    let range_settings = undo.range(&settings.range);
+    let selected = read_changes(settings, &range_settings, &earlier_run, context);
+    let SelectedChanges { plan, range, cluster } =
+        Box::pin(selected).await.map_err(|e| undo.explain(e))?;
+    undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
+    // When resuming, the user already accepted the conflicts at the start of the interrupted run.
+    let accepts_conflicts = settings.skip_conflicts || earlier_run.conflicts_through.is_some();
+    if plan.report().conflict_count > 0 && !accepts_conflicts {
+        return Err(Box::pin(undo.refuse_conflicts(plan.report().clone())).await);
+    }
+    if !settings.dry_run {
+        log.begin(range).await;
+    }
+    Box::pin(undo.run(plan, settings, context)).await
+}
+
+#[cfg(test)]
+mod tests;

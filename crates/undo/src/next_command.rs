@@ -1,0 +1,54 @@
+//! The command that repeats the running undo with more tables.
+
+use binlog_database::Destination;
+use binlog_task::Context;
+use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::advice::shell::{Subcommand, Target, shell_command};
+use binlog_task::advice::suggestions::of_selection;
+use binlog_task::request::{Request, UndoRequest};
+use binlog_types::CommitTs;
+
+use super::settings::UndoSettings;
+
+/// Returns the command of the running undo, which also selects the tables with the full names
+/// `more_tables`.
+pub(crate) fn undo_with_tables(
+    common: &CommonFlags,
+    settings: &UndoSettings,
+    context: &Context,
+    more_tables: &[String],
+) -> String {
+    let common = &common.with_tables(more_tables);
+    let mut request = Request {
+        allow_gaps: settings.range.allow_gaps,
+        transactions: settings.transactions.clone(),
+        condition: settings.condition.clone(),
+        changed: context.changed.clone(),
+        undo: UndoRequest {
+            options: context.undo,
+            overwrite_conflicts: settings.overwrite_conflicts,
+            skip_conflicts: settings.skip_conflicts,
+            // The new undo must see what this one has changed.
+            conflicts_through: None,
+            batch_rows: settings.batch_rows,
+            undo_id: settings.undo_id.clone(),
+        },
+        ..of_selection(common)
+    };
+    let bounds = &settings.range.bounds;
+    let start = bounds.after.ts().next();
+    if bounds.after != CommitTs::ZERO {
+        request.bounds.start_datetime = start.to_string();
+    }
+    if let Some(stop) = bounds.through {
+        request.bounds.stop_datetime = stop.to_string();
+    }
+    let target = match &settings.database {
+        Some(Destination::MySql(server)) => Target::Database(format!("mysql://{server}")),
+        _ if settings.dry_run => Target::DryRun,
+        _ => Target::Redirect(format!("undo-{start}-all.sql")),
+    };
+    let command = shell_command(&Subcommand::Undo(target), &request, common);
+    let is_dry_run_in_database = settings.dry_run && settings.database.is_some();
+    if is_dry_run_in_database { format!("{command} -dry-run") } else { command }
+}

@@ -1,0 +1,78 @@
+//! Checks that each value of `-txn` names exactly one transaction.
+//!
+//! With async commit, TiKV computes a commit_ts itself. So it can equal the commit_ts or the
+//! start_ts of another transaction:
+//! <https://pingcap.github.io/tidb-dev-guide/understand-tidb/async-commit.html>.
+
+use binlog_task::error::undo::UndoError;
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_types::RecordId;
+
+#[derive(Debug)]
+struct Name {
+    id: TransactionId,
+    selected: Vec<RecordId>,
+}
+
+#[derive(Debug)]
+pub(crate) struct NamedTransactions {
+    names: Vec<Name>,
+    last: Option<RecordId>,
+}
+
+impl NamedTransactions {
+    pub(super) fn new(ids: &[TransactionId]) -> Self {
+        let names = ids.iter().map(|&id| Name { id, selected: Vec::new() }).collect();
+        NamedTransactions { names, last: None }
+    }
+
+    /// Call this for each selected change, in the order of the stream.
+    pub(super) fn add_selected(&mut self, record: RecordId) {
+        if self.last == Some(record) {
+            return;
+        }
+        self.last = Some(record);
+        for name in &mut self.names {
+            if name.id.names(record.start_ts, record.commit_ts) {
+                name.selected.push(record);
+            }
+        }
+    }
+
+    /// Returns a value that has selected nothing.
+    pub(crate) fn first_unseen(&self) -> Option<TransactionId> {
+        self.names.iter().find(|name| name.selected.is_empty()).map(|name| name.id)
+    }
+
+    pub(crate) fn check_unambiguous(&self) -> Result<(), UndoError> {
+        let Some(name) = self.names.iter().find(|name| name.selected.len() > 1) else {
+            return Ok(());
+        };
+        let full_name = |record: &RecordId| TransactionId::Both(*record).to_string();
+        let candidates: Vec<String> = name.selected.iter().map(full_name).collect();
+        Err(UndoError::AmbiguousTransaction { ts: name.id, candidates: candidates.join(",") })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::{CommitTs, StartTs};
+
+    use super::*;
+
+    #[test]
+    fn a_number_that_two_transactions_have_is_refused() {
+        let check = |id: &str| {
+            let mut named = NamedTransactions::new(&[id.parse().unwrap()]);
+            for (start, commit) in [(5, 7), (5, 7), (7, 9), (8, 9)] {
+                let start_ts = StartTs::new(start);
+                named.add_selected(RecordId { start_ts, commit_ts: CommitTs::new(commit) });
+            }
+            named.check_unambiguous().map_err(|error| error.to_string())
+        };
+        assert_eq!(check("5"), Ok(()));
+        assert_eq!(check("9-7"), Ok(()));
+        assert!(check("7").unwrap_err().contains("7-5,9-7"));
+        assert!(check("9").unwrap_err().contains("9-7,9-8"));
+    }
+}

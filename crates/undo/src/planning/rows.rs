@@ -1,0 +1,426 @@
+//! Decides how to undo the changes of one row.
+
+use binlog_catalog::{Column, Row, Table, TableRef};
+use binlog_changes::codec::row_size;
+use binlog_changes::{Image, NetChange, TableVersions};
+use binlog_sink::{Guard, GuardedChange, refresh_zoned_values, zoned_columns};
+use binlog_task::Error;
+use binlog_task::output::masks::Masks;
+use binlog_task::output::row_text::key_text;
+use binlog_types::{RecordId, local_time};
+
+use super::history::{ColumnHistory, RowHistory, has_values};
+use super::rules::Rules;
+use super::tables::FollowedTables;
+use crate::report::Conflict;
+
+#[derive(Debug)]
+pub(super) enum Action {
+    /// The row has its wanted values.
+    Keep,
+    /// It has them because somebody else has inserted or deleted it.
+    SettledByOthers,
+    /// It is gone, as wanted, but only because somebody else's update has made another row of it.
+    MovedByOthers,
+    Undo(GuardedChange),
+    /// The row changed again later, so it stays as it is.
+    Conflict {
+        conflict: Conflict,
+        change: GuardedChange,
+        /// The first transactions that changed it.
+        dependents: Vec<RecordId>,
+        /// They changed only other columns.
+        is_in_other_columns: bool,
+    },
+    /// The row cannot be undone.
+    Impossible {
+        reason: String,
+        copies: u64,
+        change: Option<GuardedChange>,
+    },
+}
+
+impl Action {
+    /// The change that the row needs, even if it cannot happen.
+    pub(super) fn change(&self) -> Option<&GuardedChange> {
+        match self {
+            Action::Keep | Action::SettledByOthers | Action::MovedByOthers => None,
+            Action::Undo(change) | Action::Conflict { change, .. } => Some(change),
+            Action::Impossible { change, .. } => change.as_ref(),
+        }
+    }
+}
+
+pub(super) fn action(
+    versions: &TableVersions,
+    tables: &FollowedTables,
+    history: &RowHistory,
+    rules: Rules,
+    masks: &Masks,
+) -> Action {
+    let net = &history.net;
+    let image = net.after.as_ref().or(net.before.as_ref()).or(history.moved.as_ref());
+    let Some(image) = image else { return keep(net) };
+    let Some(version) = versions.get(image.version) else { return Action::Keep };
+    if version.key.is_none() && net.added_copies == 0 && rules.has_units() {
+        return Action::Keep;
+    }
+    let action =
+        tables.present_version(version.table.table.id).map_err(str::to_owned).and_then(|table| {
+            let row = ChangedRow { versions, tables, table, image, history, rules, masks };
+            if version.key.is_some() { row.keyed() } else { row.keyless() }
+        });
+    let copies = if version.key.is_some() { 1 } else { net.added_copies.unsigned_abs().max(1) };
+    action.unwrap_or_else(|reason| Action::Impossible { reason, copies, change: None })
+}
+
+/// The action for a row with a key that has its wanted values.
+fn keep(net: &NetChange) -> Action {
+    if net.later_unselected.copies == 0 { Action::Keep } else { Action::SettledByOthers }
+}
+
+struct ChangedRow<'a> {
+    versions: &'a TableVersions,
+    tables: &'a FollowedTables,
+    /// The present definition.
+    table: &'a TableRef,
+    /// Any image of the row.
+    image: &'a Image,
+    history: &'a RowHistory,
+    rules: Rules,
+    masks: &'a Masks,
+}
+
+impl ChangedRow<'_> {
+    fn keyless(&self) -> Result<Action, String> {
+        let NetChange { added_copies, later_unselected, .. } = self.history.net;
+        let row = Some(self.tables.convert_image(self.versions, self.image, added_copies > 0)?);
+        let (expected, wanted) = if added_copies > 0 { (row, None) } else { (None, row) };
+        let mut change = self.change(expected, wanted, Guard::Row);
+        change.copies = added_copies.unsigned_abs();
+        let surplus = added_copies + later_unselected.copies;
+        // Copies are indistinguishable. Later deletes may have removed the very copies that the
+        // undo would delete, and later inserts may have brought the deleted ones back.
+        let is_conflict = added_copies.signum() * later_unselected.copies.signum() < 0;
+        if is_conflict && added_copies > 0 && self.history.moved.is_some() {
+            return Ok(self.moved(change, surplus <= 0));
+        }
+        if is_conflict && !self.rules.overwrite_conflicts {
+            if surplus == 0 && self.rules.has_units() {
+                return Ok(Action::SettledByOthers);
+            }
+            let verb = if added_copies > 0 { "deleted" } else { "inserted" };
+            let what = format!("other transactions have {verb} copies of it since");
+            return Ok(self.conflict(change, &what, self.history.later.0.clone(), false));
+        }
+        if self.rules.has_unseen_run
+            && added_copies != 0
+            && (is_conflict || self.rules.options.with_dependents)
+        {
+            let TableRef { schema, table } = self.table;
+            return Err(format!(
+                "{schema}.{} has no key, and the binlogs do not show what this undo has done there \
+                 before",
+                table.name
+            ));
+        }
+        if is_conflict && added_copies > 0 && self.rules.has_units() {
+            change.copies = surplus.max(0).unsigned_abs();
+        }
+        // The earlier run has changed this row, and the table would accept the change again.
+        let is_done = change.copies == 0 || self.rules.has_unseen_run;
+        Ok(if is_done { Action::Keep } else { self.undo(change) })
+    }
+
+    fn keyed(&self) -> Result<Action, String> {
+        let net = &self.history.net;
+
+        if net.before.is_none() && net.after.is_none() {
+            let change = self.change(self.convert(&self.history.moved, true)?, None, Guard::Row);
+            return Ok(self.moved(change, true));
+        }
+        if self.rules.has_units() {
+            // Fail if a DDL has removed the inserted row: the present one is then another row.
+            self.convert(&self.history.inserted, false)?;
+        }
+        if let Some(removed) = self.convert(&self.history.removed, true)? {
+            return Ok(self.finish_return(&removed, self.convert(&net.before, false)?));
+        }
+        let expected = match (self.convert(&net.after, true)?, &self.history.columns) {
+            (Some(present), Some(columns)) if self.rules.options.by_column => {
+                return Ok(self.by_column(present, columns));
+            }
+            (expected, _) => expected,
+        };
+        let mut wanted = self.convert(&net.before, false)?;
+        // The old image has no values for the columns that were added since.
+        if let (Some(wanted), Some(present)) = (&mut wanted, &expected)
+            && wanted.contains(&None)
+        {
+            for (value, newer) in wanted.iter_mut().zip(self.newer_columns(present)?) {
+                *value = value.take().or(newer);
+            }
+        }
+        let is_wanted = match (&expected, &wanted) {
+            (Some(row), Some(wanted)) if self.rules.has_units() => {
+                has_values(&self.table.table, row, wanted)
+            }
+            _ => expected == wanted,
+        };
+        if is_wanted {
+            return Ok(keep(net));
+        }
+        let change = self.change(expected, wanted, Guard::Row);
+        if net.later_unselected.count == 0 || self.rules.overwrite_conflicts {
+            return Ok(self.undo(change));
+        }
+        Ok(self.conflict_with_later_changes(change))
+    }
+
+    /// Reports a row that unselected transactions have changed since.
+    fn conflict_with_later_changes(&self, change: GuardedChange) -> Action {
+        let net = &self.history.net;
+        let verb = if change.expected.is_some() { "changed" } else { "deleted" };
+        let count = net.later_unselected.count;
+        let last = net.later_unselected.last_commit_ts;
+        let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };
+        let what = format!(
+            "{verb} by other transactions since, {times}, last at {} (commit_ts {last})",
+            local_time(last.ts())
+        );
+        // The report recommends `-by-column` only where that would resolve the conflict.
+        let by_column = change
+            .expected
+            .clone()
+            .zip(self.history.columns.as_ref())
+            .map(|(present, columns)| self.by_column(present, columns));
+        self.conflict(
+            change,
+            &what,
+            self.history.later.0.clone(),
+            matches!(by_column, Some(Action::Undo(_) | Action::Keep)),
+        )
+    }
+
+    /// Converts an image to the present columns of its table.
+    fn convert(&self, image: &Option<Image>, exists: bool) -> Result<Option<Row>, String> {
+        image
+            .as_ref()
+            .map(|image| self.tables.convert_image(self.versions, image, exists))
+            .transpose()
+    }
+
+    /// The action for an inserted row that somebody else's update has made another row of.
+    fn moved(&self, change: GuardedChange, is_gone: bool) -> Action {
+        // The other half tells whether that update has brought the old row back.
+        if is_gone && self.history.is_half {
+            return Action::MovedByOthers;
+        }
+        let what = "updated by other transactions since, so that -overwrite cannot find it";
+        self.conflict(change, what, self.history.later.0.clone(), false)
+    }
+
+    /// The action for a row that an earlier run has removed, but not inserted again. That run has
+    /// decided about the later changes, so they are no conflict.
+    fn finish_return(&self, removed: &Row, before: Option<Row>) -> Action {
+        let mut row = removed.clone();
+        let resets_row = self.rules.overwrite_conflicts && !self.rules.options.by_column;
+        match &self.history.columns {
+            Some(columns) if !resets_row => {
+                for column in columns.iter().filter(|column| !self.keeps_time(column.offset)) {
+                    row[column.offset] = Some(column.before.clone());
+                }
+            }
+            _ => {
+                for (value, old) in row.iter_mut().zip(before.into_iter().flatten()) {
+                    *value = old.or(value.take());
+                }
+            }
+        }
+        self.refresh_generated(&mut row, removed);
+        self.undo(self.change(None, Some(row), Guard::Row))
+    }
+
+    /// Corrects the generated values of a row that gets only some of its columns back.
+    fn refresh_generated(&self, wanted: &mut Row, present: &Row) {
+        // The digests of earlier releases have the present values.
+        if !self.rules.has_units() || zoned_columns(&self.table.table).next().is_none() {
+            return;
+        }
+        let before = self.history.net.before.as_ref();
+        let before =
+            before.and_then(|row| self.tables.convert_image(self.versions, row, false).ok());
+        let images: Vec<&Row> = before.iter().chain([present]).collect();
+        refresh_zoned_values(&self.table.table, wanted, &images);
+    }
+
+    /// By column, a later change stays, and so does the time at which it happened.
+    fn keeps_time(&self, offset: usize) -> bool {
+        self.table.table.columns.get(offset).is_some_and(Column::updates_itself)
+            && self.history.net.later_unselected.count > 0
+    }
+
+    /// Returns a row with the wanted values of the columns that were added after the mistake. They
+    /// keep their present values, unless these come from a selected change or from another row.
+    fn newer_columns(&self, present: &Row) -> Result<Row, String> {
+        let RowHistory { net, columns, .. } = self.history;
+        let is_reset = net.later_unselected.count == 0 || self.rules.overwrite_conflicts;
+        let mut row = present.clone();
+        match (columns, &net.before) {
+            _ if !self.rules.has_units() => {}
+            (Some(columns), _) => {
+                for column in columns {
+                    row[column.offset] = Some(column.before.clone());
+                }
+            }
+            (None, Some(before)) if is_reset => {
+                let defaults = self.tables.convert_image(self.versions, before, true)?;
+                for (value, default) in row.iter_mut().zip(defaults) {
+                    *value = default.or(value.take());
+                }
+            }
+            (None, _) => {}
+        }
+        Ok(row)
+    }
+
+    fn by_column(&self, present: Row, columns: &[ColumnHistory]) -> Action {
+        let mut wanted = present.clone();
+        let mut names = Vec::new();
+        let mut dependents = Vec::new();
+        for ColumnHistory { offset, before, later } in columns {
+            let (Some(column), Some(value)) =
+                (self.table.table.columns.get(*offset), wanted.get_mut(*offset))
+            else {
+                continue;
+            };
+            if self.keeps_time(*offset) || value.as_ref() == Some(before) {
+                continue;
+            }
+            *value = Some(before.clone());
+            if !later.0.is_empty() && !self.rules.overwrite_conflicts {
+                names.push(column.name.escape_debug().to_string());
+                dependents.extend(&later.0);
+            }
+        }
+        if wanted != present {
+            self.refresh_generated(&mut wanted, &present);
+        }
+        let change = self.change(Some(present), Some(wanted), Guard::Columns);
+        match dependents.iter().copied().min() {
+            Some(RecordId { commit_ts, .. }) => {
+                let names = names.join(", ");
+                let time = local_time(commit_ts.ts());
+                let what = format!(
+                    "{names} changed by other transactions since, first at {time} (commit_ts \
+                     {commit_ts})"
+                );
+                self.conflict(change, &what, dependents, false)
+            }
+            None if change.wanted == change.expected => Action::Keep,
+            None => self.undo(change),
+        }
+    }
+
+    fn change(&self, expected: Option<Row>, wanted: Option<Row>, guard: Guard) -> GuardedChange {
+        GuardedChange { table: self.table.clone(), expected, wanted, copies: 1, guard }
+    }
+
+    fn undo(&self, mut change: GuardedChange) -> Action {
+        match self.tables.fit(&mut change) {
+            Ok(()) => Action::Undo(change),
+            Err(reason) => {
+                Action::Impossible { reason, copies: change.copies, change: Some(change) }
+            }
+        }
+    }
+
+    fn conflict(
+        &self,
+        change: GuardedChange,
+        later_changes: &str,
+        dependents: Vec<RecordId>,
+        is_in_other_columns: bool,
+    ) -> Action {
+        let version = self.versions.get(self.image.version);
+        let key = version.map(|version| {
+            key_text(version.key.as_deref(), &version.table.table, &self.image.row, self.masks)
+        });
+        let conflict = Conflict {
+            row: format!(
+                "{}.{} {}",
+                self.table.schema,
+                self.table.table.name,
+                key.unwrap_or_default()
+            ),
+            history: format!(
+                "{later_changes}. The change to undo is of {}",
+                local_time(self.history.net.last_commit_ts.ts())
+            ),
+        };
+        Action::Conflict { conflict, change, dependents, is_in_other_columns }
+    }
+}
+
+/// Splits an update into the delete and the insert that have the same effect.
+pub(crate) fn halves(change: GuardedChange) -> [GuardedChange; 2] {
+    let GuardedChange { table, expected, wanted, copies, .. } = change;
+    let half = |expected, wanted| GuardedChange {
+        table: table.clone(),
+        expected,
+        wanted,
+        copies,
+        guard: Guard::Row,
+    };
+    [half(expected, None), half(None, wanted)]
+}
+
+/// About how much memory the rows of a change take, with all their copies.
+pub(crate) fn change_size(change: &GuardedChange) -> usize {
+    change.expected.iter().chain(&change.wanted).map(row_size).sum::<usize>()
+        * change.copies as usize
+}
+
+/// Whether an update changes a unique value, and a delete and an insert can replace it.
+pub(super) fn can_reinsert(change: &GuardedChange) -> bool {
+    let rows = change.expected.as_ref().zip(change.wanted.as_ref());
+    rows.is_some_and(|(expected, wanted)| changes_unique_key(&change.table.table, expected, wanted))
+}
+
+/// Whether a unique value other than the primary key differs between two images of a row. False if
+/// some values of `expected` are not known, because then the row cannot be deleted and inserted
+/// again.
+pub fn changes_unique_key(table: &Table, expected: &Row, wanted: &Row) -> bool {
+    let is_known = |(column, definition): (usize, &Column)| {
+        !definition.is_writable() || expected.get(column).is_some_and(Option::is_some)
+    };
+    let unique_indexes = table.indexes.iter().filter(|index| index.unique && !index.primary);
+    let mut unique_columns =
+        unique_indexes.flat_map(|index| index.columns.iter().map(|column| column.offset));
+    // The images may lack generated columns. Assume that their values change.
+    let changes = |column: usize| {
+        expected.get(column) != wanted.get(column)
+            || table.columns.get(column).is_some_and(Column::is_generated)
+    };
+    unique_columns.any(changes) && table.columns.iter().enumerate().all(is_known)
+}
+
+/// The approximate size limit for an INSERT of many copies of a row. Servers reject statements that
+/// are too long.
+const MAX_INSERT_BYTES: usize = 512 << 10;
+
+/// Splits `change` into pieces of at most `max_copies` copies that each fit into one statement.
+/// Calls `each` for every piece.
+pub(crate) fn split_copies(
+    mut change: GuardedChange,
+    max_copies: u64,
+    mut each: impl FnMut(GuardedChange) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let row_bytes = change.wanted.as_ref().map_or(1, row_size).max(1);
+    let max_copies = max_copies.min((MAX_INSERT_BYTES / row_bytes) as u64).max(1);
+    while change.copies > max_copies {
+        each(GuardedChange { copies: max_copies, ..change.clone() })?;
+        change.copies -= max_copies;
+    }
+    each(change)
+}

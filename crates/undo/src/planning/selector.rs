@@ -1,0 +1,128 @@
+//! Decides which changes an undo takes back.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::{Ddl, RowChange, SYSTEM_SCHEMAS, TableFilter, Transaction};
+use binlog_task::Error;
+use binlog_task::selection::change_filter::ChangeFilter;
+use binlog_task::selection::condition::Condition;
+use binlog_task::selection::own_undo::part_of_undo;
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_types::{Range, RecordId};
+
+use super::history::Role;
+
+/// Selects the changes to undo. A change must meet all conditions.
+#[derive(Debug, Default)]
+pub struct UndoScope {
+    /// It committed in this range.
+    pub range: Range,
+    /// This filter selects the name that its table had at commit time.
+    pub filter: TableFilter,
+    /// Its transaction has one of these as start_ts or commit_ts. Empty: any transaction.
+    pub transactions: Vec<TransactionId>,
+    /// This condition holds for the row before or after the change.
+    pub condition: Option<Condition>,
+    /// Its transaction is a part of the undo with this id.
+    pub undo_id: Option<String>,
+    /// Whether to also undo rows that changed again later.
+    pub overwrite_conflicts: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Selector {
+    pub(crate) range: Range,
+    pub(crate) filter: TableFilter,
+    pub(crate) change_filter: ChangeFilter,
+    undo_id: Option<String>,
+    /// The ids of the earlier runs of the same undo whose last transaction has not come yet.
+    pub(crate) unseen_runs: Vec<String>,
+    /// The ids of the runs that `-restart` has given up. What they did still counts as done.
+    pub(crate) restarted_runs: Vec<String>,
+    /// Transactions that are selected as a whole, whatever the scope says.
+    pub(crate) dependents: BTreeSet<RecordId>,
+    /// The role of all changes of the current transaction. `None`: the scope decides for each one.
+    role: Option<Role>,
+}
+
+impl Selector {
+    pub(crate) fn new(scope: UndoScope, earlier_runs: &[String]) -> Self {
+        Selector {
+            range: scope.range,
+            filter: scope.filter,
+            change_filter: ChangeFilter::new(scope.transactions, scope.condition),
+            role: scope.undo_id.as_ref().map(|_| Role::Other),
+            undo_id: scope.undo_id,
+            unseen_runs: earlier_runs.to_vec(),
+            restarted_runs: Vec::new(),
+            dependents: BTreeSet::new(),
+        }
+    }
+
+    /// An undo never executes DDL, so none is selected when an undo is taken back.
+    pub(crate) fn selects_ddl(&self, ddl: &Ddl) -> bool {
+        self.undo_id.is_none()
+            && !self.change_filter.has_changed()
+            && self.range.contains(ddl.commit_ts)
+            && self.change_filter.selects_transaction(ddl.start_ts, ddl.commit_ts)
+    }
+
+    /// Call this for each chunk of a transaction, before [`Selector::role`].
+    pub(crate) fn begin(&mut self, txn: &Transaction) {
+        // Only the first chunk of a large transaction contains the id of an undo.
+        if txn.chunk.before > 0 {
+            return;
+        }
+        let earlier_run = self
+            .unseen_runs
+            .iter()
+            .enumerate()
+            .find_map(|(index, id)| Some((index, part_of_undo(txn, id)?)));
+        self.role = match earlier_run {
+            Some((index, part)) => {
+                if part.is_last {
+                    self.unseen_runs.swap_remove(index);
+                }
+                Some(Role::EarlierRun)
+            }
+            None if self.restarted_runs.iter().any(|id| part_of_undo(txn, id).is_some()) => {
+                Some(Role::EarlierRun)
+            }
+            None if self.dependents.contains(&record_of(txn)) => Some(Role::Selected),
+            None => self
+                .undo_id
+                .as_ref()
+                .filter(|id| part_of_undo(txn, id).is_none())
+                .map(|_| Role::Other),
+        };
+    }
+
+    /// Whether only the values of a change decide if it is selected.
+    pub(crate) fn is_candidate(&self, txn: &Transaction, change: &RowChange) -> bool {
+        self.role.is_none()
+            && self.range.contains(txn.commit_ts)
+            && self.change_filter.selects_transaction(txn.start_ts, txn.commit_ts)
+            && self.filter.allows(&change.table.schema, &change.table.table.name)
+    }
+
+    /// # Errors
+    /// If the condition names a column that the table lacks.
+    pub(crate) fn role(&mut self, txn: &Transaction, change: &RowChange) -> Result<Role, Error> {
+        if let Some(role) = self.role.filter(|role| *role != Role::Selected || is_users(change)) {
+            return Ok(role);
+        }
+        let is_selected = self.range.contains(txn.commit_ts)
+            && self.filter.allows(&change.table.schema, &change.table.table.name)
+            && self.change_filter.selects(txn, change)?;
+        Ok(if is_selected { Role::Selected } else { Role::Other })
+    }
+}
+
+pub(crate) fn record_of(txn: &Transaction) -> RecordId {
+    RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts }
+}
+
+/// Whether the table belongs neither to TiDB nor to one of our programs.
+pub(crate) fn is_users(change: &RowChange) -> bool {
+    !SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&change.table.schema))
+}

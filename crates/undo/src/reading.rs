@@ -1,0 +1,208 @@
+//! Reads the binlogs that an undo needs, and feeds them to the planner.
+
+use binlog_catalog::{Event, TableFilter};
+use binlog_range::{CheckedRange, RangeSettings, Selection};
+use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::error::undo::UndoError;
+use binlog_task::reading::read_events::read_events;
+use binlog_task::selection::cascades::{CascadeCheck, Cascades};
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_task::selection::undo_options::UndoOptions;
+use binlog_task::{Context, Error};
+use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
+
+use super::database::EarlierRun;
+use super::planning::builder::UndoBuilder;
+use super::planning::dependents::DependentSearch;
+use super::planning::plan::UndoPlan;
+use super::planning::rules::PlanVersion;
+use super::planning::selector::{Selector, UndoScope};
+use super::planning::split_updates::Pairing;
+use super::report::UndoReport;
+use super::settings::UndoSettings;
+
+/// The changes to undo, and where they come from.
+pub(super) struct SelectedChanges {
+    pub(super) plan: UndoPlan,
+    pub(super) range: Range,
+    pub(super) cluster: ClusterId,
+}
+
+/// Reads the range of `range_settings`, and all later binlogs: as far as an interrupted run did, or
+/// up to `settings.conflicts_through`, or else up to the newest one.
+pub(super) async fn read_changes(
+    settings: &UndoSettings,
+    range_settings: &RangeSettings,
+    earlier_run: &EarlierRun,
+    context: &Context,
+) -> Result<SelectedChanges, Error> {
+    let UndoOptions { by_column, with_dependents, .. } = context.undo;
+    if earlier_run.planner == PlanVersion::NetChanges && (by_column || with_dependents) {
+        return Err(UndoError::PlanChanged.into());
+    }
+    // A dependent may have changed any table.
+    let tables =
+        if with_dependents { TableFilter::default() } else { settings.range.tables.clone() };
+    let wanted = RangeSettings { tables: tables.clone(), ..range_settings.clone() };
+    let named = settings.transactions.iter().map(|id| CommitTs::new(id.earliest_commit()));
+    let seen = earlier_run.conflicts_through.or(settings.conflicts_through);
+    let source = if wanted.bounds.through.is_some() && seen.is_some() {
+        // Both ends are known, so the source need not reach the present.
+        CheckedRange::open_with_cascades(&wanted).await?
+    } else {
+        CheckedRange::open_for_undo(&wanted, named.max()).await?
+    };
+    let feed = &source.feed;
+    let through = seen.unwrap_or_else(|| feed.newest_commit_ts()).max(source.range.through);
+    // If binlogs at the start are purged, `source.range` begins later. Check from the requested
+    // start, so that the report lists them as a gap.
+    let after = source.requested_range.after.min(source.range.after);
+    let (range, gaps) = feed.check(Range { after, through }, settings.range.allow_gaps)?;
+    feed.wait_for_watermark(range.through).await?;
+
+    let cluster = &settings.range.cluster;
+    let compares_bytes = context.old_collations
+        || !cluster.pd_urls.is_empty() && binlog_cluster::compares_bytes(cluster.pd().await?).await;
+    let stream =
+        Stream { source: &source, range, tables, settings, earlier_run, context, compares_bytes };
+    let mut builder = stream.builder().await?;
+    builder.report.gaps = gaps;
+    let later_gaps = stream.read("reading", |event| builder.add_event(event)).await?;
+    builder.report.gaps.extend(later_gaps);
+    builder.selector.change_filter.check_changed()?;
+    // An interrupted run must be able to finish, or its rows would stay half done.
+    if earlier_run.conflicts_through.is_none() {
+        builder.named_transactions.check_unambiguous()?;
+    }
+    let unseen = builder.named_transactions.first_unseen();
+    let mut plan = builder.finish(range.through, &context.masks)?;
+    if !earlier_run.takes_nothing_back {
+        require_changes(plan.report(), settings, unseen)?;
+    }
+    plan.report_mut().cascade_advice = cascade_advice(plan.report(), settings, context);
+    Ok(SelectedChanges { plan, range: source.range, cluster: feed.cluster() })
+}
+
+/// The selected changes and all later ones.
+struct Stream<'a> {
+    source: &'a CheckedRange,
+    range: Range,
+    tables: TableFilter,
+    settings: &'a UndoSettings,
+    earlier_run: &'a EarlierRun,
+    context: &'a Context,
+    /// The source ignores the collations of its columns.
+    compares_bytes: bool,
+}
+
+impl Stream<'_> {
+    fn scope(&self) -> UndoScope {
+        UndoScope {
+            range: self.source.range,
+            filter: self.settings.range.tables.clone(),
+            transactions: self.settings.transactions.clone(),
+            condition: self.settings.condition.clone(),
+            undo_id: self.settings.undo_id.clone(),
+            overwrite_conflicts: self.settings.overwrite_conflicts,
+        }
+    }
+
+    fn selector(&self) -> Selector {
+        let mut selector = Selector::new(self.scope(), &self.earlier_run.earlier_runs);
+        selector.restarted_runs.clone_from(&self.earlier_run.restarted_runs);
+        selector.change_filter.set_changed(self.context.changed.clone());
+        selector
+    }
+
+    async fn builder(&self) -> Result<UndoBuilder, Error> {
+        let Stream { settings, context, .. } = self;
+        let mut builder =
+            UndoBuilder::with(self.earlier_run.planner, self.scope(), settings.memory.clone());
+        builder.selector = self.selector();
+        builder.rules.options = context.undo;
+        builder.rules.skip_conflicts = settings.skip_conflicts;
+        builder.report.common_flags = CommonFlags::of_report(&settings.range, context);
+        if self.compares_bytes {
+            builder.tables.ignore_collations();
+        }
+        // An undo has its own order of changes, and lets nothing cascade.
+        if settings.undo_id.is_none() {
+            builder.cascades = CascadeCheck::new(Cascades::read(self.source).await?);
+            if self.source.feed.is_captured() {
+                builder.split_updates.pairing = Pairing::InTransaction;
+            }
+        }
+        if context.undo.with_dependents {
+            let start = if builder.rules.has_units() {
+                DependentSearch::for_units
+            } else {
+                DependentSearch::new
+            };
+            let mut search =
+                start(self.selector(), context.undo.by_column, settings.memory.max_bytes);
+            if self.compares_bytes {
+                search.ignore_collations();
+            }
+            self.read("looking for dependents", |event| search.add_event(event)).await?;
+            builder.selector.dependents = search.finish();
+        }
+        Ok(builder)
+    }
+
+    /// Reads the tables that had one of the selected names at any time, because a table may get
+    /// another name later. Returns the gaps that the reader has found and accepted.
+    async fn read(
+        &self,
+        verb: &'static str,
+        mut each: impl FnMut(&Event) -> Result<(), Error>,
+    ) -> Result<Vec<SourceGap>, Error> {
+        let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
+        let filter = TableFilter::default().with_undo_marks();
+        let mut reader =
+            self.source.feed.open_selective_reader(self.range, filter, selection).await?;
+        let each = |event: &Event| each(event).map(|()| true);
+        match read_events(self.range, &mut reader, verb, self.context, each).await {
+            Err(Error::Interrupted { .. }) => Err(UndoError::Signal.into()),
+            result => result.map(|_| reader.gaps().to_vec()),
+        }
+    }
+}
+
+/// Fails if the binlogs lack an undo or a transaction that the user has named.
+fn require_changes(
+    report: &UndoReport,
+    settings: &UndoSettings,
+    unseen: Option<TransactionId>,
+) -> Result<(), UndoError> {
+    let is_empty =
+        report.selected_changes == 0 && report.ddls.is_empty() && report.losses.is_empty();
+    let missing = unseen.or(settings.transactions.first().copied().filter(|_| is_empty));
+    match (&settings.undo_id, missing) {
+        (Some(id), _) if is_empty => Err(UndoError::Unknown { id: id.clone() }),
+        (None, Some(ts)) => Err(UndoError::UnknownTransaction { ts }),
+        _ => Ok(()),
+    }
+}
+
+/// Says how to undo the rows of cascades that the selection leaves out.
+fn cascade_advice(
+    report: &UndoReport,
+    settings: &UndoSettings,
+    context: &Context,
+) -> Option<String> {
+    let tables = Some(report.cascades.tables()).filter(|tables| !tables.is_empty())?;
+    // The other tables do not have the columns of `-where` and `-changed`.
+    let mut whole = UndoSettings { condition: None, ..settings.clone() };
+    let mut options = Context::default();
+    options.undo = context.undo;
+    let what = match report.cascades.transactions() {
+        Some(transactions) => {
+            whole.transactions = transactions;
+            "all that these transactions changed in these tables"
+        }
+        None => "ALL changes of these tables in the range",
+    };
+    let command =
+        super::next_command::undo_with_tables(&report.common_flags, &whole, &options, &tables);
+    Some(format!("to undo {what}, with the cascades: {command}"))
+}

@@ -1,0 +1,467 @@
+//! The report of `reparo undo`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use binlog_catalog::{Ddl, SchemaChange, TableRef};
+use binlog_sink::{GuardedChange, Phase};
+use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
+use binlog_task::advice::suggestions;
+use binlog_task::output::masks::Masks;
+use binlog_task::output::row_text::key_text;
+use binlog_task::reading::counts::RowCounts;
+use binlog_task::selection::cascades::LeftCascades;
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
+
+pub(super) const MAX_LINES: usize = 100;
+
+/// The reason for a row that has no conflict of its own.
+pub(super) const LEFT_WITH_UNIT: &str = "it changes only together with another row, which is left";
+
+/// A row that cannot be undone safely: other transactions changed it later, or another row holds a
+/// unique value that it needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Conflict {
+    /// The table and the key.
+    pub row: String,
+    /// The change to undo, and what happened to the row later.
+    pub history: String,
+}
+
+impl Conflict {
+    /// `history` says why the change of the row is not possible.
+    pub(crate) fn from_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
+        let table = &change.table;
+        let row = change.expected.as_ref().or(change.wanted.as_ref());
+        let key = table.table.key_columns();
+        let key =
+            row.map(|row| key_text(key.as_deref(), &table.table, row, masks)).unwrap_or_default();
+        Conflict {
+            row: format!("{}.{} {key}", table.schema, table.table.name),
+            history: history.to_owned(),
+        }
+    }
+}
+
+/// What an undo would do, and what it cannot do.
+#[derive(Clone, Debug, Default)]
+pub struct UndoReport {
+    /// The range with the changes to undo.
+    pub range: Range,
+    /// Accepted gaps between the start of the range and `conflicts_through`. Changes in them are
+    /// not known.
+    pub gaps: Vec<SourceGap>,
+    /// Later changes were checked for conflicts up to this commit_ts.
+    pub conflicts_through: CommitTs,
+    /// The number of changes to undo.
+    pub selected_changes: u64,
+    /// The commit_ts of the first selected change. `None` if no change is selected.
+    pub first_selected: Option<CommitTs>,
+    /// The commit_ts of the last selected change.
+    pub last_selected: CommitTs,
+    /// The rows that the undo inserts, updates and deletes, by `db.table`. After an undo in a
+    /// database, the rows that it has changed.
+    pub tables: BTreeMap<String, RowCounts>,
+    /// The number of rows in `tables` that were skipped before the undo was interrupted, because
+    /// somebody else had changed them.
+    pub skipped_before: u64,
+    /// The number of rows that already have their earlier values.
+    pub unchanged_rows: u64,
+    /// The first conflicts.
+    pub conflicts: Vec<Conflict>,
+    /// The number of all conflicts. Each copy of a keyless row counts.
+    pub conflict_count: u64,
+    /// How many of them an undo by column would not have.
+    pub conflicts_in_other_columns: u64,
+    /// The first later transactions that changed the same values, and so caused the conflicts.
+    pub dependents: BTreeSet<RecordId>,
+    /// Whether there are more of them.
+    pub has_more_dependents: bool,
+    /// The later transactions that the undo takes back, too, in commit order.
+    pub included_dependents: Vec<RecordId>,
+    /// The number of rows that cannot be undone, by reason.
+    pub impossible_rows: BTreeMap<String, u64>,
+    /// Tables that lost rows through a DDL. The binlogs do not contain these rows.
+    pub losses: Vec<Loss>,
+    /// DDL statements in the range. They are not undone.
+    pub ddls: Vec<String>,
+    /// Further notes.
+    pub notes: Vec<String>,
+    /// Rows that the undo cannot bring back need a restore to just before this TSO. `None` if the
+    /// time of the mistake is unknown.
+    pub restore_before: Option<CommitTs>,
+    /// The command that takes this undo back. Only set after an undo in the source cluster.
+    pub take_back: Option<String>,
+    pub(super) common_flags: CommonFlags,
+    /// The columns to hide in the names of rows.
+    pub(super) masks: Masks,
+    /// The rows that foreign keys changed together with selected ones, but that are not selected.
+    pub(super) cascades: LeftCascades,
+    /// Says how to undo these rows, too.
+    pub(super) cascade_advice: Option<String>,
+    /// The conflicts that are further copies of a keyless row, and have no line of their own.
+    further_copies: u64,
+    /// The selected DDLs, and whether `-with-ddl` can bring back what they have removed.
+    selected_ddls: BTreeMap<CommitTs, bool>,
+    /// The undo runs with `-overwrite`, so that is no advice.
+    pub(super) overwrites: bool,
+    /// The undo has changed the database.
+    is_committed: bool,
+}
+
+impl UndoReport {
+    pub(crate) fn new(range: Range) -> Self {
+        UndoReport { range, conflicts_through: range.through, ..UndoReport::default() }
+    }
+
+    /// Counts a change to undo. Call this in the order of the stream.
+    pub(super) fn add_selected(&mut self, commit_ts: CommitTs) {
+        self.selected_changes += 1;
+        self.first_selected.get_or_insert(commit_ts);
+        self.last_selected = commit_ts;
+    }
+
+    pub(super) fn add_conflict(&mut self, conflict: Conflict, copies: u64) {
+        self.conflict_count += copies;
+        self.further_copies += copies.saturating_sub(1);
+        // The other rows of a large unit must not crowd out the row that holds it.
+        let is_cause = |conflict: &Conflict| conflict.history != LEFT_WITH_UNIT;
+        let position = if is_cause(&conflict) {
+            self.conflicts.partition_point(is_cause)
+        } else {
+            self.conflicts.len()
+        };
+        self.conflicts.insert(position, conflict);
+        self.conflicts.truncate(MAX_LINES);
+    }
+
+    pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
+        let is_exchange = |change| matches!(change, &SchemaChange::ExchangePartition { .. });
+        self.selected_ddls.insert(ddl.commit_ts, !ddl.changes.iter().any(is_exchange));
+        if self.ddls.len() < MAX_LINES {
+            let words: Vec<&str> = ddl.query.split_whitespace().collect();
+            let statement: String = words.join(" ").chars().take(160).collect();
+            self.ddls.push(format!("{}  {statement}", local_time(ddl.commit_ts.ts())));
+        }
+    }
+
+    /// A later DDL matters only if it has taken a row that the undo would change.
+    pub(super) fn forget_harmless_losses(&mut self) {
+        if self.impossible_rows.is_empty() {
+            self.losses.retain(|loss| {
+                loss.cause == LOST_COLUMNS || self.selected_ddls.contains_key(&loss.commit_ts)
+            });
+        }
+    }
+
+    pub(super) fn add_dependents(&mut self, records: Vec<RecordId>) {
+        self.dependents.extend(records);
+        while self.dependents.len() > MAX_LINES {
+            self.dependents.pop_last();
+            self.has_more_dependents = true;
+        }
+    }
+
+    /// Returns the count of the rows of a table that change in this way.
+    pub(super) fn row_count(&mut self, table: &TableRef, phase: Phase) -> &mut u64 {
+        let rows =
+            self.tables.entry([&*table.schema, ".", &table.table.name].concat()).or_default();
+        match phase {
+            Phase::Insert => &mut rows.inserted,
+            Phase::Delete => &mut rows.deleted,
+            Phase::Update => &mut rows.updated,
+        }
+    }
+
+    /// The number of rows that are not undone.
+    pub fn left_rows(&self) -> u64 {
+        self.conflict_count + self.impossible_rows.values().sum::<u64>()
+    }
+
+    /// Says how many rows came back, and how many are left.
+    pub fn outcome(&self) -> String {
+        let verb = if self.is_committed { "came" } else { "can come" };
+        let rows = self.changed_rows().saturating_sub(self.skipped_before);
+        let uncounted = self.uncounted_text();
+        match self.left_rows() {
+            0 if !uncounted.is_empty() => format!("{rows} rows {verb} back{uncounted}"),
+            left => format!("{rows} rows {verb} back, {left} are left{uncounted}"),
+        }
+    }
+
+    /// The end of the last line, if something is left that [`UndoReport::left_rows`] lacks.
+    pub(super) fn uncounted_text(&self) -> String {
+        let mut rest = Vec::new();
+        if let Some(first) = self.losses.first() {
+            let has_more = self.losses.iter().any(|loss| loss.table != first.table);
+            let more = if has_more { " and other tables" } else { "" };
+            rest.push(format!("what a DDL removed from {}{more}", first.table));
+        }
+        if !self.cascades.is_empty() {
+            rest.push(format!("what cascades changed in {}", self.cascades.names().join(", ")));
+        }
+        if !self.gaps.is_empty() {
+            rest.push("what the missing binlogs had".to_owned());
+        }
+        if rest.is_empty() { String::new() } else { format!("; not undone: {}", rest.join("; ")) }
+    }
+
+    /// The values of `-table` that would add the rows of cascades to the undo.
+    #[doc(hidden)]
+    pub fn cascade_tables(&self) -> Vec<String> {
+        self.cascades.tables()
+    }
+
+    /// The transactions whose cascades the undo leaves out. `None`: too many to name.
+    #[doc(hidden)]
+    pub fn cascade_transactions(&self) -> Option<Vec<TransactionId>> {
+        self.cascades.transactions()
+    }
+
+    /// A sentence for each table in which the undo leaves out the rows of cascades.
+    #[doc(hidden)]
+    pub fn cascade_lines(&self) -> Vec<String> {
+        self.cascades.lines()
+    }
+
+    /// One line for each transaction that the undo takes back because it depends on the selected
+    /// changes.
+    pub(super) fn included_lines(&self) -> impl Iterator<Item = String> {
+        self.included_dependents
+            .iter()
+            .map(|record| format!("DEPENDENT, taken back too: {}", transaction_text(record)))
+    }
+
+    /// The number of rows that the undo changes.
+    pub fn changed_rows(&self) -> u64 {
+        self.tables.values().map(RowCounts::total).sum()
+    }
+
+    /// Records that the undo skips this row: removes it from the row counts, and lists it as a
+    /// conflict.
+    pub(super) fn skip(&mut self, change: &GuardedChange, phase: Phase, reason: &str) {
+        let count = self.row_count(&change.table, phase);
+        *count = count.saturating_sub(change.copies);
+        self.add_conflict(Conflict::from_change(change, reason, &self.masks), change.copies);
+    }
+
+    /// Records that so many rows needed no change, because they have their earlier values.
+    pub(super) fn add_unchanged(&mut self, table: &TableRef, phase: Phase, rows: u64) {
+        let count = self.row_count(table, phase);
+        *count = count.saturating_sub(rows);
+        self.unchanged_rows += rows;
+    }
+
+    /// An earlier run has left so many rows. Those that this run has not seen count as left.
+    pub(super) fn add_rest_of_unseen_run(&mut self, rows: u64) {
+        if let unseen @ 1.. = rows.saturating_sub(self.changed_rows() + self.left_rows()) {
+            let reason = "an earlier run has left them, perhaps in a table without a key, and the \
+                          binlogs do not show that run";
+            self.impossible_rows.insert(reason.to_owned(), unseen);
+            self.unchanged_rows = self.unchanged_rows.saturating_sub(unseen);
+        }
+    }
+
+    /// Records how many rows the interrupted run skipped. Only their number was saved, not their
+    /// tables.
+    pub(super) fn add_skipped_before(&mut self, rows: u64) {
+        self.skipped_before = rows;
+        self.conflict_count += rows;
+    }
+
+    /// Marks the undo as committed. `take_back` is the command that takes it back, or empty if
+    /// there is none.
+    pub(super) fn finish(&mut self, take_back: String) {
+        self.is_committed = true;
+        self.take_back = Some(take_back).filter(|command| !command.is_empty());
+    }
+
+    /// Says how the rows of `loss` can come back, and with which command if there is one.
+    pub fn advice_for(&self, loss: &Loss) -> (String, Option<String>) {
+        if !self.can_undo_ddl(loss) {
+            return self.restore_advice(loss);
+        }
+        let command = suggestions::undo_ddl(&self.common_flags, loss.commit_ts);
+        ("Undo the DDL".to_owned(), Some(command))
+    }
+
+    /// Whether `-with-ddl` takes back the DDL of `loss`.
+    #[doc(hidden)]
+    pub fn can_undo_ddl(&self, loss: &Loss) -> bool {
+        self.selected_ddls.get(&loss.commit_ts) == Some(&true)
+    }
+
+    fn write_loss(&self, f: &mut fmt::Formatter<'_>, loss: &Loss) -> fmt::Result {
+        let text = |(advice, command): (String, Option<String>)| match command {
+            Some(command) => format!("{advice}: {command}"),
+            None => advice,
+        };
+        writeln!(f, "CANNOT UNDO: {loss}. {}", text(self.advice_for(loss)))?;
+        let table = format!("{} ", loss.table);
+        let has_earlier_changes =
+            self.impossible_rows.keys().any(|reason| reason.starts_with(&table));
+        if has_earlier_changes && self.can_undo_ddl(loss) {
+            let advice = text(self.restore_advice(loss));
+            writeln!(f, "  That does not undo the table's changes before the DDL. {advice}")?;
+        }
+        Ok(())
+    }
+
+    fn restore_advice(&self, loss: &Loss) -> (String, Option<String>) {
+        let common = &self.common_flags;
+        match self.restore_before {
+            _ if common.is_tikv => {
+                ("Use TiDB's FLASHBACK, before TiKV deletes them".to_owned(), None)
+            }
+            Some(moment) => (
+                "Restore it".to_owned(),
+                Some(suggestions::restore(common, moment, Some(&loss.table))),
+            ),
+            None => {
+                let activity = suggestions::activity(common, &loss.table);
+                (
+                    format!(
+                        "Restore it to the moment before the mistake, which `{activity}` shows"
+                    ),
+                    None,
+                )
+            }
+        }
+    }
+
+    /// Whether all selected changes can be undone.
+    pub fn is_complete(&self) -> bool {
+        self.gaps.is_empty()
+            && self.conflict_count == 0
+            && self.impossible_rows.is_empty()
+            && self.losses.is_empty()
+            && self.cascades.is_empty()
+    }
+}
+
+fn transaction_text(RecordId { commit_ts, start_ts }: &RecordId) -> String {
+    format!("{}  commit_ts {commit_ts}  start_ts {start_ts}", local_time(commit_ts.ts()))
+}
+
+impl fmt::Display for UndoReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = if self.is_committed { "selected" } else { "to undo" };
+        match self
+            .first_selected
+            .map(|first| (local_time(first.ts()), local_time(self.last_selected.ts())))
+        {
+            Some((first, last)) if first == last => {
+                writeln!(f, "{} change(s) {verb}, of {first}", self.selected_changes)?;
+            }
+            Some((first, last)) => {
+                writeln!(f, "{} changes {verb}, from {first} to {last}", self.selected_changes)?;
+            }
+            None => {
+                let start = match self.range.after {
+                    CommitTs::ZERO => "the beginning".to_owned(),
+                    after => local_time(after.ts().next()),
+                };
+                writeln!(
+                    f,
+                    "no changes to undo from {start} to {}",
+                    local_time(self.range.through.ts())
+                )?;
+            }
+        }
+        for (table, RowCounts { inserted, updated, deleted }) in &self.tables {
+            if self.is_committed {
+                writeln!(
+                    f,
+                    "  {table}: {deleted} rows deleted, {updated} updated, {inserted} inserted \
+                     again"
+                )?;
+            } else {
+                writeln!(
+                    f,
+                    "  {table}: {deleted} rows to delete, {updated} to update, {inserted} to \
+                     insert again"
+                )?;
+            }
+        }
+        if self.skipped_before > 0 {
+            writeln!(
+                f,
+                "  of these, {} rows were skipped before the undo was interrupted: somebody else \
+                 had changed them",
+                self.skipped_before
+            )?;
+        }
+        if self.unchanged_rows > 0 {
+            writeln!(f, "{} rows are already as they were before", self.unchanged_rows)?;
+        }
+        for line in &self.ddls {
+            writeln!(f, "DDL inside the range, which is not undone: {line}")?;
+        }
+        for note in &self.notes {
+            writeln!(f, "note: {note}")?;
+        }
+        for loss in &self.losses {
+            self.write_loss(f, loss)?;
+        }
+        for line in self.cascades.lines() {
+            writeln!(f, "CASCADE: {line}")?;
+        }
+        if let Some(advice) = &self.cascade_advice {
+            writeln!(f, "{advice}")?;
+        }
+        for gap in &self.gaps {
+            writeln!(f, "GAP: {gap}")?;
+        }
+        for (reason, rows) in &self.impossible_rows {
+            writeln!(f, "CANNOT UNDO: {rows} rows: {reason}")?;
+        }
+        for Conflict { row, history } in &self.conflicts {
+            writeln!(f, "CONFLICT: {row}: {history}")?;
+        }
+        let more =
+            self.conflict_count.saturating_sub(self.conflicts.len() as u64 + self.further_copies);
+        if more > 0 {
+            writeln!(f, "and {more} more conflicts")?;
+        }
+        for line in self.included_lines() {
+            writeln!(f, "{line}")?;
+        }
+        for record in &self.dependents {
+            writeln!(f, "DEPENDENT: {}", transaction_text(record))?;
+        }
+        if !self.dependents.is_empty() {
+            let more = if self.has_more_dependents { " and more" } else { "" };
+            writeln!(
+                f,
+                "these{more} later transactions caused the conflicts; -with-dependents takes them \
+                 back, too"
+            )?;
+        }
+        if let count @ 1.. = self.conflicts_in_other_columns {
+            writeln!(
+                f,
+                "in {count} of these rows, only other columns have changed since; -by-column \
+                 undoes them, and keeps those changes"
+            )?;
+        }
+        if let Some(command) = &self.take_back {
+            writeln!(f, "to take this undo back: {command}")?;
+        }
+        match self.conflict_count {
+            0 => write!(
+                f,
+                "no conflicts with later changes, up to {}",
+                local_time(self.conflicts_through.ts())
+            ),
+            count if self.is_committed || self.overwrites => {
+                write!(f, "{count} conflict(s): these rows are not undone")
+            }
+            count => write!(
+                f,
+                "{count} conflict(s): these rows are not undone; -overwrite undoes them, too"
+            ),
+        }
+    }
+}
