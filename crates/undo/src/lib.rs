@@ -8,7 +8,7 @@
 //! values, so it never overwrites a change that the binlogs do not show.
 //!
 //! `reading` feeds the binlogs to `planning`, which decides about each row and each unit. `script`
-//! writes the plan as SQL, and `database` runs it.
+//! writes the plan as SQL, and `database` runs it. Both get their statements from `sql`.
 
 mod database;
 #[cfg(test)]
@@ -20,6 +20,7 @@ mod reading;
 mod report;
 mod script;
 mod settings;
+mod sql;
 #[cfg(test)]
 #[path = "../../../fuzz/text_row.rs"]
 mod text_row;
@@ -41,6 +42,8 @@ pub use planning::tables::FollowedTables;
 pub use report::{Conflict, UndoReport};
 pub use script::write as write_undo_script;
 pub use settings::{UndoSettings, undo_settings};
+pub use sql::guarded_change::{Guard, GuardedChange};
+pub use sql::write_zone::WriteZone;
 
 /// Reads the selected changes and all later ones, and plans the undo. Uses no database.
 ///

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
-use binlog_sink::{GuardedChange, Phase};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
 use binlog_task::advice::suggestions;
@@ -14,6 +13,8 @@ use binlog_task::reading::counts::RowCounts;
 use binlog_task::selection::cascades::LeftCascades;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
+
+use crate::sql::guarded_change::{GuardedChange, Phase};
 
 pub(super) const MAX_LINES: usize = 100;
 
@@ -32,7 +33,8 @@ pub struct Conflict {
 
 impl Conflict {
     /// `history` says why the change of the row is not possible.
-    pub(crate) fn from_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
+    #[doc(hidden)]
+    pub fn from_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
         let table = &change.table;
         let row = change.expected.as_ref().or(change.wanted.as_ref());
         let key = table.table.key_columns();
@@ -112,7 +114,8 @@ pub struct UndoReport {
 }
 
 impl UndoReport {
-    pub(crate) fn new(range: Range) -> Self {
+    #[doc(hidden)]
+    pub fn new(range: Range) -> Self {
         UndoReport { range, conflicts_through: range.through, ..UndoReport::default() }
     }
 

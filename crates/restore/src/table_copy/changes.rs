@@ -8,7 +8,6 @@ use binlog_catalog::{
     Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
 };
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
-use binlog_sink::{Guard, GuardedChange};
 use binlog_snapshot::SnapshotReader;
 use binlog_task::advice::flashback;
 use binlog_task::output::masks::Masks;
@@ -16,7 +15,7 @@ use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::read_events::read_events;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, SourceGap, local_time};
-use binlog_undo::{Conflict, UndoBuilder, UndoPlan, UndoScope};
+use binlog_undo::{Conflict, Guard, GuardedChange, UndoBuilder, UndoPlan, UndoScope};
 use tokio::time::Instant;
 
 use super::chunks::{ChangeChunks, in_chunks};

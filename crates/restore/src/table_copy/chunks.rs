@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use binlog_changes::codec::row_size;
-use binlog_sink::GuardedChange;
 use binlog_task::Error;
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
+use binlog_undo::GuardedChange;
 
 /// Check this many rows in one query.
 const ROWS_PER_QUERY: usize = 100;

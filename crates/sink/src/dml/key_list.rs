@@ -20,7 +20,7 @@ const MAX_GROUPS: usize = 100;
 ///   only one tuple.
 /// - MySQL compares ENUM and SET values in tuples as text.
 #[derive(Debug, Default)]
-pub(crate) struct KeyList {
+pub struct KeyList {
     /// How the last group starts: `` (`k` = 1 AND `l` IN ( ``. The next key may continue this
     /// group.
     last_group: String,
@@ -43,7 +43,7 @@ impl KeyList {
     ///
     /// TiDB scans the table for a long OR of whole rows. With this condition before it, it uses the
     /// index.
-    pub(crate) fn of<'a>(
+    pub fn of<'a>(
         layout: &Layout,
         columns: &[usize],
         rows: impl IntoIterator<Item = &'a Row>,
@@ -105,7 +105,7 @@ impl KeyList {
 }
 
 /// Whether every server stores this text unchanged in the column.
-pub(crate) fn is_storable(layout: &Layout, offset: usize, bytes: &[u8]) -> bool {
+pub fn is_storable(layout: &Layout, offset: usize, bytes: &[u8]) -> bool {
     let text_and_column = std::str::from_utf8(bytes).ok().zip(layout.column(offset));
     bytes.is_ascii()
         || text_and_column.is_some_and(|(text, column)| literal::lossy_text(text, column).is_none())

@@ -10,17 +10,18 @@ use jiff::Timestamp;
 use crate::sql::json;
 use crate::sql::layout::Layout;
 
-pub(crate) fn quoted_column(layout: &Layout, offset: usize) -> String {
+/// Returns `` `column` ``.
+pub fn quoted_column(layout: &Layout, offset: usize) -> String {
     layout.column(offset).map(|c| backtick(&c.name)).unwrap_or_default()
 }
 
 /// Returns `` `schema`.`table` ``.
-pub(crate) fn quoted_table(layout: &Layout) -> String {
+pub fn quoted_table(layout: &Layout) -> String {
     mysql_table(&layout.table.schema, &layout.table.table.name)
 }
 
 /// Returns `` INSERT INTO `s`.`t` (`a`,`b`) VALUES ``, with `verb` instead of INSERT.
-pub(crate) fn insert_head(verb: &str, layout: &Layout, columns: &[usize]) -> String {
+pub fn insert_head(verb: &str, layout: &Layout, columns: &[usize]) -> String {
     let names: Vec<String> = columns.iter().map(|offset| quoted_column(layout, *offset)).collect();
     format!("{verb} INTO {} ({}) VALUES ", quoted_table(layout), names.join(","))
 }
@@ -36,7 +37,7 @@ pub(crate) fn insert_head_with_comment(
 }
 
 /// Appends the row's values of these columns: `(1,'x')`.
-pub(crate) fn push_row(out: &mut String, layout: &Layout, columns: &[usize], row: &Row) {
+pub fn push_row(out: &mut String, layout: &Layout, columns: &[usize], row: &Row) {
     out.push('(');
     for (count, offset) in columns.iter().enumerate() {
         if count > 0 {
@@ -48,7 +49,7 @@ pub(crate) fn push_row(out: &mut String, layout: &Layout, columns: &[usize], row
 }
 
 /// Appends one value, or DEFAULT if the row has none.
-pub(crate) fn push_value(out: &mut String, layout: &Layout, offset: usize, row: &Row) {
+pub fn push_value(out: &mut String, layout: &Layout, offset: usize, row: &Row) {
     match (row.get(offset), layout.column(offset)) {
         (Some(Some(Value::Json(value))), Some(_)) => out.push_str(&json::value(layout, value)),
         (Some(Some(Value::Text(bytes))), Some(column)) => {
@@ -66,7 +67,7 @@ pub(crate) fn push_value(out: &mut String, layout: &Layout, offset: usize, row: 
 }
 
 /// The instant of a TIMESTAMP. `None` for other types, NULL and the zero date.
-pub(crate) fn instant(value: &Value, column: &Column) -> Option<Timestamp> {
+pub fn instant(value: &Value, column: &Column) -> Option<Timestamp> {
     if column.ty.tp != tp::TIMESTAMP {
         return None;
     }
@@ -75,7 +76,7 @@ pub(crate) fn instant(value: &Value, column: &Column) -> Option<Timestamp> {
 }
 
 /// Writes a TIMESTAMP with the digits of its column, if [`Layout::writes_instants`].
-pub(crate) fn instant_sql(layout: &Layout, value: &Value, column: &Column) -> Option<String> {
+pub fn instant_sql(layout: &Layout, value: &Value, column: &Column) -> Option<String> {
     if !layout.writes_instants {
         return None;
     }
@@ -104,7 +105,7 @@ pub(crate) fn delete_head(comment: &str, layout: &Layout) -> String {
 }
 
 /// Writes an INSERT of one row, with `verb` instead of INSERT.
-pub(crate) fn insert_row(verb: &str, layout: &Layout, row: &Row) -> String {
+pub fn insert_row(verb: &str, layout: &Layout, row: &Row) -> String {
     let columns = layout.columns_with_value(row);
     let mut sql = insert_head(verb, layout, &columns);
     push_row(&mut sql, layout, &columns, row);
@@ -113,7 +114,7 @@ pub(crate) fn insert_row(verb: &str, layout: &Layout, row: &Row) -> String {
 
 /// Returns a time as the server prints it in this column, which may have got more digits since the
 /// value was written.
-pub(crate) fn time_text(value: &Value, column: &Column) -> String {
+pub fn time_text(value: &Value, column: &Column) -> String {
     let mut value = value.clone();
     if let Value::Time { fsp, .. } | Value::Duration { fsp, .. } = &mut value {
         *fsp = column.ty.fsp();
@@ -122,17 +123,17 @@ pub(crate) fn time_text(value: &Value, column: &Column) -> String {
 }
 
 /// Writes a DELETE of at most `copies` rows.
-pub(crate) fn delete_where(layout: &Layout, condition: &str, copies: u64) -> String {
+pub fn delete_where(layout: &Layout, condition: &str, copies: u64) -> String {
     format!("DELETE FROM {} WHERE {condition} LIMIT {copies}", quoted_table(layout))
 }
 
 /// Writes an UPDATE of at most one row.
-pub(crate) fn update_where(layout: &Layout, assignments: &str, condition: &str) -> String {
+pub fn update_where(layout: &Layout, assignments: &str, condition: &str) -> String {
     format!("UPDATE {} SET {assignments} WHERE {condition} LIMIT 1", quoted_table(layout))
 }
 
 /// Writes the condition that finds `row` by its key: `` `k` = 1 AND `l` = 'x' ``.
-pub(crate) fn key_condition(layout: &Layout, row: &Row) -> String {
+pub fn key_condition(layout: &Layout, row: &Row) -> String {
     columns_condition(layout, layout.key_offsets.iter().flatten(), row)
 }
 
@@ -155,7 +156,7 @@ pub(crate) fn columns_condition<'a>(
 }
 
 /// Writes `` `a` = 1,`b` = NULL `` for the columns that have a value in `row`.
-pub(crate) fn assignments(layout: &Layout, row: &Row) -> String {
+pub fn assignments(layout: &Layout, row: &Row) -> String {
     let mut out = String::new();
     for offset in layout.columns_with_value(row) {
         if !out.is_empty() {
@@ -238,7 +239,7 @@ pub(crate) fn conflicting_rows<'a>(
 ///   as equal. The ordinary comparison lets the server use an index.
 /// - FLOAT values are widened to DOUBLE for the comparison.
 /// - JSON is compared as JSON. MariaDB has no JSON type, so there it is compared as text.
-pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
+pub fn equal_row_condition(layout: &Layout, row: &Row) -> String {
     let mut out = String::new();
     for offset in layout.columns_with_value(row) {
         let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else {

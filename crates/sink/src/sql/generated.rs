@@ -24,7 +24,8 @@ pub(crate) fn is_zoned(table: &Table, column: &Column) -> bool {
     column.generated_stored && column.is_visible() && depends_on_zone(table, column)
 }
 
-pub(super) fn depends_on_zone(table: &Table, column: &Column) -> bool {
+/// Whether a column is generated from a TIMESTAMP, or as one.
+pub fn depends_on_zone(table: &Table, column: &Column) -> bool {
     column.is_generated() && with_inputs(table, column).iter().any(|c| c.ty.tp == tp::TIMESTAMP)
 }
 
@@ -44,7 +45,7 @@ pub fn refresh_zoned_values(table: &Table, row: &mut Row, images: &[&Row]) {
 }
 
 /// A column, and those from which it is computed, also through other ones.
-pub(crate) fn with_inputs<'a>(table: &'a Table, column: &'a Column) -> Vec<&'a Column> {
+pub fn with_inputs<'a>(table: &'a Table, column: &'a Column) -> Vec<&'a Column> {
     let inputs = tokens(&column.generated_expr).filter_map(|token| input(table, column, &token));
     inputs.flat_map(|input| with_inputs(table, input)).chain([column]).collect()
 }
@@ -60,7 +61,7 @@ fn input<'a>(table: &'a Table, column: &Column, token: &Token<'_>) -> Option<&'a
 
 /// Writes an expression that computes a column from the plain values of `row`, without reading the
 /// table. `None`: a value is not known.
-pub(super) fn computed(layout: &Layout, column: &Column, row: &Row) -> Option<String> {
+pub fn computed(layout: &Layout, column: &Column, row: &Row) -> Option<String> {
     if !column.is_generated() {
         return known(layout, column, row);
     }
@@ -79,7 +80,7 @@ pub(super) fn computed(layout: &Layout, column: &Column, row: &Row) -> Option<St
 }
 
 /// Writes the value that `row` has for a column, as an operand.
-pub(super) fn known(layout: &Layout, column: &Column, row: &Row) -> Option<String> {
+pub fn known(layout: &Layout, column: &Column, row: &Row) -> Option<String> {
     let value = row.get(column.offset)?.as_ref()?;
     let mut sql = String::new();
     statement::push_value(&mut sql, layout, column.offset, row);

@@ -13,7 +13,7 @@ use binlog_database::{DbKind, literal};
 
 use super::layout::Layout;
 
-/// [`same_types`] looks at this many values of a row.
+/// `same_types` looks at this many values of a row.
 const MAX_COMPARED_TYPES: usize = 16;
 
 fn has_types(layout: &Layout) -> bool {
@@ -33,7 +33,7 @@ fn if_has_types(layout: &Layout, sql: &str) -> String {
 }
 
 /// Casts the string expression `text` to JSON, if the server has that type.
-pub(crate) fn parsed(layout: &Layout, text: &str) -> String {
+pub fn parsed(layout: &Layout, text: &str) -> String {
     format!("{}{text}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS JSON)"))
 }
 
@@ -53,7 +53,7 @@ fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
 }
 
 /// Whether the server gets all types right from the JSON text alone.
-pub(crate) fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
+pub fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
     hidden_types(layout, json).is_empty()
 }
 
@@ -152,8 +152,8 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
     (!conditions.is_empty()).then(|| conditions.join(" AND "))
 }
 
-/// Writes an ORDER BY that puts the rows with the [`same_types`] first, or nothing.
-pub(crate) fn order_by_types(layout: &Layout, row: &Row) -> String {
+/// Writes an ORDER BY that puts the rows with the `same_types` first, or nothing.
+pub fn order_by_types(layout: &Layout, row: &Row) -> String {
     same_types(layout, row)
         .map(|condition| format!(" ORDER BY ({condition}) DESC"))
         .unwrap_or_default()

@@ -24,11 +24,12 @@ pub(crate) struct TableDifferences {
 
 /// How to write and find the rows of a table in the destination.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Layout {
-    pub(crate) table: TableRef,
+pub struct Layout {
+    /// The table under its name in the destination.
+    pub table: TableRef,
     /// Positions of the columns that the sink writes: visible, and present but not generated in the
     /// destination.
-    pub(crate) written_columns: Vec<usize>,
+    pub written_columns: Vec<usize>,
     /// See [`TableDifferences::has_extra_columns`].
     pub(crate) has_extra_columns: bool,
     /// See [`crate::ChangeFilter`].
@@ -39,10 +40,10 @@ pub(crate) struct Layout {
     /// then.
     pub(crate) is_portable: bool,
     /// A TIMESTAMP is written so that it means the same instant in any time zone.
-    pub(crate) writes_instants: bool,
+    pub writes_instants: bool,
 
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
-    pub(crate) key_offsets: Option<Vec<usize>>,
+    pub key_offsets: Option<Vec<usize>>,
     pub(crate) unique_keys: UniqueKeys,
     /// See [`TableDifferences::own_indexes`].
     pub(crate) own_indexes: Vec<UniqueIndex>,
@@ -50,12 +51,12 @@ pub(crate) struct Layout {
 
 impl Layout {
     /// Creates the layout for a destination that has the same columns. The default kind is MariaDB.
-    pub(crate) fn new(table: &TableRef) -> Self {
+    pub fn new(table: &TableRef) -> Self {
         Self::for_destination(table, &TableDifferences::default())
     }
 
     /// Creates the layout for a kind of server. `None`: for a script that runs in all of them.
-    pub(crate) fn for_server(table: &TableRef, kind: Option<DbKind>) -> Self {
+    pub fn for_server(table: &TableRef, kind: Option<DbKind>) -> Self {
         Layout {
             kind: kind.unwrap_or(DbKind::MariaDb),
             is_portable: kind.is_none(),
@@ -109,7 +110,8 @@ impl Layout {
         indexes.filter_map(|own| Some((&*own.name, own.columns_in(&self.table.table)?))).collect()
     }
 
-    pub(crate) fn column(&self, offset: usize) -> Option<&Column> {
+    /// The column at this position.
+    pub fn column(&self, offset: usize) -> Option<&Column> {
         self.table.table.columns.get(offset)
     }
 
@@ -122,7 +124,7 @@ impl Layout {
     }
 
     /// Returns the positions of the written columns that have a value in `row`.
-    pub(crate) fn columns_with_value(&self, row: &Row) -> Vec<usize> {
+    pub fn columns_with_value(&self, row: &Row) -> Vec<usize> {
         self.written_columns
             .iter()
             .copied()

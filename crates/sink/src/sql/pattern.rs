@@ -74,13 +74,14 @@ impl RowPattern<'_> {
     }
 }
 
-pub(crate) fn key_of(layout: &Layout) -> &[usize] {
+/// The positions of the key's columns. Empty for a keyless table.
+pub fn key_of(layout: &Layout) -> &[usize] {
     layout.key_offsets.as_deref().unwrap_or_default()
 }
 
 /// Joins the `conditions` of `rows` by OR, so that the server looks the rows up in the index over
 /// `columns`.
-pub(crate) fn any_condition<'a>(
+pub fn any_condition<'a>(
     layout: &Layout,
     columns: &[usize],
     rows: impl IntoIterator<Item = &'a Row>,

@@ -1,9 +1,11 @@
 //! Asks the database which rows are not as the undo expects or wants them.
 
 use binlog_database::Session;
-use binlog_sink::{GuardedGroup, RowState, WriteZone};
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
+
+use crate::sql::guarded_group::{GuardedGroup, RowState};
+use crate::sql::write_zone::WriteZone;
 
 pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
     UndoError::StatementFailed { source: source.into() }.into()

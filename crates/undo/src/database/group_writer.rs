@@ -6,13 +6,16 @@
 use std::collections::HashSet;
 
 use binlog_database::Session;
-use binlog_sink::{Fingerprints, GuardedGroup, Phase, RowState, WriteZone};
+use binlog_sink::Fingerprints;
 use binlog_task::Error;
 use binlog_types::TableId;
 
 use super::differences::{ReadMode, count, failed, fetch, fetch_numbers, rows_not_in, zones};
 use super::obstacles::{FailedChange, Obstacle};
 use super::row_ids::RowIds;
+use crate::sql::guarded_change::Phase;
+use crate::sql::guarded_group::{GuardedGroup, RowState};
+use crate::sql::write_zone::WriteZone;
 
 /// What has become of the rows that a statement has not brought back.
 #[derive(Debug, Default)]

@@ -3,7 +3,6 @@
 use std::collections::{HashMap, HashSet};
 
 use binlog_database::{Session, shorten_sql};
-use binlog_sink::{GuardedGroup, RowState};
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 use binlog_task::output::masks::Masks;
@@ -13,6 +12,7 @@ use crate::planning::parts::Part;
 use crate::planning::rules::Rules;
 use crate::planning::schedule::{Label, StepKind};
 use crate::report::{Conflict, LEFT_WITH_UNIT, UndoReport};
+use crate::sql::guarded_group::{GuardedGroup, RowState};
 
 /// What to do with a row that has an obstacle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use binlog_catalog::{Index, Row};
 use binlog_cli::Progress;
 use binlog_database::Session;
-use binlog_sink::{GuardedGroup, GuardedGroups, Phase, RowState, row_counts};
+use binlog_sink::row_counts;
 use binlog_task::Error;
 
 use super::differences::{ReadMode, count, failed, zones};
@@ -20,6 +20,8 @@ use crate::planning::parts::{Content, Part, SplitOptions};
 use crate::planning::rows::change_size;
 use crate::planning::schedule::{Label, Step, StepKind};
 use crate::report::UndoReport;
+use crate::sql::guarded_change::Phase;
+use crate::sql::guarded_group::{GuardedGroup, GuardedGroups, RowState};
 
 #[derive(Debug, Default)]
 pub(super) struct Findings {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use binlog_sink::{Phase, RowState};
 use binlog_task::reading::producer::Producer;
 use parking_lot::Mutex;
 
 use crate::planning::parts::{Part, SplitOptions, for_each_part};
 use crate::planning::plan::UndoPlan;
+use crate::sql::guarded_change::Phase;
+use crate::sql::guarded_group::RowState;
 
 /// One thread at a time reads the plan.
 pub(super) type SharedPlan = Arc<Mutex<UndoPlan>>;

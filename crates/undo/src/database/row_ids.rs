@@ -6,11 +6,12 @@
 use std::collections::HashMap;
 
 use binlog_database::Session;
-use binlog_sink::{Fingerprints, GuardedGroup};
+use binlog_sink::Fingerprints;
 use binlog_types::TableId;
 
 use super::part_stream::{Purpose, SharedPlan, parts};
 use crate::planning::parts::SplitOptions;
+use crate::sql::guarded_group::GuardedGroup;
 
 /// A table may have far more copies of the rows than the undo deletes.
 const MAX_EXTRA_COPIES: u64 = 100_000;

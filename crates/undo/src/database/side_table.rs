@@ -10,7 +10,6 @@
 use std::ops::Range;
 
 use binlog_database::Session;
-use binlog_sink::{GuardedChange, GuardedGroups, Phase};
 use binlog_snapshot::SCHEMA;
 use binlog_task::Error;
 use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
@@ -18,6 +17,8 @@ use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
 use super::differences::{ReadMode, failed, fetch_numbers};
 use super::obstacles::{Exclusions, Obstacle};
 use crate::planning::parts::{Part, Piece};
+use crate::sql::guarded_change::{GuardedChange, Phase};
+use crate::sql::guarded_group::GuardedGroups;
 
 /// Servers refuse statements that are too long.
 const MAX_STATEMENT_BYTES: usize = 256 << 10;

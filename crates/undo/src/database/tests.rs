@@ -17,7 +17,6 @@ use binlog_catalog::{
 use binlog_changes::{MemoryLimits, NetChange};
 use binlog_database::Session;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
-use binlog_sink::GuardedChange;
 use binlog_snapshot::SCHEMA;
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::UNDO;
@@ -27,6 +26,7 @@ use tokio::time::sleep;
 
 use super::*;
 use crate::UndoScope;
+use crate::sql::guarded_change::GuardedChange;
 use crate::tests::{common, destination, events, fill, mark, scope, undo_of};
 
 const ROWS_PER_PART: usize = 50;

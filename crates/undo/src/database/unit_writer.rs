@@ -4,7 +4,6 @@
 //! before it changes the first one. If a statement still fails, the unit is excluded, and the
 //! transaction begins again.
 
-use binlog_sink::GuardedGroup;
 use binlog_task::Error;
 
 use super::differences::ReadMode;
@@ -13,6 +12,7 @@ use super::obstacles::{Exclusions, FailedChange, Obstacle, OnConflict};
 use crate::planning::parts::{Content, Part};
 use crate::planning::schedule::StepKind;
 use crate::report::UndoReport;
+use crate::sql::guarded_group::GuardedGroup;
 
 /// After an error, the caller must roll the transaction back.
 pub(super) struct UnitWriter<'a> {

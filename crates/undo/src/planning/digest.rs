@@ -10,11 +10,11 @@
 //! A new undo has version 3. An interrupted one keeps its version.
 
 use binlog_changes::codec::put_row;
-use binlog_sink::{GuardedChange, digest_v1_text};
 use sha2::{Digest as _, Sha256};
 
 use super::rules::PlanVersion;
 use super::schedule::Placement;
+use crate::sql::guarded_change::{GuardedChange, digest_v1_text};
 
 /// The length of the column that stores a digest.
 const LENGTH: usize = 64;

@@ -9,8 +9,9 @@ use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{Column, ColumnType, JsonBinary, TimeKind, Value, flag, tp};
 use binlog_changes::codec::put_value;
 use binlog_changes::equal_values::first_characters;
-use binlog_sink::GuardedChange;
 use bytes::Bytes;
+
+use crate::sql::guarded_change::GuardedChange;
 
 /// No JSON value has this type code.
 const PLACEHOLDER_CODE: u8 = 0;

@@ -4,12 +4,13 @@
 use std::ops::Range;
 
 use binlog_database::DbKind;
-use binlog_sink::{GuardedGroup, GuardedGroups, WriteZone};
 use binlog_task::Error;
 
 use super::rows::{change_size, split_copies};
 use super::rules::PlanVersion;
 use super::schedule::{Label, Schedule, Stage, Step, StepKind};
+use crate::sql::guarded_group::{GuardedGroup, GuardedGroups};
+use crate::sql::write_zone::WriteZone;
 
 /// A part ends when its rows take this much memory, even if it has fewer than `-batch` allows.
 const MAX_PART_BYTES: usize = 8 << 20;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::{Row, TableRef};
 use binlog_changes::{MemoryLimits, NetChange};
-use binlog_sink::{GuardedChange, Phase, WriteZone, zoned_columns};
+use binlog_sink::zoned_columns;
 use binlog_task::Error;
 use binlog_task::selection::undo_options::AppZone;
 use binlog_types::TableId;
@@ -18,6 +18,8 @@ use super::rules::{PlanVersion, Rules};
 use super::schedule::{Placement, Schedule};
 use super::units::{SkipReason, Units};
 use crate::report::{Conflict, UndoReport};
+use crate::sql::guarded_change::{GuardedChange, Phase};
+use crate::sql::write_zone::WriteZone;
 
 /// What an undo would do, row by row.
 #[derive(Debug)]
@@ -139,9 +141,9 @@ impl UndoPlan {
                 table.schema, table.table.name
             ));
         }
-        let treatment = match self.rules.options.app_zone {
-            Some(AppZone::Server) => "is written in the server's zone (-app-zone)",
-            Some(AppZone::Utc) => "is written in UTC (-app-zone)",
+        let treatment = match self.schedule.chosen_zone {
+            Some(WriteZone::Server) => "is written in the server's zone (-app-zone)",
+            Some(WriteZone::Utc) => "is written in UTC (-app-zone)",
             None => "comes back only with -app-zone server or -app-zone utc",
         };
         for TableRef { schema, table } in self.schedule.tables() {
@@ -179,7 +181,8 @@ impl UndoPlan {
     /// Calls `each` for every change of a row, without regard to units. That suits a table that
     /// nobody else writes. The deletes come first, then the updates, then the inserts. A row whose
     /// unique value changes is deleted and inserted again.
-    pub(crate) fn for_each_change(
+    #[doc(hidden)]
+    pub fn for_each_change(
         &mut self,
         mut each: impl FnMut(&NetChange, GuardedChange) -> Result<(), Error>,
     ) -> Result<(), Error> {
@@ -203,7 +206,8 @@ impl UndoPlan {
 
     /// Calls `each` for every row of a keyed table whose changes cancel out, and that still exists.
     /// The undo does not touch these rows.
-    pub(crate) fn for_each_unchanged_row(
+    #[doc(hidden)]
+    pub fn for_each_unchanged_row(
         &mut self,
         mut each: impl FnMut(&TableRef, Row) -> Result<(), Error>,
     ) -> Result<(), Error> {

@@ -5,13 +5,13 @@
 
 use std::collections::HashSet;
 
-use binlog_sink::{GuardedChange, Phase};
 use binlog_task::Error;
 
 use super::changed_rows::ChangedRows;
 use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
 use super::unique_values::released_unique_value_changes;
+use crate::sql::guarded_change::{GuardedChange, Phase};
 
 #[derive(Debug, Default)]
 pub(super) struct Exchanges {

@@ -3,7 +3,7 @@
 use binlog_catalog::{Column, Row, Table, TableRef};
 use binlog_changes::codec::row_size;
 use binlog_changes::{Image, NetChange, TableVersions};
-use binlog_sink::{Guard, GuardedChange, refresh_zoned_values, zoned_columns};
+use binlog_sink::{refresh_zoned_values, zoned_columns};
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
@@ -13,6 +13,7 @@ use super::history::{ColumnHistory, RowHistory, has_values};
 use super::rules::Rules;
 use super::tables::FollowedTables;
 use crate::report::Conflict;
+use crate::sql::guarded_change::{Guard, GuardedChange};
 
 #[derive(Debug)]
 pub(super) enum Action {

@@ -7,13 +7,14 @@ use std::io;
 use binlog_catalog::TableRef;
 use binlog_changes::codec::{put_optional_row, take_optional_row};
 use binlog_changes::{MemoryLimits, NetChange, Sorter};
-use binlog_sink::{Guard, GuardedChange, Phase, WriteZone};
 use binlog_task::Error;
 use binlog_types::{CommitTs, TableId};
 use bytes::{Buf as _, BufMut as _, Bytes};
 
 use super::rows::halves;
 use super::rules::PlanVersion;
+use crate::sql::guarded_change::{Guard, GuardedChange, Phase};
+use crate::sql::write_zone::WriteZone;
 
 /// The stages of an undo, in their order. Units do not depend on each other, so the order only
 /// matters for unique values that reparo cannot compute.

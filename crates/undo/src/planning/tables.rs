@@ -19,7 +19,6 @@ use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, SqlName as _
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
 use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef, Transaction};
 use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
-use binlog_sink::GuardedChange;
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
 use binlog_types::{CommitTs, TableId, local_time};
@@ -32,6 +31,7 @@ use super::conversions::partitions::LostPartitions;
 use super::conversions::returned::DdlUndoChunks;
 use super::conversions::successors::drops_values;
 use crate::report::UndoReport;
+use crate::sql::guarded_change::GuardedChange;
 
 /// All tables with selected changes, by id, because their names may change.
 #[derive(Debug, Default)]
@@ -67,7 +67,7 @@ impl DdlLosses<'_> {
 impl FollowedTables {
     /// Creates an instance that keeps following a keyless table after its columns change. The
     /// caller must convert such rows to the current version before it counts their copies.
-    pub(crate) fn with_keyless_rows() -> Self {
+    pub fn with_keyless_rows() -> Self {
         FollowedTables { reach: DdlSupport::AlteredKeyless, ..FollowedTables::default() }
     }
 
@@ -120,7 +120,7 @@ impl FollowedTables {
     }
 
     /// Adds a row change. Starts following the table at its first selected change.
-    pub(crate) fn add_change(&mut self, change: &RowChange, is_selected: bool) {
+    pub fn add_change(&mut self, change: &RowChange, is_selected: bool) {
         if is_selected {
             self.follow(&change.table);
         }
@@ -137,7 +137,7 @@ impl FollowedTables {
     }
 
     /// Follows a table from now on, even if none of its rows has changed yet.
-    pub(crate) fn follow(&mut self, table: &TableRef) {
+    pub fn follow(&mut self, table: &TableRef) {
         let new = || FollowedTable::new(table, self.reach, &mut self.keys);
         self.tables.entry(table.table.id).or_insert_with(new);
     }
@@ -148,7 +148,7 @@ impl FollowedTables {
     }
 
     /// Returns the current version of each followed table that has no `loss_reason`.
-    pub(crate) fn existing(&self) -> impl Iterator<Item = &TableRef> {
+    pub fn existing(&self) -> impl Iterator<Item = &TableRef> {
         self.tables
             .values()
             .filter(|table| table.loss_reason.is_none())
@@ -156,7 +156,7 @@ impl FollowedTables {
     }
 
     /// Adds a DDL. `is_in_range` says whether the DDL lies in the range to undo.
-    pub(crate) fn add_ddl(
+    pub fn add_ddl(
         &mut self,
         ddl: &Ddl,
         is_in_range: bool,
@@ -324,7 +324,7 @@ impl FollowedTables {
     }
 
     /// Returns the present version of a table, or the reason why its rows cannot be undone.
-    pub(crate) fn present_version(&self, id: TableId) -> Result<&TableRef, &str> {
+    pub fn present_version(&self, id: TableId) -> Result<&TableRef, &str> {
         self.followed(id).map(|followed| &followed.present_version)
     }
 
@@ -339,7 +339,7 @@ impl FollowedTables {
     /// Converts an image to a row of the table's current version. If `exists` is true, the row is
     /// in the table now, so columns that were added later get values, too. Otherwise these columns
     /// have no value. Fails if the row went with its table or its partition.
-    pub(crate) fn convert_image(
+    pub fn convert_image(
         &self,
         versions: &TableVersions,
         image: &Image,

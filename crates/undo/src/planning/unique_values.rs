@@ -13,7 +13,8 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Index, Row, Table, Value};
 use binlog_changes::equal_values::{Equality, key_index};
-use binlog_sink::{Guard, GuardedChange};
+
+use crate::sql::guarded_change::{Guard, GuardedChange};
 
 pub(crate) use self::released::released_unique_value_changes;
 pub(crate) use self::value_change::UniqueValueChange;

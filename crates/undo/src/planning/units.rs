@@ -5,7 +5,6 @@
 //! the forest, with 24 bytes for each row up to the last one that is in a unit or skipped.
 
 use binlog_changes::{MemoryLimits, Sorter};
-use binlog_sink::{GuardedChange, Phase};
 use binlog_task::Error;
 
 use super::changed_rows::{ChangedRows, DecidedRow, Dependency, StreamContext};
@@ -13,6 +12,7 @@ use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
 use super::unique_values::{UniqueValueChange, unique_byte_changes, unique_value_changes};
 use crate::report::LEFT_WITH_UNIT;
+use crate::sql::guarded_change::{GuardedChange, Phase};
 
 /// Why a unit is left. If there are several reasons, the report has the last of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

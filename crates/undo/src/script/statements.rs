@@ -14,15 +14,16 @@ use std::collections::HashSet;
 use std::io::{self, Write};
 
 use binlog_database::literal::text as text_literal;
-use binlog_sink::{
-    ChosenSql, Fingerprints, GuardedChange, GuardedGroup, OnDuplicate, Phase, RowState, WriteZone,
-};
+use binlog_sink::Fingerprints;
 use binlog_task::output::masks::Masks;
 use binlog_types::TableId;
 
 use crate::planning::parts::{Content, Part};
 use crate::planning::schedule::{Label, StepKind};
 use crate::report::Conflict;
+use crate::sql::guarded_change::{GuardedChange, Phase};
+use crate::sql::guarded_group::{ChosenSql, GuardedGroup, OnDuplicate, RowState};
+use crate::sql::write_zone::WriteZone;
 
 pub(super) const MAX_ROW_NAME: usize = 80;
 

@@ -1,13 +1,13 @@
 //! Units meet what no binlog shows: writes during the undo, and DDL after its plan.
 
 use binlog_catalog::{Chunk, Transaction};
-use binlog_sink::WriteZone;
 use binlog_task::output::masks::Masks;
 use binlog_types::StartTs;
 
 use super::users::{USERS, count, moved_email, moved_emails, plan, row, run_until, server, table};
 use super::*;
 use crate::UndoBuilder;
+use crate::sql::write_zone::WriteZone;
 use crate::tests::sql_of;
 
 const SIDE: &str = "tidb_binlog_reparo.undo_rows_1";

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use binlog_catalog::{Ddl, TableRef};
 use binlog_changes::TableVersion;
-use binlog_sink::GuardedChange;
 
 use super::row_keys::RowKeys;
 use crate::planning::conversions::Conversions;
 use crate::planning::conversions::partitions::Partitions;
 use crate::planning::fit::fit_columns;
+use crate::sql::guarded_change::GuardedChange;
 
 /// Through which DDLs rows are followed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

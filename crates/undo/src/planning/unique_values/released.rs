@@ -5,9 +5,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{Index, Row, Table, Value};
 use binlog_changes::codec::put_value;
-use binlog_sink::GuardedChange;
 
 use super::value_change::UniqueValueChange;
+use crate::sql::guarded_change::GuardedChange;
 
 /// Returns the old and the new value for each unique index that `change` affects. Skips the row's
 /// key, which never changes. Also skips indexes on generated columns, whose values are not in the
@@ -98,7 +98,7 @@ mod tests {
                 expected,
                 wanted,
                 copies: 1,
-                guard: binlog_sink::Guard::Row,
+                guard: crate::sql::guarded_change::Guard::Row,
             })
         };
         let [change] = changes(&table, row("x", None), row("y", None))[..] else {

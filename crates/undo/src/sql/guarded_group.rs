@@ -5,18 +5,13 @@ use std::sync::{Arc, OnceLock};
 
 use binlog_catalog::Row;
 use binlog_database::{DbKind, literal};
+use binlog_sink::row_sql::{self, KeyList, Layout, key_of, quoted_column};
+use binlog_sink::{Fingerprints, zoned_columns};
 
-use super::fingerprints::Fingerprints;
-use super::generated::zoned_columns;
 use super::guarded_change::{Guard, GuardedChange, Phase};
-use super::json;
-use super::layout::Layout;
-use super::pattern::key_of;
 use super::row_values::{RowValues, fit_case};
 use super::server_zone;
 use super::write_zone::WriteZone;
-use crate::dml::key_list::KeyList;
-use crate::dml::statement::{self, quoted_column};
 
 /// The most rows in a group: each needs a bit in [`GuardedGroup::state_query`]. Larger groups would
 /// be no faster, because a server compares each row with every branch of a CASE.
@@ -86,7 +81,7 @@ struct Members {
 /// Collects changes into groups. Reorders only consecutive changes of the same kind in the same
 /// table.
 #[derive(Debug)]
-pub struct GuardedGroups {
+pub(crate) struct GuardedGroups {
     server: Option<DbKind>,
     chosen_zone: Option<WriteZone>,
     /// The table and the kind of the open groups.
@@ -99,7 +94,7 @@ pub struct GuardedGroups {
 impl GuardedGroups {
     /// The groups write their statements for this kind of server. `None`: for a script that runs in
     /// all of them.
-    pub fn new(server: Option<DbKind>) -> Self {
+    pub(crate) fn new(server: Option<DbKind>) -> Self {
         GuardedGroups {
             server,
             chosen_zone: None,
@@ -112,12 +107,12 @@ impl GuardedGroups {
 
     /// Sets the zone for rows whose values do not show in which one they were written.
     #[must_use]
-    pub fn with_chosen_zone(self, chosen_zone: Option<WriteZone>) -> Self {
+    pub(crate) fn with_chosen_zone(self, chosen_zone: Option<WriteZone>) -> Self {
         GuardedGroups { chosen_zone, ..self }
     }
 
     /// Adds a change whose rows take `bytes` of memory. Returns the groups that are complete.
-    pub fn add(&mut self, change: GuardedChange, bytes: usize) -> Vec<GuardedGroup> {
+    pub(crate) fn add(&mut self, change: GuardedChange, bytes: usize) -> Vec<GuardedGroup> {
         let position = self.next_position;
         self.next_position += 1;
         let kind = change.phase();
@@ -155,7 +150,7 @@ impl GuardedGroups {
     }
 
     /// Ends and returns the open groups.
-    pub fn finish(&mut self) -> Vec<GuardedGroup> {
+    pub(crate) fn finish(&mut self) -> Vec<GuardedGroup> {
         let Some((layout, _)) = self.run.take() else { return Vec::new() };
         self.open_bytes = 0;
         let open = std::mem::take(&mut self.open).into_iter();
@@ -189,7 +184,7 @@ fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
 
 /// The two states of a row that a [`GuardedChange`] knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RowState {
+pub(crate) enum RowState {
     /// The change can happen.
     Expected,
     /// The change has happened.
@@ -198,7 +193,7 @@ pub enum RowState {
 
 /// What a statement does with a row whose key or unique value is taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnDuplicate {
+pub(crate) enum OnDuplicate {
     /// The statement fails.
     Fail,
     /// It leaves the row out. The server then also cuts values that do not fit, with a warning.
@@ -216,7 +211,7 @@ impl OnDuplicate {
 
 /// The statement for those changes of a group that a script chooses while it runs.
 #[derive(Debug)]
-pub enum ChosenSql {
+pub(crate) enum ChosenSql {
     /// The statement.
     Statement(String),
     /// An expression for the text of the statement. VALUES can have no conditions, and a UNION
@@ -226,7 +221,7 @@ pub enum ChosenSql {
 
 /// Similar changes of one table.
 #[derive(Debug)]
-pub struct GuardedGroup {
+pub(crate) struct GuardedGroup {
     pub(super) layout: Arc<Layout>,
     chosen_zone: Option<WriteZone>,
     shape: Shape,
@@ -257,34 +252,34 @@ impl GuardedGroup {
     }
 
     /// For each change, how many others [`GuardedGroups::add`] got before it.
-    pub fn positions(&self) -> &[usize] {
+    pub(crate) fn positions(&self) -> &[usize] {
         &self.positions
     }
 
     /// Whether the table has a key.
-    pub fn has_key(&self) -> bool {
+    pub(crate) fn has_key(&self) -> bool {
         self.layout.key_offsets.is_some()
     }
 
     /// What the statement does.
-    pub fn phase(&self) -> Phase {
+    pub(crate) fn phase(&self) -> Phase {
         self.changes[0].phase()
     }
 
     /// The changes. There is at least one.
-    pub fn changes(&self) -> &[GuardedChange] {
+    pub(crate) fn changes(&self) -> &[GuardedChange] {
         &self.changes
     }
 
     /// The group of only the change with this index.
     #[must_use]
-    pub fn only(&self, index: usize) -> Self {
+    pub(crate) fn only(&self, index: usize) -> Self {
         self.subset(&[index])
     }
 
     /// The group of the changes with these indexes. There must be at least one.
     #[must_use]
-    pub fn subset(&self, indexes: &[usize]) -> Self {
+    pub(crate) fn subset(&self, indexes: &[usize]) -> Self {
         let changes = indexes.iter().map(|index| self.changes[*index].clone()).collect();
         let positions = indexes.iter().map(|index| self.positions[*index]).collect();
         Self::new(
@@ -296,24 +291,24 @@ impl GuardedGroup {
     }
 
     /// How many rows change if all are as expected.
-    pub fn row_count(&self) -> u64 {
+    pub(crate) fn row_count(&self) -> u64 {
         self.changes.iter().map(|change| change.copies).sum()
     }
 
     /// Whether the group deletes several rows of a keyless table. [`GuardedGroup::statement`]
     /// cannot do that. Use [`GuardedGroup::fingerprints`], and [`GuardedGroup::only`] for each row
     /// that the fingerprints miss.
-    pub fn is_search(&self) -> bool {
+    pub(crate) fn is_search(&self) -> bool {
         self.shape.deleted_copies > 0 && self.changes.len() > 1
     }
 
     /// The fingerprints of the rows to delete. `None` if the rows must be deleted one by one.
-    pub fn fingerprints(&self) -> Option<Fingerprints> {
+    pub(crate) fn fingerprints(&self) -> Option<Fingerprints> {
         Fingerprints::new(&self.layout, &self.rows(RowState::Expected))
     }
 
     /// The images of the rows in `state`. Empty before an insert, and after a delete.
-    pub fn rows(&self, state: RowState) -> Vec<&Row> {
+    pub(crate) fn rows(&self, state: RowState) -> Vec<&Row> {
         let rows = self.changes.iter().map(|change| match state {
             RowState::Expected => &change.expected,
             RowState::Wanted => &change.wanted,
@@ -323,30 +318,30 @@ impl GuardedGroup {
 
     /// The statement, without a semicolon. It skips the rows that are not as expected, and fails on
     /// a duplicate key. The text is cached.
-    pub fn statement(&self) -> &str {
+    pub(crate) fn statement(&self) -> &str {
         self.statement.get_or_init(|| self.write("", None))
     }
 
     /// Like [`GuardedGroup::statement`], but also leaves out the rows whose key or unique value is
     /// taken.
-    pub fn lenient_statement(&self) -> String {
+    pub(crate) fn lenient_statement(&self) -> String {
         self.write(OnDuplicate::Ignore.modifier(), None)
     }
 
     /// Whether the statement must run in the right [`WriteZone`] for each row.
-    pub fn needs_zone(&self) -> bool {
+    pub(crate) fn needs_zone(&self) -> bool {
         server_zone::needs_zone(&self.layout, &self.changes[0])
     }
 
     /// Writes the statements that set each [`WriteZone::variable`]. A
     /// change whose bit is in none of them must not happen.
-    pub fn zone_choice(&self) -> Vec<String> {
+    pub(crate) fn zone_choice(&self) -> Vec<String> {
         server_zone::choice(&self.layout, self.chosen_zone, &self.changes)
     }
 
     /// Like [`GuardedGroup::statement`], but change n happens only if bit n is set in the value of
     /// the expression `bits`.
-    pub fn statement_for(&self, bits: &str, on_duplicate: OnDuplicate) -> ChosenSql {
+    pub(crate) fn statement_for(&self, bits: &str, on_duplicate: OnDuplicate) -> ChosenSql {
         let layout = &*self.layout;
         let modifier = on_duplicate.modifier();
         // TiDB computes a subquery before it plans, but it reads a variable for each row.
@@ -368,20 +363,20 @@ impl GuardedGroup {
     }
 
     /// Like [`GuardedGroup::statement`], for a delete that must only happen if `condition` holds.
-    pub fn delete_if(&self, condition: &str) -> String {
+    pub(crate) fn delete_if(&self, condition: &str) -> String {
         debug_assert_eq!(self.phase(), Phase::Delete);
         self.write("", Some(&format!("(SELECT {condition})")))
     }
 
     fn insert_head(&self, modifier: &str) -> String {
-        statement::insert_head(&format!("INSERT{modifier}"), &self.layout, &self.shape.written)
+        row_sql::insert_head(&format!("INSERT{modifier}"), &self.layout, &self.shape.written)
     }
 
     /// For each change, writes `(1,'x')` as often as it has copies.
     fn inserted_rows(&self) -> impl Iterator<Item = String> {
         self.rows(RowState::Wanted).into_iter().zip(&self.changes).map(|(row, change)| {
             let mut sql = String::new();
-            statement::push_row(&mut sql, &self.layout, &self.shape.written, row);
+            row_sql::push_row(&mut sql, &self.layout, &self.shape.written, row);
             vec![sql; change.copies as usize].join(",")
         })
     }
@@ -393,13 +388,13 @@ impl GuardedGroup {
         let mut values = Vec::new();
         for &offset in &self.shape.written {
             let mut value = String::new();
-            statement::push_value(&mut value, &self.layout, offset, row);
+            row_sql::push_value(&mut value, &self.layout, offset, row);
             names.push(quoted_column(&self.layout, offset));
             values.push(value);
         }
         format!(
             "INSERT{modifier} INTO {} ({}) SELECT {} FROM DUAL WHERE {condition}",
-            statement::quoted_table(&self.layout),
+            row_sql::quoted_table(&self.layout),
             names.join(","),
             values.join(",")
         )
@@ -421,12 +416,12 @@ impl GuardedGroup {
             condition = format!("{is_chosen} AND ({condition})");
         }
         if *deleted_copies > 0 {
-            condition += &json::order_by_types(layout, first);
+            condition += &row_sql::json_order_by_types(layout, first);
         }
         if expected.len() == 1 {
             condition += &format!(" LIMIT {}", self.row_count());
         }
-        let table = statement::quoted_table(layout);
+        let table = row_sql::quoted_table(layout);
         if wanted.is_empty() {
             return format!("DELETE FROM {table} WHERE {condition}");
         }
@@ -450,7 +445,7 @@ impl GuardedGroup {
 
     /// Writes a query for one number. Its bit n is set if the row of change n is **not** in
     /// `state`. `None`: the table has no key. The text is cached.
-    pub fn state_query(&self, state: RowState) -> Option<&str> {
+    pub(crate) fn state_query(&self, state: RowState) -> Option<&str> {
         let key = self.layout.key_offsets.as_ref()?;
         Some(self.state_queries[state as usize].get_or_init(|| self.write_state_query(key, state)))
     }
@@ -469,7 +464,7 @@ impl GuardedGroup {
         };
         let values = RowValues::new(layout, &rows);
         let bit = values.bit();
-        let table = statement::quoted_table(layout);
+        let table = row_sql::quoted_table(layout);
         let condition = values.condition(&columns, &rows);
         format!("SELECT {inversion}BIT_OR({bit}) AS bits FROM {table} WHERE ({condition})")
     }

@@ -3,12 +3,9 @@
 
 use binlog_catalog::{Row, Value, tp};
 use binlog_database::literal;
-
-use super::json;
-use super::layout::Layout;
-use super::pattern::{any_condition, key_of};
-use crate::dml::key_list::{KeyList, is_storable};
-use crate::dml::statement::{self, quoted_column, time_text};
+use binlog_sink::row_sql::{
+    self, KeyList, Layout, any_condition, is_storable, key_of, quoted_column, time_text,
+};
 
 /// Builds CASE expressions over a fixed list of rows, which it tells apart by their keys.
 pub(super) struct RowValues<'a> {
@@ -28,8 +25,8 @@ impl<'a> RowValues<'a> {
         let branch = |row: &&Row| {
             let mut sql = String::from(" WHEN ");
             match number_key {
-                Some(key) => statement::push_value(&mut sql, layout, key, row),
-                None => sql.push_str(&statement::key_condition(layout, row)),
+                Some(key) => row_sql::push_value(&mut sql, layout, key, row),
+                None => sql.push_str(&row_sql::key_condition(layout, row)),
             }
             sql + " THEN "
         };
@@ -65,11 +62,11 @@ impl<'a> RowValues<'a> {
                 (
                     Some(Some(value @ (Value::Time { .. } | Value::Duration { .. }))),
                     Some(column),
-                ) => match statement::instant_sql(self.layout, value, column) {
+                ) => match row_sql::instant_sql(self.layout, value, column) {
                     Some(instant) => sql = format!("CAST({instant} AS CHAR)"),
                     None => literal::push_text(&mut sql, &time_text(value, column)),
                 },
-                _ => statement::push_value(&mut sql, self.layout, offset, row),
+                _ => row_sql::push_value(&mut sql, self.layout, offset, row),
             }
             sql
         }))
@@ -87,7 +84,7 @@ impl<'a> RowValues<'a> {
                     value.as_ref().filter(|_| columns.contains(&offset)).cloned()
                 })
                 .collect();
-            Some(statement::equal_row_condition(layout, &row))
+            Some(row_sql::equal_row_condition(layout, &row))
                 .filter(|sql| !sql.is_empty())
                 .unwrap_or("FALSE".to_owned())
         };
@@ -130,7 +127,7 @@ impl<'a> RowValues<'a> {
                     "CAST(CONVERT({name} USING utf8mb4) AS BINARY) <=> CAST({values} AS BINARY)"
                 )
             }
-            tp::JSON => format!("{name} <=> {}", json::parsed(self.layout, &values)),
+            tp::JSON => format!("{name} <=> {}", row_sql::json_parsed(self.layout, &values)),
             tp::ENUM | tp::SET | tp::BIT | tp::YEAR => {
                 format!("CAST({name} AS UNSIGNED) <=> {values}")
             }
@@ -152,7 +149,7 @@ pub(super) fn fit_case(layout: &Layout, offset: usize, row: &Row) -> bool {
             i64::try_from(*number).is_ok()
         }
         Value::Text(bytes) => column.ty.is_text() && is_storable(layout, offset, bytes),
-        Value::Json(value) => json::is_plain(layout, value),
+        Value::Json(value) => row_sql::json_is_plain(layout, value),
         _ => true,
     }
 }

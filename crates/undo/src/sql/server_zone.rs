@@ -15,13 +15,11 @@
 //! could find or store the wrong one of the two instants.
 
 use binlog_catalog::{Column, Index, Row, Value, tp};
+use binlog_sink::row_sql::{Layout, computed, instant, key_of, known, with_inputs};
+use binlog_sink::zoned_columns;
 
-use super::generated::{computed, known, with_inputs, zoned_columns};
 use super::guarded_change::GuardedChange;
-use super::layout::Layout;
-use super::pattern::key_of;
 use super::write_zone::WriteZone;
-use crate::dml::statement::instant;
 
 /// Stands for a value that cannot be computed: a time in January and one in July. Both are the same
 /// as in UTC only if the zone is like UTC.

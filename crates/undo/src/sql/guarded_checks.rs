@@ -1,48 +1,46 @@
 //! Queries that tell whether the changes of a group can happen, or have happened.
 
 use binlog_catalog::{Index, Row, Value};
+use binlog_sink::row_sql::{self, Layout, computed, depends_on_zone, quoted_column};
 
-use super::generated::{computed, depends_on_zone};
 use super::guarded_group::{GuardedGroup, RowState};
-use super::layout::Layout;
-use crate::dml::statement::{self, quoted_column};
 
 impl GuardedGroup {
     /// Writes a query for one result row, with the number of copies of each image in `state`. There
     /// must be such images.
-    pub fn copies_query(&self, state: RowState) -> String {
+    pub(crate) fn copies_query(&self, state: RowState) -> String {
         let rows = self.rows(state).into_iter();
         let conditions: Vec<String> =
-            rows.map(|row| statement::equal_row_condition(&self.layout, row)).collect();
+            rows.map(|row| row_sql::equal_row_condition(&self.layout, row)).collect();
         if let [condition] = &conditions[..] {
             return count_query(&self.layout, condition);
         }
         let counts: Vec<String> =
             conditions.iter().map(|is_copy| format!("COUNT(IF({is_copy}, 1, NULL))")).collect();
-        let table = statement::quoted_table(&self.layout);
+        let table = row_sql::quoted_table(&self.layout);
         format!("SELECT {} FROM {table} WHERE {}", counts.join(", "), conditions.join(" OR "))
     }
 
     /// Writes a query for 1 if the table has a copy of each wanted image whose bit is set in
     /// `bits`, else 0. It reads nothing if no bit is set.
-    pub fn presence_query(&self, bits: &str) -> String {
+    pub(crate) fn presence_query(&self, bits: &str) -> String {
         let rows = self.rows(RowState::Wanted).into_iter();
         let conditions: Vec<String> =
-            rows.map(|row| statement::equal_row_condition(&self.layout, row)).collect();
+            rows.map(|row| row_sql::equal_row_condition(&self.layout, row)).collect();
         let bit =
             |(index, is_copy): (usize, &String)| format!("IF({is_copy}, {}, 0)", 1_u64 << index);
         let found: Vec<String> = conditions.iter().enumerate().map(bit).collect();
         format!(
             "SELECT ({bits} & ~BIT_OR({})) = 0 FROM {} WHERE (SELECT {bits} > 0) AND ({})",
             found.join(" | "),
-            statement::quoted_table(&self.layout),
+            row_sql::quoted_table(&self.layout),
             conditions.join(" OR ")
         )
     }
 
     /// Writes a query that counts the other rows that have the value in `index` which the change
     /// with the number `change` wants. `None`: that value is not known.
-    pub fn holders_query(&self, change: usize, index: &Index) -> Option<String> {
+    pub(crate) fn holders_query(&self, change: usize, index: &Index) -> Option<String> {
         let layout = &*self.layout;
         let row = self.changes().get(change)?.wanted.as_ref()?;
         let mut conditions = Vec::new();
@@ -51,14 +49,14 @@ impl GuardedGroup {
             conditions.push(same_value(layout, column.offset, prefix, row)?);
         }
         if layout.key_offsets.is_some() {
-            conditions.push(format!("NOT ({})", statement::key_condition(layout, row)));
+            conditions.push(format!("NOT ({})", row_sql::key_condition(layout, row)));
         }
         Some(count_query(layout, &conditions.join(" AND ")))
     }
 
     /// Whether strict mode may refuse the statement, although its rows were in this table before.
     /// It refuses the error value of an ENUM, and a generated column whose expression warns.
-    pub fn may_need_lax_mode(&self) -> bool {
+    pub(crate) fn may_need_lax_mode(&self) -> bool {
         let rows = self.rows(RowState::Wanted);
         let mut values = rows.into_iter().flatten().flatten();
         values.any(|value| matches!(value, Value::Enum(0)))
@@ -67,7 +65,7 @@ impl GuardedGroup {
 }
 
 fn count_query(layout: &Layout, condition: &str) -> String {
-    format!("SELECT COUNT(*) FROM {} WHERE {condition}", statement::quoted_table(layout))
+    format!("SELECT COUNT(*) FROM {} WHERE {condition}", row_sql::quoted_table(layout))
 }
 
 /// Writes the condition that an index has the same entry for a column as for its value in `row`.
@@ -85,7 +83,7 @@ fn same_value(layout: &Layout, offset: usize, prefix: Option<usize>, row: &Row) 
         value = computed(layout, column, row)?;
     } else {
         row.get(offset)?.as_ref()?;
-        statement::push_value(&mut value, layout, offset, row);
+        row_sql::push_value(&mut value, layout, offset, row);
     }
     Some(match prefix {
         Some(length) => format!("LEFT({name}, {length}) = LEFT({value}, {length})"),

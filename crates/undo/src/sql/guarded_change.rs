@@ -5,9 +5,7 @@ use std::fmt::Write as _;
 use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::literal;
 use binlog_database::names::backtick;
-
-use crate::dml::statement;
-use crate::sql::layout::Layout;
+use binlog_sink::row_sql::{self, Layout};
 
 /// A change of one row, with the state that the row must have before it.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,20 +57,20 @@ pub enum Guard {
 
 /// Returns the text of a change in version 1 of an undo's digest. An interrupted undo has saved
 /// that digest, so this text must stay as it is. No server runs it.
-pub fn digest_v1_text(change: &GuardedChange) -> Option<String> {
+pub(crate) fn digest_v1_text(change: &GuardedChange) -> Option<String> {
     let layout = Layout::new(&change.table);
     let sql = match (&change.expected, &change.wanted) {
         (None, None) => return None,
         (Some(expected), None) => {
             let condition = expected_row_condition(&layout, expected);
-            statement::delete_where(&layout, &condition, 1)
+            row_sql::delete_where(&layout, &condition, 1)
         }
-        (None, Some(wanted)) => statement::insert_row("INSERT", &layout, wanted),
+        (None, Some(wanted)) => row_sql::insert_row("INSERT", &layout, wanted),
         (Some(expected), Some(wanted)) => {
             let changed =
                 |(new, old): (&Option<Value>, _)| new.as_ref().filter(|_| new != old).cloned();
             let changed_values: Row = wanted.iter().zip(expected).map(changed).collect();
-            let mut assignments = statement::assignments(&layout, &changed_values);
+            let mut assignments = row_sql::assignments(&layout, &changed_values);
             if assignments.is_empty() {
                 return None;
             }
@@ -82,7 +80,7 @@ pub fn digest_v1_text(change: &GuardedChange) -> Option<String> {
                 let _ = write!(assignments, ",{name} = {name}");
             }
             let condition = expected_row_condition(&layout, expected);
-            statement::update_where(&layout, &assignments, &condition)
+            row_sql::update_where(&layout, &assignments, &condition)
         }
     };
     Some(sql + ";")
@@ -91,7 +89,7 @@ pub fn digest_v1_text(change: &GuardedChange) -> Option<String> {
 fn expected_row_condition(layout: &Layout, row: &Row) -> String {
     let is_json = |v: &Option<Value>| matches!(v, Some(Value::Json(_)));
     let without_json: Row = row.iter().map(|v| if is_json(v) { None } else { v.clone() }).collect();
-    let mut out = statement::equal_row_condition(layout, &without_json);
+    let mut out = row_sql::equal_row_condition(layout, &without_json);
     for (column, value) in
         layout.table.table.columns.iter().zip(row).filter(|(c, _)| c.is_writable())
     {

@@ -1,0 +1,11 @@
+//! Writes statements that change a row only if it has its expected values.
+//!
+//! `guarded_group` combines `guarded_change`s into statements, using the CASE expressions of
+//! `row_values`. `guarded_checks` and `server_zone` write what runs before and after them.
+
+pub(crate) mod guarded_change;
+mod guarded_checks;
+pub(crate) mod guarded_group;
+pub(crate) mod row_values;
+mod server_zone;
+pub(crate) mod write_zone;
