@@ -6,12 +6,14 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_types::server_message_without_values;
 use sqlx::Row as _;
 
 use crate::connection::{Connection, TimeLimit, Warning};
+use crate::definitions::{self, ColumnInfo};
 use crate::error_class::{NO_DEFAULT_VALUE, REFUSED_VALUE};
-use crate::{literal, shorten_sql};
+use crate::shorten_sql;
 
 const DISABLE_STRICT_MODE: &str =
     "SET SESSION sql_mode = REPLACE(@@SESSION.sql_mode, 'STRICT_ALL_TABLES', '')";
@@ -77,28 +79,63 @@ impl Connection {
                 server_message_without_values(&first.message)
             );
         }
-        self.changed_value = warnings.into_iter().next();
+        self.changed_values = warnings;
         Ok(())
     }
 
     /// Returns the server's warning if the server coerced a value of the last statement. That
     /// statement must have written to `schema`.`table`.
     pub async fn take_changed_value(&mut self, schema: &str, table: &str) -> Option<String> {
-        let Warning { code, message } = self.changed_value.take()?;
-        // The server also warns about the empty value of an ENUM, although it stores that value
-        // unchanged.
-        if code == DATA_TRUNCATED
-            && let Some(column) = message.split('\'').nth(1)
-        {
-            let [schema, table, column] = [schema, table, column].map(literal::text);
-            let sql = format!(
-                "SELECT 1 FROM information_schema.columns WHERE table_schema = {schema} AND \
-                 table_name = {table} AND column_name = {column} AND data_type = 'enum'"
-            );
-            if Box::pin(self.fetch_once(&sql)).await.is_ok_and(|rows| !rows.is_empty()) {
-                return None;
-            }
+        let warnings = std::mem::take(&mut self.changed_values);
+        let mut columns = Vec::new();
+        if warnings.first()?.code == DATA_TRUNCATED {
+            // A retry could reconnect, and so leave the open transaction. Without the columns, each
+            // warning counts.
+            let query = definitions::columns(schema, table);
+            let rows = Box::pin(self.fetch_once(query.sql())).await;
+            columns = rows.and_then(|rows| query.parse_lossy(&rows)).unwrap_or_default();
         }
-        Some(server_message_without_values(&message).to_string())
+        let warning = warnings.iter().find(|warning| !is_about_an_enum(warning, &columns))?;
+        Some(server_message_without_values(&warning.message).to_string())
+    }
+}
+
+/// A server also warns about the empty value of an ENUM, although it stores that value unchanged.
+fn is_about_an_enum(warning: &Warning, columns: &[ColumnInfo]) -> bool {
+    let mut enums = columns.iter().filter(|column| column.data_type == "enum");
+    match warning.message.split('\'').nth(1) {
+        _ if warning.code != DATA_TRUNCATED => false,
+        // TiDB does not fill in the name of an ENUM or a SET. See `CastValue` in
+        // <https://github.com/pingcap/tidb/blob/ad01574a71b3/table/column.go>.
+        Some("%s") => {
+            enums.next().is_some() && columns.iter().all(|column| column.data_type != "set")
+        }
+        Some(name) => enums.any(|column| column.name.is_same_name(name)),
+        None => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_warnings_about_an_enum_are_harmless() {
+        for (named, types, is_harmless) in [
+            ("enum", ["enum", "set"], true),
+            ("set", ["enum", "set"], false),
+            ("%s", ["enum", "int"], true),
+            ("%s", ["enum", "set"], false),
+            ("%s", ["int", "char"], false),
+        ] {
+            let columns = types.map(|ty| ColumnInfo {
+                name: ty.to_owned(),
+                data_type: ty.to_owned(),
+                ..ColumnInfo::default()
+            });
+            let message = format!("Data truncated for column '{named}' at row %d");
+            let warning = Warning { code: DATA_TRUNCATED, message };
+            assert_eq!(is_about_an_enum(&warning, &columns), is_harmless, "{named} of {types:?}");
+        }
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use binlog_types::Zone;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
-use sqlx::{AssertSqlSafe, Connection as _, Row as _};
+use sqlx::{AssertSqlSafe, Connection as _};
 use tokio::time::Instant;
 
 use crate::definitions::Query;
@@ -58,8 +58,8 @@ pub struct Connection {
     writer: Option<Arc<Writer>>,
     /// A new session would run the rest of a transaction outside of it.
     pub(crate) must_keep_session: bool,
-    /// The server's warning, if the server coerced a value of the last statement.
-    pub(super) changed_value: Option<Warning>,
+    /// The server's warnings, if the server coerced values of the last statement.
+    pub(super) changed_values: Vec<Warning>,
 }
 
 impl Connection {
@@ -75,7 +75,7 @@ impl Connection {
             observer: None,
             writer: None,
             must_keep_session: false,
-            changed_value: None,
+            changed_values: Vec::new(),
         }
     }
 
@@ -222,7 +222,7 @@ impl Connection {
             return self.execute_within(&sql, TimeLimit::None).await;
         }
         let result = self.run_without_strict_mode(&sql, TimeLimit::None).await;
-        self.changed_value = None;
+        self.changed_values.clear();
         result
     }
 
@@ -350,16 +350,8 @@ impl Connection {
     /// Like [`Connection::fetch`], for a query of [`definitions`](crate::definitions). Bytes that are
     /// not valid text become U+FFFD.
     pub async fn read<T>(&mut self, query: Query<T>) -> sqlx::Result<T> {
-        let mut rows = Vec::new();
-        for row in self.fetch(query.sql()).await? {
-            let mut texts = Vec::new();
-            for position in 0..row.len() {
-                let bytes: Option<&[u8]> = row.try_get_unchecked(position)?;
-                texts.push(bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
-            }
-            rows.push(texts);
-        }
-        Ok(query.parse(rows))
+        let rows = self.fetch(query.sql()).await?;
+        query.parse_lossy(&rows)
     }
 
     /// Runs a query. Repeats it while the server is busy or unavailable.

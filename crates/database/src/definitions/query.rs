@@ -3,6 +3,8 @@
 use std::str::FromStr;
 
 use binlog_catalog::internals::QualifiedName;
+use sqlx::Row as _;
+use sqlx::mysql::MySqlRow;
 
 use crate::literal;
 
@@ -28,6 +30,20 @@ impl<T> Query<T> {
     pub fn parse(&self, rows: Vec<Vec<Option<String>>>) -> T {
         let rows: Vec<Row> = rows.into_iter().map(Row).collect();
         (self.parse)(&rows)
+    }
+
+    /// Like [`Query::parse`], for a server's own rows. Bytes that are not valid text become U+FFFD.
+    pub(crate) fn parse_lossy(&self, result: &[MySqlRow]) -> sqlx::Result<T> {
+        let mut rows = Vec::new();
+        for row in result {
+            let mut texts = Vec::new();
+            for position in 0..row.len() {
+                let bytes: Option<&[u8]> = row.try_get_unchecked(position)?;
+                texts.push(bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned()));
+            }
+            rows.push(texts);
+        }
+        Ok(self.parse(rows))
     }
 }
 
