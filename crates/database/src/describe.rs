@@ -29,12 +29,15 @@ pub fn table_definition(
         let IndexPartInfo { index, column: part, .. } = &info;
         let offset =
             part.as_ref().and_then(|part| columns.iter().position(|c| c.name.is_same_name(part)));
+        // TiDB names the column of an expression with the text NULL. See
+        // `setDataForStatisticsInTable` in its `executor/infoschema_reader.go`.
+        let part = part.as_ref().filter(|name| offset.is_some() || *name != "NULL");
         if part.is_some() && offset.is_none() {
             // The index is over the hidden primary key, which is not in `columns`.
             continue;
         }
         let column = IndexColumn {
-            name: part.clone().unwrap_or_default(),
+            name: part.cloned().unwrap_or_default(),
             // An index over an expression has no column. An invalid offset prevents its use as a
             // key.
             offset: offset.unwrap_or(usize::MAX),
@@ -188,5 +191,26 @@ mod tests {
         assert!(!column.ty.is_bytes());
         let value = binlog_catalog::Value::from_text(b"[1,2]", &column).unwrap();
         assert_eq!(value, binlog_catalog::Value::Text("[1,2]".into()));
+    }
+
+    #[test]
+    fn an_expression_stays_a_part_of_its_index() {
+        // As MySQL and as TiDB show `UNIQUE (tenant, (LOWER(mail)))`.
+        for expression in [None, Some("NULL")] {
+            let tenant = ColumnInfo {
+                name: "tenant".to_owned(),
+                is_not_null: true,
+                ..ColumnInfo::default()
+            };
+            let parts = [Some("tenant"), expression].map(|column| IndexPartInfo {
+                index: "u".to_owned(),
+                is_unique: true,
+                column: column.map(str::to_owned),
+                prefix: None,
+            });
+            let table = table_definition("t", vec![tenant], parts.into()).unwrap();
+            assert_eq!(table.indexes[0].columns.len(), 2);
+            assert_eq!(table.key_columns(), None);
+        }
     }
 }
