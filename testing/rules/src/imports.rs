@@ -1,8 +1,9 @@
 //! The files of a crate must not import each other in a circle: a reader could not start with any
 //! of them.
 //!
-//! This reads `use` statements and paths in the text, without a compiler. Re-exports are followed
-//! to the file that defines the name. Tests are ignored.
+//! This reads `use` statements and paths in the text, without a compiler. An import leads to the
+//! file that defines the name, and to each module that re-exports it to the outside. Tests are
+//! ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -136,16 +137,19 @@ fn absolute(path: &[String], place: &Path, files: &Files) -> Option<Path> {
     }
 }
 
-/// The file that defines what an absolute path names.
-fn defining_file(path: &Path, files: &Files, depth: usize) -> Option<Path> {
-    let length = (0..=path.len()).rev().find(|length| files.contains_key(&path[..*length]))?;
+/// The files that re-export what an absolute path names, and last the file that defines it.
+fn providing_files(path: &Path, files: &Files, depth: usize) -> Vec<Path> {
+    let Some(length) = (0..=path.len()).rev().find(|length| files.contains_key(&path[..*length]))
+    else {
+        return Vec::new();
+    };
     let place = path[..length].to_vec();
-    let reexport = path.get(length).filter(|_| depth < 8).and_then(|name| {
+    let later = path.get(length).filter(|_| depth < 8).and_then(|name| {
         let import = files[&place].imports.iter().find(|import| import.name == *name)?;
         let target = absolute(&import.path, &place, files).filter(|target| target != path)?;
-        defining_file(&[target.as_slice(), &path[length + 1..]].concat(), files, depth + 1)
+        Some(providing_files(&[target.as_slice(), &path[length + 1..]].concat(), files, depth + 1))
     });
-    reexport.or(Some(place))
+    [vec![place], later.unwrap_or_default()].concat()
 }
 
 fn imported_files(place: &Path, files: &Files) -> BTreeSet<Path> {
@@ -157,10 +161,13 @@ fn imported_files(place: &Path, files: &Files) -> BTreeSet<Path> {
         .filter(|import| !import.reexport || used(&import.name))
         .map(|import| &import.path);
     let paths = file.paths.iter().filter(|path| path.len() > 1);
-    let mut imported: BTreeSet<Path> = imports
-        .chain(paths)
-        .filter_map(|path| defining_file(&absolute(path, place, files)?, files, 0))
-        .collect();
+    let mut imported = BTreeSet::new();
+    for path in imports.chain(paths).filter_map(|path| absolute(path, place, files)) {
+        let mut providers = providing_files(&path, files, 0);
+        imported.extend(providers.pop());
+        // Within a module, its re-exports are only shorter names.
+        imported.extend(providers.into_iter().filter(|module| !place.starts_with(module)));
+    }
     imported.remove(place);
     imported
 }
@@ -212,17 +219,30 @@ fn files_do_not_import_each_other_in_a_circle() {
 
 #[test]
 fn a_circle_is_found_through_a_reexport() {
-    let files: Files = [
+    let files = parse_all(&[
         ("", "mod a;\nmod b;\npub(crate) use b::B;"),
         ("a", "use crate::B;"),
         ("b", "use crate::{a::{A, self}, c};\nfn f() { super::a::f() }"),
-    ]
-    .into_iter()
-    .map(|(place, text)| {
-        (place.split('/').filter(|part| !part.is_empty()).map(str::to_owned).collect(), parse(text))
-    })
-    .collect();
+    ]);
     let of = |name: &str| imported_files(&vec![name.to_owned()], &files);
     assert_eq!(of("a"), BTreeSet::from([vec!["b".to_owned()]]));
     assert_eq!(of("b"), BTreeSet::from([vec!["a".to_owned()], vec![]]));
+}
+
+#[test]
+fn a_circle_is_found_through_the_module_that_reexports() {
+    let files = parse_all(&[
+        ("advice", "use crate::undo::Settings;"),
+        ("undo", "pub use settings::Settings;\nuse crate::advice::hint;"),
+        ("undo/settings", ""),
+    ]);
+    let graph = files.keys().map(|place| (place.clone(), imported_files(place, &files))).collect();
+    assert!(circle(&mut vec![vec!["advice".to_owned()]], &graph, &mut BTreeSet::new()));
+}
+
+fn parse_all(texts: &[(&str, &str)]) -> Files {
+    let files = texts.iter().map(|(place, text)| {
+        (place.split('/').filter(|part| !part.is_empty()).map(str::to_owned).collect(), parse(text))
+    });
+    files.collect()
 }
