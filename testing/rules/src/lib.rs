@@ -4,6 +4,8 @@
 //! This crate is internal: its items may change in any release.
 
 #[cfg(test)]
+mod definitions;
+#[cfg(test)]
 mod dependencies;
 #[cfg(test)]
 mod error_reference;
