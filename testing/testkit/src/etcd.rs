@@ -87,6 +87,12 @@ impl Etcd {
                 format!("--initial-cluster={}", named.join(",")),
                 "--logger=zap".to_owned(),
             ];
+            if count == 1 {
+                // A single member waits for an election, too, by default for up to a second.
+                args.extend(
+                    ["--heartbeat-interval=50", "--election-timeout=250"].map(String::from),
+                );
+            }
             args.extend_from_slice(more);
             let process = Process::start("etcd", &args).context("etcd must be installed")?;
             members.push(Etcd { url, port, health_port, args, process, data });

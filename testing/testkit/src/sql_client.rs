@@ -61,6 +61,8 @@ impl SqlClient {
     fn run(&self, options: &[&str], statements: &str) -> anyhow::Result<String> {
         let mut client = Command::new("mariadb")
             .args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", "--batch"])
+            // A handshake would take longer than most statements.
+            .arg("--skip-ssl")
             .args(options)
             .arg(format!("--port={}", self.port))
             .stdin(Stdio::piped())

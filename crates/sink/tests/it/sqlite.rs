@@ -1,5 +1,6 @@
 //! Reads the contents of SQLite files, and compares them with TiDB's.
 
+use std::fmt::Write as _;
 use std::path::Path;
 
 use binlog_testkit::{Comparison, DatabaseContents, TableContents};
@@ -46,7 +47,11 @@ fn shown(row: &sqlx::sqlite::SqliteRow, at: usize) -> Option<Vec<u8>> {
         "TEXT" => row.get::<String, _>(at).into_bytes(),
         _ => {
             let bytes = row.get::<Vec<u8>, _>(at);
-            bytes.iter().fold(String::from("0x"), |hex, b| format!("{hex}{b:02X}")).into_bytes()
+            let mut hex = String::from("0x");
+            for byte in bytes {
+                write!(hex, "{byte:02X}").unwrap();
+            }
+            hex.into_bytes()
         }
     })
 }

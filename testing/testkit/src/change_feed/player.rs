@@ -36,8 +36,8 @@ pub struct Player {
     values: HashMap<(u64, Bytes), Row>,
     /// By store and region.
     recorded: BTreeMap<(u64, u64), Recorded>,
-    /// All finished changes until now, by key, then by commit_ts.
-    committed: BTreeMap<Bytes, BTreeMap<u64, Row>>,
+    /// All finished changes until now, by encoded key, then by commit_ts.
+    committed: BTreeMap<Vec<u8>, BTreeMap<u64, Row>>,
 }
 
 /// A region that the recorded client has subscribed.
@@ -260,7 +260,7 @@ impl Player {
                 for row in
                     entries.iter().filter_map(|row| self.as_committed(row)).collect::<Vec<_>>()
                 {
-                    self.committed.entry(row.key.clone()).or_default().insert(row.commit_ts, row);
+                    self.committed.entry(encode(&row.key)).or_default().insert(row.commit_ts, row);
                 }
             }
             Body::Error(_) => _ = self.recorded.remove(&id),
@@ -303,9 +303,8 @@ impl Player {
             return vec![changed_region(region_id, request_id)];
         }
         recorded.subscribers.insert(client, request_id);
-        let wanted = self.committed.iter().filter(|(key, _)| {
-            (start_key.as_ref()..end_key.as_ref()).contains(&encode(key).as_slice())
-        });
+        let from_start = self.committed.range(start_key.to_vec()..);
+        let wanted = from_start.take_while(|(key, _)| key.as_slice() < end_key.as_ref());
         let finished = wanted.flat_map(|(_, versions)| versions.range(request.checkpoint_ts + 1..));
         let mut entries: Vec<Row> = finished.map(|(_, row)| row.clone()).collect();
         for part in recorded.parts.values() {
