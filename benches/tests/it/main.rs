@@ -77,6 +77,7 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn the_benchmarks_of_growth_measure_two_sizes() {
     let dir = tempfile::tempdir().unwrap();
     let reports =
@@ -91,6 +92,7 @@ fn the_benchmarks_of_growth_measure_two_sizes() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn a_pump_captures_a_large_transaction_with_little_memory() {
     let dir = tempfile::tempdir().unwrap();
     let small = run(dir.path(), &["--benchmarks=capture", "--num=1000"]);
@@ -113,6 +115,7 @@ fn four_pumps_give_the_rows_of_one() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn mysql_and_the_drainer_serve_the_same_file() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmark fails if a client does not get all of it.
@@ -122,6 +125,7 @@ fn mysql_and_the_drainer_serve_the_same_file() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn restores_and_the_undo_give_the_right_rows() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmarks fail if the results differ.

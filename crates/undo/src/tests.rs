@@ -21,6 +21,7 @@ use binlog_task::error::undo::UndoError;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::selection::condition::Condition;
+use binlog_task::selection::transaction_id::TransactionId;
 use binlog_testkit::{
     Comparison, DatabaseContents, SqlServer, TableContents, assert_same, fixtures, wait_until,
 };
@@ -184,18 +185,21 @@ async fn back_to(name: &str, from: &str, to: &str, comparison: &Comparison, memo
 }
 
 #[tokio::test]
+#[ignore = "needs a server: ./dev test"]
 async fn a_range_is_undone() {
     back_to("seed", "before_delete", "full_backup", &Comparison::exact(), 64 << 20).await;
     back_to("seed", "before_drop", "full_backup", &Comparison::exact(), 64 << 20).await;
 }
 
 #[tokio::test]
+#[ignore = "needs a server: ./dev test"]
 async fn concurrent_transactions_are_undone_across_ddl_with_little_memory() {
     back_to("txn", "t012", "t006", &Comparison::exact(), 64 << 20).await;
     back_to("txn", "t012", "t006", &Comparison::exact(), 400_000).await;
 }
 
 #[tokio::test]
+#[ignore = "needs a server: ./dev test"]
 async fn rows_of_every_type_are_undone() {
     let events = events("types");
     let after = mark("types", "mid");
@@ -235,14 +239,14 @@ fn mistake(events: &[Event]) -> (&Transaction, usize) {
 }
 
 #[tokio::test]
+#[ignore = "needs a server: ./dev test"]
 async fn a_single_transaction_is_undone() {
     let events = events("seed");
     let (txn, deletes) = mistake(&events);
     let before_drop = mark("seed", "before_drop");
     assert!(deletes > 0);
     let mut one = scope(CommitTs::ZERO, before_drop);
-    one.transactions =
-        vec![binlog_task::selection::transaction_id::TransactionId::Either(txn.start_ts.raw())];
+    one.transactions = vec![TransactionId::Either(txn.start_ts.raw())];
     let mut plan = undo_of(&events, one, before_drop, MemoryLimits::default());
     assert_eq!(plan.report().selected_changes, txn.changes.len() as u64);
     for server in servers(&events, before_drop).await {
@@ -267,8 +271,7 @@ fn later_ddls_of_other_tables_do_not_concern_an_undone_transaction() {
     let events = events("seed");
     let end = mark("seed", "end");
     let (txn, _) = mistake(&events);
-    let transactions =
-        vec![binlog_task::selection::transaction_id::TransactionId::Either(txn.start_ts.raw())];
+    let transactions = vec![TransactionId::Either(txn.start_ts.raw())];
     let plan = undo_of(
         &events,
         UndoScope { transactions, ..scope(CommitTs::ZERO, end) },
@@ -283,6 +286,7 @@ fn later_ddls_of_other_tables_do_not_concern_an_undone_transaction() {
 }
 
 #[tokio::test]
+#[ignore = "needs a server: ./dev test"]
 async fn unexpected_rows_stop_the_whole_undo() {
     let events = events("seed");
     let after = mark("seed", "full_backup");
@@ -310,6 +314,7 @@ async fn unexpected_rows_stop_the_whole_undo() {
 
 /// The interactive `mysql` runs all statements of a file, also after an error.
 #[tokio::test]
+#[ignore = "needs a server: ./dev test"]
 async fn a_client_that_continues_after_an_error_changes_nothing() {
     let events = events("seed");
     let after = mark("seed", "full_backup");
@@ -475,18 +480,14 @@ async fn purged_binlogs_are_a_gap_in_the_report() {
     let of_undo = UndoSettings { undo_id: Some("undo-1".to_owned()), ..settings.clone() };
     let unknown = undo(&of_undo, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
     assert!(matches!(unknown, Error::Undo(UndoError::Unknown { .. })), "{unknown}");
-    let of_transaction = UndoSettings {
-        transactions: vec![binlog_task::selection::transaction_id::TransactionId::Either(7)],
-        ..settings.clone()
-    };
+    let of_transaction =
+        UndoSettings { transactions: vec![TransactionId::Either(7)], ..settings.clone() };
     let unknown =
         undo(&of_transaction, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
     assert!(
         matches!(
             unknown,
-            Error::Undo(UndoError::UnknownTransaction {
-                ts: binlog_task::selection::transaction_id::TransactionId::Either(7)
-            })
+            Error::Undo(UndoError::UnknownTransaction { ts: TransactionId::Either(7) })
         ),
         "{unknown}"
     );

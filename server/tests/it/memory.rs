@@ -21,6 +21,9 @@ const DRAINERS: usize = 8;
 /// timeout of its own.
 const READ_TIMEOUT: Duration = Duration::from_secs(50);
 
+/// `cargo test` runs these tests as threads of one process. They would disturb each other.
+static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 async fn start(root: &Root, port: u16) -> (Process, Client) {
     start_within(root, port, "unlimited").await
 }
@@ -53,6 +56,7 @@ async fn memory_in_use(addr: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pulling_a_large_transaction_needs_little_memory_and_stuck_drainers_delay_nobody() {
+    let _alone = ONE_AT_A_TIME.lock().await;
     let root = Root::new();
     let port = binlog_testkit::free_port();
     let (mut process, mut client) = start(&root, port).await;
@@ -106,6 +110,7 @@ async fn pulling_a_large_transaction_needs_little_memory_and_stuck_drainers_dela
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_prewrites_wait_for_the_memory_budget() {
+    let _alone = ONE_AT_A_TIME.lock().await;
     const WRITERS: usize = 20;
     /// The budget for requests.
     const BUDGET: usize = 256 * MIB;
@@ -152,6 +157,7 @@ async fn large_prewrites_wait_for_the_memory_budget() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_requests_need_little_memory() {
+    let _alone = ONE_AT_A_TIME.lock().await;
     const WRITERS: usize = 1500;
     /// The budget for requests, and the same again for what clients have sent of waiting ones.
     const LIMIT: usize = 512 * MIB;
@@ -182,6 +188,7 @@ async fn waiting_requests_need_little_memory() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_that_memory_cannot_hold_is_refused() {
+    let _alone = ONE_AT_A_TIME.lock().await;
     let root = Root::new();
     let port = binlog_testkit::free_port();
     let (_process, mut client) = start_within(&root, port, "4000000").await;

@@ -34,6 +34,7 @@ fn a_start_that_waits_for_pd_can_be_ended() {
 
 /// A new pump waits because it cannot notify a drainer.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn a_start_that_waits_for_drainers_can_be_ended() {
     let root = Root::new();
     let cluster = FakeCluster::start().unwrap();
@@ -55,6 +56,7 @@ async fn a_start_that_waits_for_drainers_can_be_ended() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn the_first_signal_pauses_and_the_second_one_ends_at_once() {
     let first = Root::new();
     let second = Root::new();

@@ -10,7 +10,8 @@ use binlog_types::Ts;
 
 use crate::process::{free_port, wait_until};
 use crate::replica::Replica;
-use crate::sql_server::{Mysql, SqlServer, cache};
+use crate::servers::cache;
+use crate::sql_server::{Mysql, SqlServer};
 
 /// One of MySQL's programs, logged in at a port as `repl` with the password `secret`.
 pub fn mysql_client(name: &str, port: u16) -> Command {

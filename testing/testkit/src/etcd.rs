@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tempfile::TempDir;
 
+use crate::servers::{cache, ensure_test_is_marked};
 use crate::{Authority, Process, free_port};
 
 /// A real etcd with its own data directory. It ends when this value is dropped.
@@ -21,7 +22,7 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// Starts an etcd. The program `etcd` must be in the PATH.
+    /// Starts an etcd. It is the one that `./dev` has unpacked, or else that of the PATH.
     ///
     /// # Errors
     /// When etcd does not start.
@@ -94,7 +95,7 @@ impl Etcd {
                 );
             }
             args.extend_from_slice(more);
-            let process = Process::start("etcd", &args).context("etcd must be installed")?;
+            let process = launch(&args)?;
             members.push(Etcd { url, port, health_port, args, process, data });
         }
         // A member becomes healthy only after the others have started.
@@ -144,7 +145,7 @@ impl Etcd {
     /// When etcd does not start.
     pub fn restart(&mut self) -> anyhow::Result<()> {
         self.process.kill9();
-        self.process = Process::start("etcd", &self.args)?;
+        self.process = launch(&self.args)?;
         self.wait_for_health()
     }
 
@@ -157,6 +158,13 @@ impl Etcd {
         std::fs::remove_dir_all(self.data.path().join("etcd"))?;
         self.restart()
     }
+}
+
+fn launch(args: &[String]) -> anyhow::Result<Process> {
+    ensure_test_is_marked("etcd")?;
+    let unpacked = cache().join("etcd-server/etcd");
+    let program = if unpacked.exists() { unpacked } else { "etcd".into() };
+    Process::start(program, args).context("etcd is not installed; run ./dev setup test")
 }
 
 /// Whether etcd is ready. Asks for its health, because log messages differ between versions.

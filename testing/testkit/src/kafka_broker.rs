@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 
-use crate::sql_server::cache;
+use crate::servers::{cache, ensure_test_is_marked};
 use crate::{Authority, Process, free_port};
 
 /// A small heap, and no optimising compiler, which would take more time than it saves in a test.
@@ -156,6 +156,7 @@ fn secure_settings(authority: &Authority, folder: &Path) -> anyhow::Result<Strin
 }
 
 fn run(folder: &Path) -> anyhow::Result<Process> {
+    ensure_test_is_marked("Kafka")?;
     let jars = cache().join("kafka");
     ensure!(
         jars.join("jars").exists(),
@@ -167,7 +168,8 @@ fn run(folder: &Path) -> anyhow::Result<Process> {
     let classes = classes.to_string_lossy();
     let settings = settings.to_string_lossy();
     let args = JAVA_FLAGS.into_iter().chain(["-cp", &*classes, "kafka.Kafka", &*settings]);
-    let mut process = Process::start("java", args).context("Java must be installed")?;
+    let mut process =
+        Process::start("java", args).context("Java is not installed; run ./dev setup test")?;
     process.wait_for_output("Kafka Server started", Duration::from_secs(180))?;
     Ok(process)
 }

@@ -56,6 +56,7 @@ mod relay;
 mod replay;
 mod replica;
 mod s3_server;
+mod servers;
 mod sql_client;
 mod sql_server;
 mod tidb_cluster;

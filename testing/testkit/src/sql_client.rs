@@ -69,7 +69,7 @@ impl SqlClient {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .context("mariadb must be installed")?;
+            .context("the client mariadb is not installed; run ./dev setup test")?;
         let mut stdin = client.stdin.take().context("no standard input")?;
         let text = statements.as_bytes().to_vec();
         let writer = std::thread::spawn(move || stdin.write_all(&text));

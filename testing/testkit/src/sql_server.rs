@@ -11,10 +11,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tempfile::TempDir;
 
+use crate::servers::ensure_test_is_marked;
 use crate::{Process, SqlClient, free_port};
 
 pub use self::kind::ServerKind;
-pub(crate) use self::kind::cache;
 
 /// A real server with its own data directory. Connect as `root` without a password. It ends when
 /// this value is dropped.
@@ -49,6 +49,7 @@ impl SqlServer {
     }
 
     fn start(kind: ServerKind, options: &[&str]) -> anyhow::Result<Self> {
+        ensure_test_is_marked("a database")?;
         let folder = tempfile::tempdir()?;
         let data = folder.path().join("data");
         kind::run(Command::new("cp").arg("-a").arg(kind.template()?).arg(&data))?;
@@ -207,6 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs a server: ./dev test"]
     fn contents_survive_a_crash_and_have_the_form_of_the_captures() {
         for mut server in SqlServer::both().unwrap() {
             server

@@ -229,6 +229,7 @@ async fn serve(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
     let mut cluster = FakeCluster::start().unwrap();
     let site = Site::with_pd(&cluster.url());
@@ -331,6 +332,7 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn one_pump_that_captures_is_enough() {
     let cluster = FakeCluster::with_one_region().unwrap();
     let site = Site::with_pd(&cluster.url());
@@ -367,6 +369,7 @@ fn a_pump_with_a_full_disk_records_nothing() {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn mistakes_with_tls_are_told_apart() {
     let authority = Authority::new("ca").unwrap();
     let stranger = Authority::new("other").unwrap();

@@ -51,8 +51,9 @@ const FOLDER_VARIABLE: &str = "BINLOG_CHAOS_FOLDER";
 /// `./dev chaos` passes `run` and the flags. Other arguments come from a test runner.
 fn main() -> ExitCode {
     if env::args().nth(1).is_none_or(|word| word != "run") {
-        return libtest_mimic::run(&Arguments::from_args(), vec![Trial::test(TEST_NAME, as_test)])
-            .exit_code();
+        // It needs servers and Linux namespaces.
+        let trial = Trial::test(TEST_NAME, as_test).with_ignored_flag(true);
+        return libtest_mimic::run(&Arguments::from_args(), vec![trial]).exit_code();
     }
     let options = Options::parse_from(env::args().skip(1));
     let passed = match env::var_os(FOLDER_VARIABLE) {

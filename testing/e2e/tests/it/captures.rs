@@ -46,6 +46,7 @@ fn assert_restored_to(system: &System, server: &SqlServer, fixture: &str, point:
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn seed_is_replicated_and_restored_to_every_capture_point() {
     let mut system = replayed("seed", 1).await;
     assert_pulled("seed", &system).await;
@@ -85,6 +86,7 @@ fn assert_undone(system: &System, server: &SqlServer, fixture: &str, from: &str,
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn txn_of_three_pumps_is_restored_to_the_middle() {
     let system = replayed("txn", 3).await;
     assert_pulled("txn", &system).await;
@@ -164,12 +166,14 @@ async fn check_everywhere(fixture: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn every_type_is_replicated_and_restored_to_every_capture_point() {
     check_everywhere("types").await;
 }
 
 /// This includes RECOVER and FLASHBACK, which take their rows from the recycle bin.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn every_ddl_is_replicated_and_restored_to_every_capture_point() {
     check_everywhere("ddl").await;
 }

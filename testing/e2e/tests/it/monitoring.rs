@@ -36,6 +36,7 @@ fn succeed(command: &mut Command) -> String {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn each_alert_fires_and_stays_quiet_as_its_cases_say() {
     succeed(
         Command::new("promtool")
@@ -139,6 +140,7 @@ fn dashboard() -> Value {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn the_dashboard_shows_the_work_of_a_capturing_pump() {
     let system = capturing("seed", 1);
     system.cluster.play_until(Ts::MAX);
@@ -211,6 +213,7 @@ fn make_gap(pump: &str) {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

@@ -60,6 +60,7 @@ fn command_in_alert(shell: &Shell, curl_arguments: &str, part: &str) -> Result<S
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn commands_select_what_the_pump_captures() -> Result<()> {
     let (system, from) = pump_after_a_delete();
     let shell = Shell::new()?;
@@ -86,6 +87,7 @@ fn commands_select_what_the_pump_captures() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn commands_keep_the_configuration_file_but_not_its_task() -> Result<()> {
     let (system, _) = pump_after_a_delete();
     let shell = Shell::new()?;
@@ -134,6 +136,7 @@ fn commands_keep_the_configuration_file_but_not_its_task() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs curl: ./dev test"]
 fn the_command_of_an_alert_reaches_a_pump_with_tls() -> Result<()> {
     let shell = Shell::new()?;
     let elsewhere = Shell::new()?;
@@ -154,6 +157,7 @@ fn the_command_of_an_alert_reaches_a_pump_with_tls() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn the_commands_of_hold_and_doctor_reach_a_cluster_with_tls_from_any_directory() -> Result<()> {
     let shell = Shell::new()?;
     let elsewhere = Shell::new()?;

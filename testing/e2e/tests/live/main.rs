@@ -77,9 +77,7 @@ fn main() -> anyhow::Result<ExitCode> {
             if mode.has_recording(&scenario.name) {
                 let name = format!("recorded::{mode}::{}", scenario.name);
                 let scenario = scenario.clone();
-                trials.push(Trial::test(name, move || {
-                    replay::replay(mode, &scenario).map_err(failure)
-                }));
+                trials.push(trial_with_servers(name, move || replay::replay(mode, &scenario)));
             }
             let needs = Needs { version: scenario.needs, program: None };
             let own = scenario.clone();
@@ -378,6 +376,14 @@ impl Live {
         Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure))
             .with_ignored_flag(true)
     }
+}
+
+/// A test that needs servers, but no cluster. `cargo test` shows it as ignored.
+fn trial_with_servers(
+    name: impl Into<String>,
+    test: impl FnOnce() -> anyhow::Result<()> + Send + 'static,
+) -> Trial {
+    Trial::test(name, || test().map_err(failure)).with_ignored_flag(true)
 }
 
 /// Says why these programs cannot run a test.

@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, bail};
 use rustix::fs::{FlockOperation, flock};
 
+use crate::servers::cache;
+
 /// MariaDB or MySQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ServerKind {
@@ -109,14 +111,6 @@ impl ServerKind {
             }
         }
     }
-}
-
-/// The directory in which `./dev` installs programs.
-pub(crate) fn cache() -> PathBuf {
-    let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache"));
-    let base =
-        std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home).unwrap_or_default();
-    base.join("tidb-binlog")
 }
 
 pub(super) fn run(command: &mut Command) -> anyhow::Result<()> {

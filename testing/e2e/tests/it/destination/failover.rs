@@ -26,6 +26,7 @@ fn return_to_snapshot(server: &mut SqlServer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn a_destination_with_an_earlier_checkpoint_gets_the_lost_rows_again() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
@@ -51,6 +52,7 @@ async fn a_destination_with_an_earlier_checkpoint_gets_the_lost_rows_again() {
 
 /// The checkpoint in the destination is the last one that the drainer has saved. It shows no loss.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
@@ -77,6 +79,7 @@ async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
     let mut setup = Setup::start().await;
     let mut servers = [start_server(), start_server()];
@@ -97,6 +100,7 @@ async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
     let mut setup = Setup::start().await;
     let server = start_server();
@@ -123,6 +127,7 @@ async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
 
 /// Without `-initial-commit-ts`, a drainer that has no checkpoint starts at the present.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
@@ -151,6 +156,7 @@ async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn a_signal_stops_a_drainer_that_waits_for_a_read_only_replica() {
     let mut setup = Setup::start().await;
     let mut server = start_server();

@@ -19,7 +19,9 @@ fn has_own_mounts(test: &str) -> bool {
     }
     let mut again = Command::new("unshare");
     again.args(["--map-root-user", "--mount"]).arg(std::env::current_exe().unwrap());
-    again.args(["--exact", &format!("destination::full_disk::{test}")]).env(VARIABLE, "1");
+    again
+        .args(["--ignored", "--exact", &format!("destination::full_disk::{test}")])
+        .env(VARIABLE, "1");
     match output_of(again.output().unwrap()) {
         Ok((out, _)) => assert!(out.contains(" 1 passed"), "{out}"),
         Err(output) => {
@@ -62,6 +64,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test"]
 async fn the_drainer_waits_until_mariadb_has_room_again() {
     if !has_own_mounts("the_drainer_waits_until_mariadb_has_room_again") {
         return;
@@ -91,6 +94,7 @@ async fn the_drainer_waits_until_mariadb_has_room_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Linux namespaces: ./dev test"]
 async fn a_full_disk_under_sqlite_stops_the_drainer_and_loses_nothing() {
     if !has_own_mounts("a_full_disk_under_sqlite_stops_the_drainer_and_loses_nothing") {
         return;

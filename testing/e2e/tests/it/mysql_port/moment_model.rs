@@ -117,6 +117,7 @@ impl Connection {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn each_statement_sees_the_moment_of_the_model() -> Result<()> {
     let mut random = StdRng::seed_from_u64(crate::chaos::seed());
     // Small files, so that positions are also searched across them.

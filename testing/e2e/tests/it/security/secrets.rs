@@ -124,6 +124,7 @@ fn encrypted() -> String {
 }
 
 #[test]
+#[ignore = "needs a server: ./dev test"]
 fn secrets_in_use_appear_nowhere() {
     let mut site = Site::new();
     let server = Mariadb::start().unwrap();
@@ -220,6 +221,7 @@ fn secrets_in_use_appear_nowhere() {
 }
 
 #[test]
+#[ignore = "needs curl: ./dev test"]
 fn secrets_in_the_wrong_place_are_not_repeated() {
     let site = Site::new();
     let no_account = "must not contain";

@@ -44,11 +44,11 @@ pub(crate) fn trials_without_a_cluster() -> Result<Vec<Trial>> {
             judge_all(&mut [StandIn::start(mode)?], mode, &scenarios?)
         };
         let seeds = seeds.clone();
-        trials.push(Trial::test(format!("undo_oracle::{mode}::seeds"), move || {
-            run(generated(seeds, mode)).map_err(crate::failure)
+        trials.push(crate::trial_with_servers(format!("undo_oracle::{mode}::seeds"), move || {
+            run(generated(seeds, mode))
         }));
-        trials.push(Trial::test(format!("undo_oracle::{mode}::files"), move || {
-            run(files()).map_err(crate::failure)
+        trials.push(crate::trial_with_servers(format!("undo_oracle::{mode}::files"), move || {
+            run(files())
         }));
     }
     Ok(trials)

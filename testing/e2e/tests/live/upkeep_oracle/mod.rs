@@ -56,12 +56,10 @@ pub(crate) fn trials_without_a_cluster() -> [Trial; 2] {
     let is_long = std::env::var_os("BINLOG_TEST_LONG").is_some();
     let seeds = if is_long { LONG_SEEDS } else { QUICK_SEEDS };
     [
-        Trial::test("upkeep_oracle::seeds", || {
-            generated(seeds, Reach::StandIn).and_then(judge_on_stand_in).map_err(crate::failure)
+        crate::trial_with_servers("upkeep_oracle::seeds", || {
+            generated(seeds, Reach::StandIn).and_then(judge_on_stand_in)
         }),
-        Trial::test("upkeep_oracle::files", || {
-            files().and_then(judge_on_stand_in).map_err(crate::failure)
-        }),
+        crate::trial_with_servers("upkeep_oracle::files", || files().and_then(judge_on_stand_in)),
     ]
 }
 
