@@ -40,6 +40,9 @@ pub(crate) struct Options {
     /// Bytes of payload in a transaction. Half of them are compressible.
     #[arg(long, default_value_t = 1024)]
     pub(crate) value_size: usize,
+    /// Sorted files and index files that `age` fabricates. The default stands for 2 TB.
+    #[arg(long, default_value_t = 60_000)]
+    pub(crate) old_files: u64,
     /// Number of concurrent writers.
     #[arg(long, default_value_t = 64)]
     pub(crate) threads: usize,

@@ -31,19 +31,19 @@ const TABLES: i64 = 1000;
 const ROWS: i64 = 10;
 const VERSION: SchemaVersion = SchemaVersion(1);
 /// The indexer runs in every second round.
-const ROUNDS: u64 = 6;
+pub(super) const ROUNDS: u64 = 6;
 const LOOKUPS: usize = 20;
 const LOWEST_PRIORITY: i32 = 19;
 
 /// A row that was written.
 #[derive(Clone, Copy)]
-struct WrittenRow {
+pub(super) struct WrittenRow {
     table: i64,
     id: i64,
     commit_ts: CommitTs,
 }
 
-fn table(id: i64) -> Table {
+pub(super) fn table(id: i64) -> Table {
     TableBuilder::new(TableId(id), format!("t{id}"), VERSION)
         .column("id", ColumnType::bigint())
         .column("customer", ColumnType::bigint())
@@ -54,11 +54,11 @@ fn table(id: i64) -> Table {
 }
 
 /// Spreads the timestamps over minutes and hours, as in a cluster: four of them in a millisecond.
-fn spread(ts: u64) -> u64 {
+pub(super) fn spread(ts: u64) -> u64 {
     FIRST_TS + ((ts - FIRST_TS) << 16)
 }
 
-fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
+pub(super) fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
     let database = Database { id: 1, name: "bench".to_owned(), ..Database::default() };
     let object = |kind: ObjectKind, id: i64, json: Vec<u8>| {
         let kind = kind as i32;
@@ -87,7 +87,7 @@ fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
 
 /// Writes a part of `--num` transactions. Adds some of their rows to `samples`. Returns the bytes
 /// of payload.
-fn write(
+pub(super) fn write(
     options: &Options,
     store: &Store,
     oracle: &Oracle,

@@ -1,5 +1,6 @@
 //! All benchmarks, and the table of their names.
 
+mod age;
 mod capture;
 mod capture_cost;
 mod capture_shared;
@@ -83,6 +84,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "index", run: index::run, baseline: None,
         about: "write --num transactions of 10 rows into 1000 tables, in turns with and without \
                 the indexer; then find single rows" },
+    Benchmark { name: "age", run: age::run, baseline: None,
+        about: "write, index and count --num transactions in a new store, and in one with \
+                --old-files fabricated files" },
     Benchmark { name: "grpcwrite", run: grpcwrite::run, baseline: None,
         about: "--threads writers send prewrites and commits to a pump, ours or the original" },
     Benchmark { name: "grpcbare", run: grpcbare::run, baseline: None,

@@ -40,6 +40,15 @@ fn figure(report: &Value, name: &str) -> f64 {
 }
 
 #[test]
+fn an_old_store_is_compared_with_a_new_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let reports = run(dir.path(), &["--benchmarks=age", "--num=600", "--old-files=100"]);
+    for name in ["open/bare RocksDB", "counting the new records, old/new"] {
+        assert!(figure(&reports[0], name) > 0.0, "{}", reports[0]);
+    }
+}
+
+#[test]
 fn engine_benchmarks_print_a_report_each() {
     let dir = tempfile::tempdir().unwrap();
     let plots = dir.path().join("plots");

@@ -49,6 +49,10 @@ impl IndexDirectory {
         self.path.join(format!("{:020}-{:020}.{EXTENSION}", range.after.raw(), range.through.raw()))
     }
 
+    pub(crate) fn store(&self) -> StoreUuid {
+        self.store
+    }
+
     /// Where the files are.
     pub(crate) fn path(&self) -> &Path {
         &self.path

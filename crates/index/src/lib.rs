@@ -25,6 +25,7 @@ mod decoder;
 mod directory;
 mod duplicates;
 mod error;
+mod fabrication;
 mod format;
 #[cfg(test)]
 mod fuzz;
@@ -43,6 +44,7 @@ pub use binlog_catalog::equal_keys::fold_text;
 pub use directory::IndexDirectory;
 pub use duplicates::possible_duplicates;
 pub use error::Error;
+pub use fabrication::fabricate;
 pub use indexer::{Indexer, Progress};
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};

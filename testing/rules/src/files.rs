@@ -3,10 +3,11 @@
 use crate::sources;
 
 /// The only places that may name the `rocksdb` crate: the store's own module, a test that damages a
-/// store, and the baseline of a benchmark.
+/// store, and the baselines of benchmarks.
 const ROCKSDB: &[&str] = &[
     "storage/src/rocks/",
     "storage/tests/it/corruption/",
+    "benches/src/benchmarks/age/old_store.rs",
     "benches/src/benchmarks/rawiterate.rs",
     "testing/rules/",
 ];

@@ -1,0 +1,145 @@
+//! Does the same work in a new store and in an old one. The old files are fabricated. The real
+//! store and indexer write what is measured.
+
+mod old_store;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use binlog_catalog::Table;
+use binlog_index::{Counting, IndexDirectory, Indexer, Progress, Selection, SelectiveScan};
+use binlog_storage::Store;
+use binlog_types::{CommitTs, Range};
+use parking_lot::Mutex;
+
+use super::index::{ROUNDS, put_schema, spread, table, write};
+use crate::load::Oracle;
+use crate::options::Options;
+use crate::process::{Meter, Usage};
+use crate::report::{Report, print_error};
+use crate::session::Session;
+use crate::store::{self, FIRST_TS};
+
+const TABLES: i64 = 20;
+const SEARCHES: usize = 4;
+/// A short scan is measured as the fastest of so many.
+const REPETITIONS: usize = 10;
+const HOUR_MILLIS: u64 = 3_600_000;
+
+/// A store with its index.
+struct Pump {
+    store: Store,
+    index: IndexDirectory,
+}
+
+/// What the same work has cost in one store.
+struct Costs {
+    payload_bytes: u64,
+    writing: Usage,
+    counting_seconds: f64,
+    following_seconds: f64,
+}
+
+pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
+    let options = &session.options;
+    print_error("age: writing into a new store");
+    let new_pump = Pump::open(&session.create_dir("age-new/binlog")?)?;
+    anyhow::ensure!(new_pump.store.max_commit_ts() == CommitTs::ZERO, "age needs an empty --db");
+    let new = new_pump.measure(options)?;
+    new_pump.store.close()?;
+
+    print_error(&format!("age: fabricating {} files", options.old_files));
+    let dir = session.create_dir("age-old/binlog")?;
+    let ranges = old_store::fabricate(&dir, options.old_files)?;
+    // This fills the cache, and replaces the MANIFEST of the fabrication.
+    store::open(&dir)?.close()?;
+    let bare_seconds = old_store::bare_open_seconds(&dir)?;
+    let begun = Instant::now();
+    let old_pump = Pump::open(&dir)?;
+    let open_seconds = begun.elapsed().as_secs_f64();
+    // The index has no hole before its first file.
+    old_pump.store.gc(ranges.first().map_or(CommitTs::ZERO, |range| range.after))?;
+    binlog_index::fabricate(&new_pump.index, &old_pump.index, &ranges)?;
+
+    print_error("age: writing into the old store, and searching it");
+    let old = old_pump.measure(options)?;
+    let searching = old_pump.search_everything()?;
+    old_pump.store.close()?;
+    Ok(Report::new("age", options.num, old.payload_bytes, &old.writing)
+        .with("CPU of writes, old/new", old.writing.cpu / new.writing.cpu)
+        .with("open/bare RocksDB", open_seconds / bare_seconds)
+        .with("counting the new records, old/new", old.counting_seconds / new.counting_seconds)
+        .with("step of a follower, old/new", old.following_seconds / new.following_seconds)
+        .with("four counts of everything, s", searching.elapsed.as_secs_f64())
+        .with("four counts of everything, peak MB", searching.peak as f64 / 1e6))
+}
+
+impl Pump {
+    fn open(dir: &Path) -> anyhow::Result<Self> {
+        let store = store::open(dir)?;
+        let index = IndexDirectory::of_store(dir, store.uuid());
+        Ok(Pump { store, index })
+    }
+
+    fn measure(&self, options: &Options) -> anyhow::Result<Costs> {
+        let tables: Vec<Table> = (100..100 + TABLES).map(table).collect();
+        put_schema(&self.store, &tables)?;
+        let oracle = Oracle::above(&self.store);
+        let mut indexer = Indexer::new(self.store.clone(), self.index.clone())?;
+        let meter = Meter::start(None)?;
+        let mut payload_bytes = 0;
+        for _ in 0..ROUNDS {
+            payload_bytes += write(options, &self.store, &oracle, &tables, &Mutex::default())?;
+        }
+        // The indexer writes its last file once the hour is over.
+        let through = CommitTs::new(spread(oracle.last().raw()) + ((2 * HOUR_MILLIS) << 18));
+        store::wait_for_watermark(&self.store, through)?;
+        self.store.flush()?;
+        while indexer.advance(&|| false)? == Progress::FileWritten {}
+        let writing = meter.usage()?;
+        let written = Range { after: CommitTs::new(FIRST_TS), through };
+        let last_step = Range { after: through.ts().prev().into(), through };
+        Ok(Costs {
+            payload_bytes,
+            writing,
+            counting_seconds: self.fastest_scan(written, &counting())?,
+            following_seconds: self.fastest_scan(last_step, &Selection::default())?,
+        })
+    }
+
+    fn fastest_scan(&self, range: Range, selection: &Selection) -> anyhow::Result<f64> {
+        let mut seconds = f64::MAX;
+        for _ in 0..REPETITIONS {
+            let begun = Instant::now();
+            self.scan(range, selection.clone())?;
+            seconds = seconds.min(begun.elapsed().as_secs_f64());
+        }
+        Ok(seconds)
+    }
+
+    fn search_everything(&self) -> anyhow::Result<Usage> {
+        let range = store::readable(&self.store);
+        let meter = Meter::start(None)?;
+        std::thread::scope(|scope| {
+            let searches = [(); SEARCHES].map(|()| scope.spawn(|| self.scan(range, counting())));
+            searches.into_iter().try_for_each(|search| {
+                search.join().unwrap_or_else(|_| anyhow::bail!("a search panicked"))
+            })
+        })?;
+        meter.usage()
+    }
+
+    fn scan(&self, range: Range, selection: Selection) -> anyhow::Result<()> {
+        let selection = Some(Arc::new(selection));
+        let mut scan = SelectiveScan::new(&self.store, &self.index, false, selection, range)?;
+        while !scan.next_batch(1 << 20)?.is_last {}
+        Ok(())
+    }
+}
+
+/// What `reparo activity` asks of a pump.
+fn counting() -> Selection {
+    let counting = Counting { interval_millis: HOUR_MILLIS, top: 10, uncounted: Vec::new() };
+    Selection { counting: Some(counting), ..Selection::default() }
+}
