@@ -4,44 +4,40 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use binlog_disk::replace_file;
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 use crate::error::Error;
+use crate::file_list::{EXTENSION, FileList};
 use crate::format::{self, FileCounts, IndexFile, Outline};
 
-const EXTENSION: &str = "index";
+pub(crate) const EVERYTHING: Range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
 
-/// The index files of a store.
+/// The index files of a store. Clones share one list of them.
 #[derive(Clone, Debug)]
 pub struct IndexDirectory {
     path: PathBuf,
     store: StoreUuid,
-}
-
-/// An index file's path, and the range in its name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FileName {
-    pub(crate) range: Range,
-    pub(crate) path: PathBuf,
+    list: Arc<FileList>,
 }
 
 impl IndexDirectory {
     /// The index of the store in `store_path`. The index directory is next to the store:
     /// `DATA-DIR/index` for `DATA-DIR/binlog`. It need not exist.
     pub fn of_store(store_path: &Path, store: StoreUuid) -> Self {
-        IndexDirectory { path: store_path.with_file_name("index"), store }
+        IndexDirectory::new(store_path.with_file_name("index"), store)
     }
 
     /// The index files of a store in any directory.
     pub fn new(path: PathBuf, store: StoreUuid) -> Self {
-        IndexDirectory { path, store }
+        IndexDirectory { list: Arc::new(FileList::new(path.clone())), path, store }
     }
 
     /// The ranges of the files, in order. Empty if the directory cannot be read.
     pub fn ranges(&self) -> Vec<Range> {
-        self.files().unwrap_or_default().into_iter().map(|file| file.range).collect()
+        self.files(EVERYTHING).unwrap_or_default()
     }
 
     /// The path of the file that covers `range`.
@@ -68,26 +64,18 @@ impl IndexDirectory {
             .sum()
     }
 
-    /// Lists the files, in the order of their ranges.
-    pub(crate) fn files(&self) -> Result<Vec<FileName>, Error> {
-        let entries = match fs::read_dir(&self.path) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(Error::file(&self.path)(error)),
-        };
-        let mut files = Vec::new();
-        for entry in entries {
-            let path = entry.map_err(Error::file(&self.path))?.path();
-            if let Some(range) = parse_name(&path) {
-                files.push(FileName { range, path });
-            }
-        }
-        files.sort_by_key(|file| (file.range.after, file.range.through));
-        Ok(files)
+    /// The ranges of the files that overlap `range`, in order.
+    pub(crate) fn files(&self, range: Range) -> Result<Vec<Range>, Error> {
+        self.list.overlapping(range).map_err(Error::file(&self.path))
     }
 
-    pub(crate) fn open(&self, file: &FileName) -> Result<IndexFile, Error> {
-        IndexFile::open(&file.path, self.store, file.range)
+    pub(crate) fn open(&self, range: Range) -> Result<IndexFile, Error> {
+        let path = self.path_of(range);
+        IndexFile::open(&path, self.store, range).inspect_err(|_| {
+            if !path.exists() {
+                self.list.remove(&[range]);
+            }
+        })
     }
 
     /// Writes a file atomically: a crash never leaves a partial index file.
@@ -98,43 +86,48 @@ impl IndexDirectory {
         filters: &[u8],
     ) -> Result<(), Error> {
         outline.store_uuid = self.store.0.to_vec();
-        let path = self.path_of(Range {
-            after: CommitTs::new(outline.after),
-            through: CommitTs::new(outline.through),
-        });
+        let range =
+            Range { after: CommitTs::new(outline.after), through: CommitTs::new(outline.through) };
+        let path = self.path_of(range);
         let bytes = format::encode(&outline, counts, filters)
             .map_err(|problem| Error::damaged(&path, problem))?;
         fs::create_dir_all(&self.path).map_err(Error::file(&self.path))?;
-        replace_file(&path, &bytes).map_err(Error::file(&path))
+        self.list.change(|| {
+            replace_file(&path, &bytes).map_err(Error::file(&path))?;
+            self.list.insert(range);
+            Ok(())
+        })
     }
 
-    /// Deletes the files for which `is_obsolete` is true, and temporary files left by a killed
-    /// indexer.
+    /// Deletes the files for which `is_obsolete` is true.
     pub(crate) fn remove_files(&self, is_obsolete: impl Fn(Range) -> bool) -> Result<(), Error> {
-        for file in self.files()?.iter().filter(|file| is_obsolete(file.range)) {
-            remove(&file.path)?;
+        let mut obsolete = self.files(EVERYTHING)?;
+        obsolete.retain(|range| is_obsolete(*range));
+        if obsolete.is_empty() {
+            return Ok(());
         }
+        self.list.change(|| {
+            self.list.remove(&obsolete);
+            obsolete.iter().try_for_each(|range| remove(&self.path_of(*range)))
+        })
+    }
+
+    /// Deletes the temporary files of a killed indexer, and reads the list of files again.
+    pub(crate) fn recover(&self) -> Result<(), Error> {
+        self.list.forget();
         let Ok(entries) = fs::read_dir(&self.path) else { return Ok(()) };
-        let unfinished = entries
+        let mut unfinished = entries
             .flatten()
             .map(|entry| entry.path())
             .filter(|path| path.extension().is_some_and(|e| e == "tmp"));
-        unfinished.into_iter().try_for_each(|path| remove(&path))
+        unfinished.try_for_each(|path| remove(&path))
     }
 }
 
 /// Deletes a file that may be gone already.
-pub(crate) fn remove(path: &Path) -> Result<(), Error> {
+fn remove(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::file(path)(error)),
         _ => Ok(()),
     }
-}
-
-fn parse_name(path: &Path) -> Option<Range> {
-    let name = path.file_name()?.to_str()?.strip_suffix(EXTENSION)?.strip_suffix('.')?;
-    let (after, through) = name.split_once('-')?;
-    let ts = |text: &str| text.parse().ok().map(CommitTs::new);
-    let range = Range { after: ts(after)?, through: ts(through)? };
-    (!range.is_empty()).then_some(range)
 }

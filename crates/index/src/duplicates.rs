@@ -20,16 +20,16 @@ const MAX_RANGES: usize = 10_000;
 /// If two stores have the same record, at least one of them returns a range that contains the
 /// record.
 pub fn possible_duplicates(directory: &IndexDirectory, range: Range) -> Vec<Range> {
-    let files = directory.files().unwrap_or_default();
+    let files = directory.files(range).unwrap_or_default();
     let mut found = Vec::new();
     let mut position = range.after;
-    for name in files.iter().filter(|name| name.range.overlaps(range)) {
+    for covered in files {
         // Treat the file as missing. The scan will report the error.
-        let Ok(file) = directory.open(name) else { continue };
-        found.push(Range { after: position, through: name.range.after });
+        let Ok(file) = directory.open(covered) else { continue };
+        found.push(Range { after: position, through: covered.after });
         let blocks = file.outline.blocks.iter().filter(|block| block.may_have_duplicates);
         found.extend(blocks.map(BlockEntry::range));
-        position = name.range.through;
+        position = covered.through;
     }
     found.push(Range { after: position, through: range.through });
     found.retain(|part| !part.is_empty() && part.overlaps(range));

@@ -18,9 +18,9 @@ pub fn fabricate(
     target: &IndexDirectory,
     ranges: &[Range],
 ) -> Result<(), Error> {
-    let first = template.files()?.into_iter().next();
+    let first = template.ranges().into_iter().next();
     let first = first.ok_or_else(|| Error::damaged(template.path(), "it has no file"))?;
-    let file = template.open(&first)?;
+    let file = template.open(first)?;
     let counts = FileCounts { blocks: file.read_counts()? };
     let mut outline = file.outline;
     outline.store_uuid = target.store().0.to_vec();

@@ -5,7 +5,7 @@ use binlog_types::{CommitTs, Ts};
 
 use crate::builder::{FileBuilder, SCHEMA_CHANGE_WINDOW};
 use crate::decoder::{Decoded, Decoder};
-use crate::directory::IndexDirectory;
+use crate::directory::{EVERYTHING, IndexDirectory};
 use crate::error::Error;
 use crate::records::{RecordReader, StoredRecord};
 
@@ -65,6 +65,7 @@ impl Indexer {
     /// When the files cannot be listed or deleted.
     pub fn new(store: Store, directory: IndexDirectory) -> Result<Self, Error> {
         let watermark = store.watermark();
+        directory.recover()?;
         directory.remove_files(|range| range.through > watermark)?;
         Ok(Indexer { store, directory, unfinished: None, last_undecodable: None })
     }
@@ -162,12 +163,12 @@ impl Indexer {
         self.directory.remove_files(|range| range.through <= safe_point)?;
         let mut after = safe_point;
         let mut limit = CommitTs::MAX;
-        for file in self.directory.files()? {
-            if file.range.after > after {
-                limit = file.range.after;
+        for file in self.directory.files(EVERYTHING)? {
+            if file.after > after {
+                limit = file.after;
                 break;
             }
-            after = after.max(file.range.through);
+            after = after.max(file.through);
         }
         if after >= self.indexable_through() {
             return Ok(None);

@@ -26,6 +26,7 @@ mod directory;
 mod duplicates;
 mod error;
 mod fabrication;
+mod file_list;
 mod format;
 #[cfg(test)]
 mod fuzz;

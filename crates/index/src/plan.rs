@@ -1,6 +1,6 @@
 //! Uses the index to decide which parts of the log a scan reads, skips or counts.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use binlog_proto::store as wire;
@@ -10,7 +10,7 @@ use binlog_types::{CommitTs, Range};
 use crate::counting::{
     BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, has_undo, is_system,
 };
-use crate::directory::{FileName, IndexDirectory, remove};
+use crate::directory::IndexDirectory;
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
 use crate::large_changes::LargeChanges;
@@ -39,7 +39,8 @@ pub(crate) struct Plan {
     store: Store,
     /// A cache by table id: whether the selection matches any name that the table has ever had.
     wanted_tables: HashMap<i64, bool>,
-    files: Vec<FileName>,
+    /// The files that the scan has not opened yet.
+    files: VecDeque<Range>,
     open: Option<OpenFile>,
     /// For a scan that counts: the blocks that are read anyway, by the commit_ts of their first
     /// record.
@@ -67,11 +68,11 @@ impl Plan {
         selection: Arc<Selection>,
         range: Range,
     ) -> Self {
-        let files = directory.files().unwrap_or_else(|error| {
+        let files = directory.files(range).unwrap_or_else(|error| {
             tracing::warn!(%error, "reading without the index");
             Vec::new()
         });
-        let files = files.into_iter().filter(|file| file.range.overlaps(range)).collect();
+        let files = VecDeque::from(files);
         let mut plan = Plan {
             directory,
             deletes_damaged,
@@ -93,7 +94,7 @@ impl Plan {
         let mut blocks: Vec<BlockMaxima> = Vec::new();
         let mut large_changes = LargeChanges::default();
         for name in self.files.clone() {
-            let Some(open) = self.open_file(&name) else { continue };
+            let Some(open) = self.open_file(name) else { continue };
             // Rank only the blocks that can be counted. The scan reads all others anyway.
             let is_counted = |block: &CountedBlock<'_>| block.can_be_counted(range, counting);
             let counted = (0..open.counts.len()).filter_map(|index| open.block(index));
@@ -111,9 +112,9 @@ impl Plan {
     }
 
     /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.
-    fn open_file(&mut self, name: &FileName) -> Option<OpenFile> {
+    fn open_file(&mut self, range: Range) -> Option<OpenFile> {
         let is_counting = self.selection.counting.is_some();
-        let opened = self.directory.open(name).and_then(|file| {
+        let opened = self.directory.open(range).and_then(|file| {
             let counts = if is_counting { file.read_counts()? } else { Vec::new() };
             Ok((file, counts))
         });
@@ -125,7 +126,7 @@ impl Plan {
                 Some(OpenFile { file, selected, is_system, counts, sum: CountSum::default() })
             }
             Err(error) => {
-                self.forget_file(name.range, &error);
+                self.forget_file(range, &error);
                 None
             }
         }
@@ -158,11 +159,12 @@ impl Plan {
     fn forget_file(&mut self, range: Range, error: &Error) {
         tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its \
             range");
-        let Some(index) = self.files.iter().position(|name| name.range == range) else { return };
-        let name = self.files.remove(index);
+        if let Some(position) = self.files.iter().position(|file| *file == range) {
+            self.files.remove(position);
+        }
         if self.deletes_damaged
             && matches!(error, Error::Damaged { .. })
-            && let Err(error) = remove(&name.path)
+            && let Err(error) = self.directory.remove_files(|file| file == range)
         {
             tracing::warn!(%error, "cannot delete a damaged file of the index");
         }
@@ -179,19 +181,16 @@ impl Plan {
         };
         if self.open.as_ref().is_none_or(|open| !is_within(open.file.range(), after)) {
             self.close_file();
-            let Some(name) = self.files.iter().find(|name| name.range.through > after).cloned()
-            else {
-                return read(through);
+            while self.files.pop_front_if(|file| file.through <= after).is_some() {}
+            let Some(file) = self.files.pop_front_if(|file| file.after <= after) else {
+                return read(self.files.front().map_or(through, |next| next.after));
             };
-            if name.range.after > after {
-                return read(name.range.after);
-            }
-            self.open = self.open_file(&name);
+            self.open = self.open_file(file);
         }
         let Some(open) = &mut self.open else {
             // The file is damaged. Another one may follow.
-            let next = self.files.iter().find(|name| name.range.after > after);
-            return read(next.map_or(through, |name| name.range.after));
+            let next = self.files.iter().find(|file| file.after > after);
+            return read(next.map_or(through, |file| file.after));
         };
         let index = open.file.outline.blocks.partition_point(|block| block.through <= after.raw());
         let Some(block) = open.file.outline.blocks.get(index) else {

@@ -12,7 +12,7 @@ use binlog_catalog::packed::limit_cache;
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
 use binlog_storage::Store;
-use binlog_types::{CommitTs, JobId, TableId, Ts};
+use binlog_types::{CommitTs, JobId, Range, TableId, Ts};
 use prost::Message as _;
 
 use crate::decoder::{Decoded, Decoder};
@@ -59,10 +59,9 @@ impl AccidentWatcher {
         let start = earlier(store.watermark(), REREAD_WINDOW).max(store.safe_point());
         let mut changes = LargeChanges::default();
         let mut detector = Detector::default();
-        let files = directory.files().unwrap_or_default();
-        let files =
-            files.iter().filter(|name| name.range.through > earlier(start, BASELINE_PERIOD));
-        for file in files.filter_map(|name| directory.open(name).ok()) {
+        let baseline = Range { after: earlier(start, BASELINE_PERIOD), through: CommitTs::MAX };
+        let files = directory.files(baseline).unwrap_or_default();
+        for file in files.into_iter().filter_map(|range| directory.open(range).ok()) {
             for (block, counts) in
                 file.outline.blocks.iter().zip(&file.read_counts().unwrap_or_default())
             {
