@@ -1,7 +1,6 @@
-//! Counts changes from the index alone, and finds the blocks that may contain the largest
-//! transactions.
+//! Counts changes from the index alone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use binlog_catalog::SYSTEM_SCHEMAS;
 use binlog_catalog::internals::is_undo_mark;
@@ -153,44 +152,6 @@ pub(crate) fn count_at(list: &[u64], position: usize) -> u64 {
     list.get(position).copied().unwrap_or(0)
 }
 
-/// Finds the blocks that may contain one of the `top` largest or longest transactions, or the
-/// transaction with the most deleted rows. Ties go to the earlier transaction.
-pub(crate) fn blocks_with_top_transactions(blocks: &[BlockMaxima], top: usize) -> BTreeSet<u64> {
-    let mut found = BTreeSet::new();
-    add_top_blocks(&mut found, blocks, top, |block| block.rows);
-    add_top_blocks(&mut found, blocks, top, |block| block.millis);
-    add_top_blocks(&mut found, blocks, 1, |block| block.deleted);
-    found
-}
-
-fn add_top_blocks(
-    found: &mut BTreeSet<u64>,
-    blocks: &[BlockMaxima],
-    top: usize,
-    maximum: impl Fn(&BlockMaxima) -> Maximum,
-) {
-    if top == 0 {
-        return;
-    }
-    let mut lower_bounds: Vec<u64> = blocks.iter().map(|block| maximum(block).at_least).collect();
-    lower_bounds.sort_unstable_by(|a, b| b.cmp(a));
-    // At least `top` blocks contain a transaction of size `limit` or larger. So no smaller
-    // transaction is among the `top` largest.
-    let limit = lower_bounds.get(top - 1).copied().unwrap_or(0);
-    // The ranks that remain for transactions of exactly the size `limit`.
-    let mut open_ranks =
-        top.saturating_sub(blocks.iter().filter(|block| maximum(block).at_least > limit).count());
-    for block in blocks {
-        let Maximum { at_least, at_most } = maximum(block);
-        if at_most > limit || at_most == limit && limit > 0 && open_ranks > 0 {
-            found.insert(block.first);
-        }
-        if at_least == limit {
-            open_ranks = open_ranks.saturating_sub(1);
-        }
-    }
-}
-
 /// Sums up the changes of blocks of one file.
 #[derive(Debug, Default)]
 pub(crate) struct CountSum {
@@ -242,41 +203,5 @@ impl CountSum {
             }
         });
         intervals.collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn found(blocks: &[(u64, u64)], top: usize) -> Vec<u64> {
-        let blocks: Vec<BlockMaxima> = (0..)
-            .zip(blocks)
-            .map(|(first, (at_least, at_most))| {
-                let rows = Maximum { at_least: *at_least, at_most: *at_most };
-                BlockMaxima { first, rows, deleted: Maximum::default(), millis: Maximum::default() }
-            })
-            .collect();
-        blocks_with_top_transactions(&blocks, top).into_iter().collect()
-    }
-
-    #[test]
-    fn blocks_with_the_largest_transactions_are_found() {
-        let exact = |sizes: &[u64]| sizes.iter().map(|size| (*size, *size)).collect::<Vec<_>>();
-        assert_eq!(found(&exact(&[3, 9, 1, 9, 4]), 3), [1, 3, 4]);
-        assert_eq!(found(&exact(&[5; 100]), 3), [0, 1, 2], "of equal ones, the first are enough");
-        assert_eq!(found(&exact(&[5, 5, 7, 5]), 2), [0, 2]);
-        assert_eq!(found(&exact(&[0, 0]), 5), [0; 0], "nothing selected has changed");
-        assert_eq!(found(&exact(&[2, 1]), 5), [0, 1]);
-        assert_eq!(
-            found(&[(5, 5), (3, 8), (1, 4), (5, 5)], 1),
-            [0, 1],
-            "the second may have a larger one"
-        );
-        assert_eq!(
-            found(&[(3, 5), (5, 5), (3, 5)], 1),
-            [0, 1],
-            "the first may have an equal one that came earlier"
-        );
     }
 }

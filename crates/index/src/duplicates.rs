@@ -18,20 +18,32 @@ const MAX_RANGES: usize = 10_000;
 /// parts without an index.
 ///
 /// If two stores have the same record, at least one of them returns a range that contains the
-/// record.
-pub fn possible_duplicates(directory: &IndexDirectory, range: Range) -> Vec<Range> {
+/// record. Once `is_stopped`, the rest of `range` counts as such a part.
+pub fn possible_duplicates(
+    directory: &IndexDirectory,
+    range: Range,
+    is_stopped: &dyn Fn() -> bool,
+) -> Vec<Range> {
     let files = directory.files(range).unwrap_or_default();
     let mut found = Vec::new();
     let mut position = range.after;
-    for covered in files {
+    for covered in files.into_iter().take_while(|_| !is_stopped()) {
         // Treat the file as missing. The scan will report the error.
         let Ok(file) = directory.open(covered) else { continue };
         found.push(Range { after: position, through: covered.after });
         let blocks = file.outline.blocks.iter().filter(|block| block.may_have_duplicates);
         found.extend(blocks.map(BlockEntry::range));
         position = covered.through;
+        if found.len() > 2 * MAX_RANGES {
+            found = condensed(found, range);
+        }
     }
     found.push(Range { after: position, through: range.through });
+    condensed(found, range)
+}
+
+/// Covers the parts that overlap `range` with at most [`MAX_RANGES`] ranges.
+fn condensed(mut found: Vec<Range>, range: Range) -> Vec<Range> {
     found.retain(|part| !part.is_empty() && part.overlaps(range));
     Range::join(&mut found);
     while found.len() > MAX_RANGES {

@@ -35,6 +35,7 @@ mod key_filter;
 mod key_hash;
 mod large_changes;
 mod plan;
+mod ranking;
 mod records;
 mod scan;
 mod selection;

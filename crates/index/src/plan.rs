@@ -7,15 +7,17 @@ use binlog_proto::store as wire;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
-use crate::counting::{
-    BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, has_undo, is_system,
-};
+use crate::counting::{CountSum, CountedBlock, has_undo, is_system};
 use crate::directory::IndexDirectory;
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
 use crate::large_changes::LargeChanges;
+use crate::ranking::Ranking;
 use crate::selection::{Counting, SelectedRows, Selection};
 use crate::table_names::table_names;
+
+/// How many files a scan ranks before it answers its client, and so notices if that has left.
+const FILES_PER_BATCH: usize = 64;
 
 /// What to do with the next part of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,10 +44,27 @@ pub(crate) struct Plan {
     /// The files that the scan has not opened yet.
     files: VecDeque<Range>,
     open: Option<OpenFile>,
-    /// For a scan that counts: the blocks that are read anyway, by the commit_ts of their first
-    /// record.
-    blocks_to_read: BTreeSet<u64>,
+    /// Set until a scan that counts has seen all files once.
+    first_pass: Option<FirstPass>,
+    blocks_to_read: BlocksToRead,
     counted: Vec<wire::IntervalCounts>,
+}
+
+/// The search for the blocks with large transactions.
+#[derive(Debug)]
+struct FirstPass {
+    range: Range,
+    /// How many of the plan's files it has seen.
+    ranked_files: usize,
+    large_changes: LargeChanges,
+}
+
+/// The blocks that a scan reads although it could count them.
+#[derive(Debug)]
+struct BlocksToRead {
+    ranking: Ranking,
+    /// By the commit_ts of their first record.
+    large_changes: BTreeSet<u64>,
 }
 
 #[derive(Debug)]
@@ -73,7 +92,14 @@ impl Plan {
             Vec::new()
         });
         let files = VecDeque::from(files);
-        let mut plan = Plan {
+        let counting = selection.counting.as_ref();
+        let first_pass = counting.map(|_| FirstPass {
+            range,
+            ranked_files: 0,
+            large_changes: LargeChanges::default(),
+        });
+        let ranking = Ranking::new(counting.map_or(0, |counting| counting.top));
+        Plan {
             directory,
             deletes_damaged,
             selection,
@@ -81,34 +107,41 @@ impl Plan {
             wanted_tables: HashMap::new(),
             files,
             open: None,
-            blocks_to_read: BTreeSet::new(),
+            first_pass,
+            blocks_to_read: BlocksToRead { ranking, large_changes: BTreeSet::new() },
             counted: Vec::new(),
-        };
-        if let Some(counting) = &Arc::clone(&plan.selection).counting {
-            plan.find_top_transactions(range, counting);
         }
-        plan
     }
 
-    fn find_top_transactions(&mut self, range: Range, counting: &Counting) {
-        let mut blocks: Vec<BlockMaxima> = Vec::new();
-        let mut large_changes = LargeChanges::default();
-        for name in self.files.clone() {
-            let Some(open) = self.open_file(name) else { continue };
-            // Rank only the blocks that can be counted. The scan reads all others anyway.
-            let is_counted = |block: &CountedBlock<'_>| block.can_be_counted(range, counting);
-            let counted = (0..open.counts.len()).filter_map(|index| open.block(index));
-            for block in counted {
-                large_changes.add(&open.file.outline.tables, block.entry, block.counts, |number| {
-                    block.entry.range().overlaps(range) && block.is_selected(number)
-                });
-                if is_counted(&block) {
-                    blocks.push(block.maxima());
+    /// Ranks the blocks of a few more files. Returns whether [`Plan::next_step`] may be called.
+    pub(crate) fn prepare(&mut self) -> bool {
+        let selection = Arc::clone(&self.selection);
+        let (Some(mut pass), Some(counting)) = (self.first_pass.take(), &selection.counting) else {
+            return true;
+        };
+        for _ in 0..FILES_PER_BATCH {
+            let Some(&file) = self.files.get(pass.ranked_files) else {
+                self.blocks_to_read.large_changes = pass.large_changes.blocks().collect();
+                return true;
+            };
+            // An unreadable file leaves the list, and the next one takes its position.
+            let Some(open) = self.open_file(file) else { continue };
+            pass.ranked_files += 1;
+            for block in (0..open.counts.len()).filter_map(|index| open.block(index)) {
+                pass.large_changes.add(
+                    &open.file.outline.tables,
+                    block.entry,
+                    block.counts,
+                    |number| block.entry.range().overlaps(pass.range) && block.is_selected(number),
+                );
+                // Rank only the blocks that can be counted. The scan reads all others anyway.
+                if block.can_be_counted(pass.range, counting) {
+                    self.blocks_to_read.ranking.add(&block.maxima());
                 }
             }
         }
-        self.blocks_to_read = blocks_with_top_transactions(&blocks, counting.top);
-        self.blocks_to_read.extend(large_changes.blocks());
+        self.first_pass = Some(pass);
+        false
     }
 
     /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.
@@ -200,6 +233,7 @@ impl Plan {
         };
         let end = CommitTs::new(block.through);
         let bytes = block.bytes;
+        let ends_file = end == open.file.range().through;
         let needs_reading = match &self.selection.counting {
             Some(counting) => !open.try_count(index, remaining, counting, &self.blocks_to_read),
             None => match open.may_match(index) {
@@ -215,7 +249,7 @@ impl Plan {
         if needs_reading {
             return read(end);
         }
-        Step { through: end.min(through), must_read: false, skipped_bytes: bytes, ends_file: false }
+        Step { through: end.min(through), must_read: false, skipped_bytes: bytes, ends_file }
     }
 
     fn close_file(&mut self) {
@@ -277,14 +311,15 @@ impl OpenFile {
         index: usize,
         remaining: Range,
         counting: &Counting,
-        blocks_to_read: &BTreeSet<u64>,
+        blocks_to_read: &BlocksToRead,
     ) -> bool {
         let mut sum = std::mem::take(&mut self.sum);
         let interval = |ts: u64| CommitTs::new(ts).ts().physical() / counting.interval_millis;
         let is_counted = self.block(index).is_some_and(|block| {
             let BlockEntry { first, through, .. } = *block.entry;
             if !block.can_be_counted(remaining, counting)
-                || blocks_to_read.contains(&first)
+                || blocks_to_read.large_changes.contains(&first)
+                || blocks_to_read.ranking.may_have_top_transaction(&block.maxima())
                 || interval(first) != interval(through)
             {
                 return false;

@@ -154,6 +154,9 @@ impl<S: RecordSource> SelectiveScan<S> {
                 self.scan = Some(self.source.scan_first_part(remaining)?);
                 continue;
             };
+            if !plan.prepare() {
+                break;
+            }
             let step = plan.next_step(remaining);
             if step.must_read {
                 self.scan = Some(

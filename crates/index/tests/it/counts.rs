@@ -104,8 +104,10 @@ fn counts_equal_those_of_a_full_scan() {
         let tables = TableFilter::user_tables(&[], &names, &[], &[]).unwrap();
         let interval_millis = [10_000, 60_000, 3_600_000][rng.random_range(0..3)];
         let complete = read(&log, range, None);
-        let duplicates =
-            log.directories.iter().flat_map(|directory| possible_duplicates(directory, range));
+        let duplicates = log
+            .directories
+            .iter()
+            .flat_map(|directory| possible_duplicates(directory, range, &|| false));
         let mut uncounted = duplicates.collect();
         Range::join(&mut uncounted);
         let counting = Some(Counting { interval_millis, top: TOP, uncounted });

@@ -2,9 +2,12 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use binlog_catalog::{TableFilter, Transaction};
-use binlog_index::{RowKey, Selection};
+use binlog_index::{
+    Counting, IndexDirectory, RowKey, Selection, SelectiveScan, fabricate, possible_duplicates,
+};
 use binlog_types::{CommitTs, Range};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
@@ -105,4 +108,31 @@ fn files_are_deleted_with_their_records() {
     log.build_index();
     assert_eq!(files(&log), complete[2..]);
     assert!(read_table(&log, through).skipped_bytes > 0);
+}
+
+#[test]
+fn a_count_answers_before_it_has_seen_all_files() {
+    let mut log = RandomLog::new(seed());
+    log.write(100);
+    let store = &log.stores[0];
+    let dir = tempfile::tempdir().unwrap();
+    let old = IndexDirectory::new(dir.path().to_owned(), store.uuid());
+    let ranges = Vec::from_iter((0..500).map(|number| Range {
+        after: CommitTs::new(number * 1000),
+        through: CommitTs::new((number + 1) * 1000),
+    }));
+    fabricate(&log.directories[0], &old, &ranges).unwrap();
+    // The scan deletes a damaged file as soon as it opens it.
+    let last = old.path_of(ranges[499]);
+    fs::write(&last, "damaged").unwrap();
+    let all = Range { after: CommitTs::ZERO, through: ranges[499].through };
+    assert_eq!(possible_duplicates(&old, all, &|| true), [all]);
+
+    let counting = Some(Counting { interval_millis: 60_000, top: 3, uncounted: Vec::new() });
+    let selection = Arc::new(Selection { counting, ..Selection::default() });
+    let mut scan = SelectiveScan::new(store, &old, true, Some(selection), all).unwrap();
+    scan.next_batch(1000).unwrap();
+    assert!(last.exists());
+    while !scan.next_batch(1000).unwrap().is_last {}
+    assert!(!last.exists());
 }

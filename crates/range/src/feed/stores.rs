@@ -260,8 +260,9 @@ impl Stores {
     pub(super) async fn possible_duplicates(&self, range: Range) -> Result<Vec<Range>, Error> {
         let indexes: Vec<IndexDirectory> =
             self.dirs.iter().map(|dir| dir.history.index().clone()).collect();
-        let search =
-            move || indexes.iter().flat_map(|index| possible_duplicates(index, range)).collect();
+        let search = move || {
+            indexes.iter().flat_map(|index| possible_duplicates(index, range, &|| false)).collect()
+        };
         let found = tokio::task::spawn_blocking(search).await;
         found.map_err(|_| Error::ReaderPanicked { position: range.after })
     }

@@ -158,9 +158,14 @@ impl Service for StoreService {
         self.check_cluster(request.cluster_id)?;
         let index = self.context.history.index().clone();
         let range = request.range.unwrap_or_default().into();
-        let ranges = reader::run_blocking(move || possible_duplicates(&index, range))
-            .await
-            .map_err(|e| e.into_status())?;
+        // If the client leaves, this future is dropped, but the blocking thread would go on.
+        let stop = self.context.stop.child_token();
+        let _stop_guard = stop.clone().drop_guard();
+        let ranges = reader::run_blocking(move || {
+            possible_duplicates(&index, range, &|| stop.is_cancelled())
+        })
+        .await
+        .map_err(|e| e.into_status())?;
         let ranges = ranges.into_iter().map(Into::into).collect();
         Ok(Response::new(wire::DuplicatesResponse { ranges }))
     }
