@@ -3,10 +3,13 @@
 //! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or
 //! below the safe point fail, so no reader sees a partly deleted range. Then GC deletes files of
 //! the column family `log`, but not those that also hold newer records. When such a file reaches
-//! the age [`crate::Tuning::rewrite_after`], RocksDB rewrites it without the expired records.
+//! the age [`crate::Tuning::rewrite_after`], GC rewrites it without the expired records. GC also
+//! drops the tombstones of prewrites and commits.
 //!
 //! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of
 //! them are still needed. Unresolved prewrites are never deleted, however old they are.
+
+use std::time::Duration;
 
 use binlog_types::{CommitTs, Range};
 
@@ -32,6 +35,8 @@ pub(crate) fn gc(
     let old_safe_point = shared.safe_point();
     let safe_point = target.min(shared.watermark());
     if safe_point <= old_safe_point {
+        // Tombstones also pile up while a hold keeps all records.
+        free_space(shared, old_safe_point)?;
         return Ok(old_safe_point);
     }
     let mut gaps = shared.stored_gaps.lock().purged_unread.clone();
@@ -58,14 +63,27 @@ pub(crate) fn gc(
     // Sending fails if the store is being closed. Then recovery deletes these gaps at the next
     // start.
     let _ = shared.queue.push(WriterCommand::ForgetGaps(safe_point));
+    free_space(shared, safe_point)?;
+    tracing::info!(%safe_point, "GC deletes the binlogs at or below the safe point");
+    Ok(safe_point)
+}
+
+fn free_space(shared: &Shared, safe_point: CommitTs) -> Result<(), Error> {
+    let db = shared.writable_db()?;
     let last_deleted = LogKey {
         commit_ts: safe_point,
         start_ts: binlog_types::StartTs::new(u64::MAX),
         fragment: u32::MAX,
     };
-    db.delete_files_through(Cf::Log, &last_deleted.encode())?;
-    tracing::info!(%safe_point, "GC deletes the binlogs at or below the safe point");
-    Ok(safe_point)
+    db.delete_files_through(Cf::Log, &last_deleted.encode(), |key| is_overdue(shared, key))?;
+    db.drop_tombstones(&[Cf::Bundle, Cf::Pending, Cf::Commit])
+}
+
+/// Whether a purged record has waited long enough for the rest of its file to expire.
+fn is_overdue(shared: &Shared, key: &[u8]) -> bool {
+    let Some(commit_ts) = LogKey::commit_ts_of(key) else { return false };
+    let millis = shared.watermark().ts().physical().saturating_sub(commit_ts.ts().physical());
+    shared.tuning.rewrite_after.is_some_and(|limit| Duration::from_millis(millis) >= limit)
 }
 
 /// Durably records `range` as a gap, because another pump received its binlogs under this pump's

@@ -75,9 +75,10 @@ pub struct Tuning {
     /// The longest time between two flushes of captured records. After a crash, the pump captures
     /// the unflushed records again. Default: 5 minutes.
     pub captured_flush_interval: Duration,
-    /// The age at which RocksDB rewrites a `log` file without its purged records. GC deletes most
-    /// files before that age. Only files that also hold newer records are left. Default: the
-    /// retention plus an eighth of it, but at least three hours more than the retention.
+    /// The age of a `log` file's oldest record at which GC rewrites the file without its purged
+    /// records. GC deletes most files before that age. Only files that also hold newer records are
+    /// left. Default: the retention plus an eighth of it, but at least three hours more than the
+    /// retention.
     pub rewrite_after: Option<Duration>,
     /// The size of the cache of uncompressed blocks, for readers. Default: 64 MiB.
     pub block_cache_bytes: usize,
@@ -96,7 +97,7 @@ impl Tuning {
     }
 }
 
-/// The minimum time between the expiry of a file and its rewrite by RocksDB, so that GC can delete
+/// The minimum time between the expiry of a file and its rewrite, so that GC can delete
 /// the file first. It covers three hourly GC runs, one of which may fail.
 const MIN_TIME_FOR_GC: Duration = Duration::from_secs(3 * 3600);
 

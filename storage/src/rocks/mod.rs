@@ -7,6 +7,7 @@
 //! and imports standalone SST files.
 
 mod column_family;
+mod compaction;
 mod cursor;
 mod error;
 mod flaw;
@@ -180,29 +181,6 @@ impl Db {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         self.db.flush_cf_opt(self.family(cf), &options).map_err(db_error("flush", &self.dir))
-    }
-
-    /// Deletes the files whose keys are all at or below `last_key`. The compaction filter must
-    /// remove these keys, too.
-    pub(crate) fn delete_files_through(&self, cf: Cf, last_key: &[u8]) -> Result<(), Error> {
-        let family = self.family(cf);
-        // List the files first. Otherwise both steps would miss a file that leaves level 0 between
-        // them.
-        let files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
-        self.db
-            .delete_file_in_range_cf(family, &[][..], last_key)
-            .map_err(db_error("delete old files", &self.dir))?;
-        // `delete_file_in_range_cf` skips level-0 files, which can linger for a long time. So
-        // compact each expired one individually. The compaction filter drops all its keys, so
-        // RocksDB writes no new file.
-        let level_0_files =
-            files.into_iter().filter(|f| f.level == 0 && f.column_family_name == cf.name());
-        for (start, end) in level_0_files.filter_map(|file| file.start_key.zip(file.end_key)) {
-            if end.as_slice() <= last_key {
-                self.db.compact_range_cf(family, Some(start), Some(end));
-            }
-        }
-        Ok(())
     }
 
     /// The size of all files that have keys below `upper`.

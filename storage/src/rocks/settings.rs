@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
@@ -25,8 +24,6 @@ pub(crate) struct DbSettings {
     /// The size at which the store flushes the memtables of a column family.
     pub(crate) memtable_bytes: usize,
     pub(crate) block_cache_bytes: usize,
-    /// The age at which a `log` file is rewritten without its purged records.
-    pub(crate) rewrite_after: Duration,
     /// Records at or below this commit_ts can be deleted.
     pub(crate) safe_point: Arc<AtomicU64>,
 }
@@ -39,7 +36,6 @@ impl DbSettings {
             log_file_bytes: 1 << 20,
             memtable_bytes: 2 << 20,
             block_cache_bytes: 1 << 20,
-            rewrite_after: Duration::MAX,
             safe_point: Arc::default(),
         }
     }
@@ -68,6 +64,9 @@ impl DbSettings {
         // each cursor.
         options.set_advise_random_on_open(false);
         options.set_max_open_files(512);
+        // A start replays the whole MANIFEST. RocksDB raises this limit by itself to six times the
+        // size of a new one (`max_manifest_space_amp_pct`).
+        options.set_max_manifest_file_size(16 << 20);
         options.set_max_log_file_size(16 << 20);
         options.set_keep_log_file_num(4);
         options.set_log_level(LogLevel::Warn);
@@ -107,10 +106,10 @@ impl DbSettings {
                 options.set_level_zero_stop_writes_trigger(128);
                 options.set_soft_pending_compaction_bytes_limit(0);
                 options.set_hard_pending_compaction_bytes_limit(0);
-                // For RocksDB, 0 and very large numbers mean "never".
-                options.set_periodic_compaction_seconds(
-                    self.rewrite_after.as_secs().clamp(1, u64::MAX >> 8),
-                );
+                // RocksDB must not rewrite files for their age. It cannot know whether a hold or a
+                // slow drainer keeps their records. GC compacts what is purged.
+                options.set_periodic_compaction_seconds(0);
+                options.set_ttl(0);
                 table.set_block_size(32 << 10);
                 table.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
             }

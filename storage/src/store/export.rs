@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use binlog_types::{ClusterId, CommitTs, NodeId, Range, SchemaVersion, StoreUuid, SystemClock};
 use parking_lot::Mutex;
@@ -170,11 +169,7 @@ impl Store {
 }
 
 fn settings() -> DbSettings {
-    db_settings(
-        &Tuning { block_cache_bytes: 1 << 20, ..Tuning::default() },
-        Duration::MAX,
-        &Arc::default(),
-    )
+    db_settings(&Tuning { block_cache_bytes: 1 << 20, ..Tuning::default() }, &Arc::default())
 }
 
 /// The state of a read-only store with the records of `range`.

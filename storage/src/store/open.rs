@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use binlog_types::{ClockHandle, CommitTs, Range, SchemaVersion, SystemClock, Ts};
 use parking_lot::Mutex;
@@ -15,6 +14,7 @@ use crate::format::meta;
 use crate::identity::{StoreIdentity, read_meta, read_ts};
 use crate::pairing::Pairing;
 use crate::read::recovered_records::RecoveredRecords;
+use crate::recovery;
 use crate::recovery::salvage::{self, UnreadableKind};
 use crate::rocks::{Db, DbSettings, Durability};
 use crate::shared::Shared;
@@ -22,18 +22,13 @@ use crate::stored_gaps::StoredGaps;
 use crate::write::flusher::Flusher;
 use crate::write::log_writer::LogWriter;
 use crate::write::writer::Writer;
-use crate::{Error, Options, Tuning, recovery};
+use crate::{Error, Options, Tuning};
 
-pub(super) fn db_settings(
-    tuning: &Tuning,
-    retention: Duration,
-    safe_point: &Arc<AtomicU64>,
-) -> DbSettings {
+pub(super) fn db_settings(tuning: &Tuning, safe_point: &Arc<AtomicU64>) -> DbSettings {
     DbSettings {
         log_file_bytes: tuning.log_file_bytes,
         memtable_bytes: tuning.prewrite_flush_bytes.max(2 * tuning.log_file_bytes),
         block_cache_bytes: tuning.block_cache_bytes,
-        rewrite_after: tuning.rewrite_after(retention),
         safe_point: Arc::clone(safe_point),
     }
 }
@@ -91,7 +86,7 @@ impl Store {
             message: format!("{}: {error}", dir.display()),
         })?;
         let safe_point = Arc::new(AtomicU64::new(0));
-        let settings = db_settings(&options.tuning, options.retention, &safe_point);
+        let settings = db_settings(&options.tuning, &safe_point);
         let db = Arc::new(
             Db::open(dir, &settings).map_err(|error| explain_open_error(error, dir, &settings))?,
         );
@@ -119,7 +114,8 @@ impl Store {
             unresolved = pairing.unresolved_count(), recovered = pairing.waiting_commits(),
             "the store is open"
         );
-        let Options { clock, sync, tuning, .. } = options;
+        let Options { clock, sync, mut tuning, retention, .. } = options;
+        tuning.rewrite_after = Some(tuning.rewrite_after(retention));
         let log_writer = LogWriter::new(Arc::clone(&db), tuning.failpoints.clone());
         let shared = Arc::new(Shared::new(
             Arc::clone(&db),
@@ -179,8 +175,7 @@ impl Store {
     fn open_for_reading(dir: &Path, if_unresolved: IfUnresolved) -> Result<Self, Error> {
         let tuning = Tuning::default();
         let safe_point = Arc::new(AtomicU64::new(0));
-        // The age limit is unused, because a read-only database rewrites no files.
-        let settings = db_settings(&tuning, Duration::MAX, &safe_point);
+        let settings = db_settings(&tuning, &safe_point);
         let (db, damage) = Db::open_read_only(dir, &settings)?;
         let db = Arc::new(db);
         let identity = StoreIdentity::read(&db, dir)?;

@@ -154,3 +154,48 @@ fn counts_exclude_gauges_and_the_lag_grows_without_writes() {
     assert!(counts.iter().any(|(name, _)| name == "writes"));
     assert!(counts.iter().all(|(name, _)| name != "pending_prewrites" && name != "log_file_bytes"));
 }
+
+#[test]
+fn only_the_file_at_the_safe_point_is_rewritten() {
+    const SECOND: u64 = 1000 << 18;
+    let dir = quick_dir();
+    let mut settings = unsynced();
+    settings.tuning.rewrite_after = Some(Duration::from_secs(1));
+    let store = Store::open(dir.path(), settings).unwrap();
+    for second in 1..=40 {
+        let start = second * SECOND;
+        store.write(prewrite(start)).unwrap();
+        store.write(commit(start, start + 1)).unwrap();
+        if second % 4 == 0 {
+            barrier(&store);
+            store.flush().unwrap();
+        }
+        if second == 32 {
+            // As under a hold, the files grow old while no GC runs.
+            std::thread::sleep(Duration::from_secs(3));
+        }
+    }
+    let held = store.expired_file_bytes(CommitTs::MAX).unwrap();
+    let safe_point = store.gc(CommitTs::new(6 * SECOND)).unwrap();
+    assert_eq!(store.expired_file_bytes(safe_point).unwrap(), 0);
+    assert_eq!(rows(&store).len(), 35);
+    let rewritten = metric(&store, "rocksdb_compact_write_bytes");
+    assert!(rewritten < held, "{rewritten} bytes were written for {held}");
+}
+
+#[test]
+fn gc_drops_the_files_of_deleted_prewrites() {
+    let dir = quick_dir();
+    let store = Store::open(dir.path(), unsynced()).unwrap();
+    for start in (10..250).step_by(10) {
+        store.write(prewrite_of(start, large_payload(start))).unwrap();
+        store.write(commit(start, start + 1)).unwrap();
+        barrier(&store);
+        store.flush().unwrap();
+    }
+    assert!(metric(&store, "pending_file_bytes") > 0);
+    // As under a hold, the safe point stays where it is.
+    store.gc(CommitTs::ZERO).unwrap();
+    eventually("the tombstones are gone", || metric(&store, "pending_file_bytes") == 0);
+    assert_eq!(rows(&store).len(), 24);
+}
