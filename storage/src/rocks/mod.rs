@@ -217,9 +217,7 @@ impl Db {
 /// crash.
 fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
     let mut flaws = log_files::find_flaws(dir)?;
-    for path in log_files::list(dir, |name| name.ends_with(".sst"))? {
-        flaws.extend(trailer::find_flaw(&path));
-    }
+    flaws.extend(trailer::find_flaws(&log_files::list(dir, |name| name.ends_with(".sst"))?));
     Ok(flaws)
 }
 

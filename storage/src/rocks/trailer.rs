@@ -7,7 +7,8 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::panic::resume_unwind;
+use std::path::{Path, PathBuf};
 
 use twox_hash::XxHash3_64;
 
@@ -24,6 +25,25 @@ const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
 const BLOCK_SUFFIX_BYTES: usize = 5;
 /// The offset and the size of the properties follow this key.
 const PROPERTIES_KEY: &[u8] = b"rocksdb.properties";
+
+/// Like [`find_flaw`], for many files. On a cold network disk, each check waits for a round trip,
+/// so several run at once.
+pub(super) fn find_flaws(paths: &[PathBuf]) -> Vec<Flaw> {
+    const THREADS: usize = 16;
+    const MIN_FILES_PER_THREAD: usize = 64;
+    let shares = paths.chunks(paths.len().div_ceil(THREADS).max(MIN_FILES_PER_THREAD));
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = shares
+            .map(|share| {
+                scope.spawn(|| Vec::from_iter(share.iter().filter_map(|path| find_flaw(path))))
+            })
+            .collect();
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+            .collect()
+    })
+}
 
 /// Returns the flaw of the sorted file at `path`.
 ///
