@@ -1,6 +1,5 @@
 //! Uploads the records of a store to its archive.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use binlog_bucket::{Bucket, WriterLock};
@@ -43,7 +42,10 @@ pub struct Archiver {
     archive: Arc<SharedArchive>,
     lock: WriterLock,
     manifest: Manifest,
+    /// Sorted, except for those of the running upload.
     objects: Vec<Listed>,
+    /// The name after which the next cleanup lists the bucket.
+    listed_through: String,
     /// The schema history at the last upload.
     schema: Option<SchemaHistory>,
 }
@@ -92,8 +94,15 @@ impl Archiver {
                 directory is an old copy; its missing time is a gap");
             store.record_gap_of_other_pump(lost)?;
         }
-        let archiver =
-            Archiver { history: history.clone(), archive, lock, manifest, objects, schema: None };
+        let mut archiver = Archiver {
+            history: history.clone(),
+            archive,
+            lock,
+            manifest,
+            objects,
+            listed_through: String::new(),
+            schema: None,
+        };
         archiver.publish_catalog();
         Ok(archiver)
     }
@@ -189,19 +198,39 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Deletes the objects that nobody needs any more. Also refreshes the catalog, so that readers
-    /// notice objects that somebody else has removed or restored.
+    /// Deletes the objects that nobody needs any more. Also compares the next page of the bucket's
+    /// listing with the catalog, so that readers notice objects that somebody else has removed or
+    /// restored.
     ///
     /// # Errors
     /// When the bucket fails. The archiver can still be used.
     pub fn clean_up(&mut self) -> Result<(), Error> {
-        self.objects = catalog::list(self.bucket())?;
-        let catalog = self.publish_catalog();
-        for name in cleanup::obsolete_objects(&catalog).into_iter().take(MAX_DELETIONS) {
+        let after = self.listed_through.clone();
+        self.listed_through = self.refresh_after(&after, catalog::PAGE_OBJECTS)?;
+        if !after.is_empty() || !self.listed_through.is_empty() {
+            // Each new manifest names the schema history, so its loss must not wait for its page.
+            let schema = self.manifest.schema.name.trim_end_matches(".gz").to_owned();
+            self.refresh_after(&schema, catalog::REQUEST_OBJECTS)?;
+        }
+        let mut obsolete = cleanup::obsolete_objects(&self.publish_catalog());
+        obsolete.truncate(MAX_DELETIONS);
+        obsolete.sort();
+        // An object that cannot be deleted returns with a later listing.
+        self.objects.retain(|object| obsolete.binary_search(&object.name).is_err());
+        for name in obsolete {
             self.lock.check()?;
             self.bucket().delete(&name.to_string())?;
         }
         Ok(())
+    }
+
+    /// Lists the objects after a name again. Returns the last name, or nothing at the end.
+    fn refresh_after(&mut self, after: &str, limit: usize) -> Result<String, Error> {
+        let page = self.bucket().list_page(after, limit)?;
+        let last = page.last.clone().unwrap_or_default();
+        catalog::refresh(&mut self.objects, after, page);
+        self.objects.sort();
+        Ok(last)
     }
 
     /// Returns the start of the archive after the segments up to `limit` have expired. Only whole
@@ -215,7 +244,8 @@ impl Archiver {
             .fold(self.manifest.range.after, CommitTs::max)
     }
 
-    fn publish_catalog(&self) -> Arc<Catalog> {
+    fn publish_catalog(&mut self) -> Arc<Catalog> {
+        self.objects.sort();
         let catalog = Arc::new(Catalog::new(self.manifest.clone(), self.objects.clone()));
         *self.archive.catalog.lock() = Some(Arc::clone(&catalog));
         catalog
@@ -274,18 +304,10 @@ impl Archiver {
     /// Uploads the new files of the index that end in `archived`.
     fn upload_index(&mut self, archived: Range) -> Result<(), Error> {
         let index = self.history.index.clone();
-        let is_index = |name: &Name| name.kind == Kind::Index;
-        let known: HashSet<Range> = self
-            .objects
-            .iter()
-            .map(|object| object.name)
-            .filter(is_index)
-            .map(Name::range)
-            .collect();
-        let new = index
-            .ranges()
-            .into_iter()
-            .filter(|range| archived.contains(range.through) && !known.contains(range));
+        let catalog = self.history.catalog().ok_or(Error::NotConnected)?;
+        let new = index.ranges().into_iter().filter(|range| {
+            archived.contains(range.through) && !catalog.has(Name::of_range(Kind::Index, *range))
+        });
         // The index of an old copy of the store lacks records that the archive has.
         let is_complete = |range: &Range| {
             let is_harmless =

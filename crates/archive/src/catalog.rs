@@ -1,6 +1,6 @@
 //! What an archive has: its newest manifest, and the names of its objects.
 
-use binlog_bucket::Bucket;
+use binlog_bucket::{Bucket, Object, Page};
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 
 use crate::Error;
@@ -9,6 +9,11 @@ use crate::names::{Kind, Name};
 
 /// The reason of a gap whose segment somebody has deleted.
 const MISSING_SEGMENT: &str = "an object of the archive is missing";
+
+/// How many objects S3 lists for one request.
+pub(crate) const REQUEST_OBJECTS: usize = 1000;
+/// How many objects are listed at once.
+pub(crate) const PAGE_OBJECTS: usize = 5 * REQUEST_OBJECTS;
 
 /// An object, and its size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,14 +87,48 @@ impl Catalog {
             .copied()
     }
 
+    pub(crate) fn has(&self, name: Name) -> bool {
+        self.objects.binary_search_by_key(&name, |object| object.name).is_ok()
+    }
+
     /// The objects of a kind, in order.
     pub(crate) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = Listed> {
         self.objects.iter().copied().filter(move |object| object.name.kind == kind)
     }
 }
 
-pub(crate) fn list(bucket: &Bucket) -> Result<Vec<Listed>, Error> {
-    let objects = bucket.list()?.into_iter().filter_map(|object| {
+/// Lists page by page, because a parsed name takes a tenth of the memory of the bucket's answer.
+fn list(bucket: &Bucket) -> Result<Vec<Listed>, Error> {
+    let mut objects = Vec::new();
+    let mut after = Some(String::new());
+    while let Some(name) = after {
+        let page = bucket.list_page(&name, PAGE_OBJECTS)?;
+        objects.extend(parse(page.objects));
+        after = page.last;
+    }
+    Ok(objects)
+}
+
+/// Replaces those of the sorted `objects` that `page` covers. The page begins after the name
+/// `after`. Leaves `objects` unsorted.
+pub(crate) fn refresh(objects: &mut Vec<Listed>, after: &str, page: Page) {
+    // Names sort by their first number, as objects do. So only few need a comparison as texts.
+    let start =
+        objects.partition_point(|object| format!("{:020}~", object.name.first).as_str() < after);
+    let last = page.last.as_deref();
+    let end = objects.partition_point(|object| {
+        last.is_none_or(|last| format!("{:020}", object.name.first).as_str() <= last)
+    });
+    let covered = objects.extract_if(start..end.max(start), |object| {
+        let name = object.name.to_string();
+        name.as_str() > after && last.is_none_or(|last| name.as_str() <= last)
+    });
+    covered.for_each(drop);
+    objects.extend(parse(page.objects));
+}
+
+fn parse(objects: Vec<Object>) -> Vec<Listed> {
+    let objects = objects.into_iter().filter_map(|object| {
         let name = Name::parse(&object.name);
         if name.is_none() {
             tracing::debug!(
@@ -99,5 +138,33 @@ pub(crate) fn list(bucket: &Bucket) -> Result<Vec<Listed>, Error> {
         }
         Some(Listed { name: name?, size: object.size })
     });
-    Ok(objects.collect())
+    objects.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_replaces_exactly_the_names_that_it_covers() {
+        let kinds = [Kind::Records, Kind::Index, Kind::Manifest];
+        let names = (1..4)
+            .flat_map(|first| kinds.map(|kind| Name { first, through: CommitTs::new(9), kind }));
+        let known = Vec::from_iter(names.map(|name| Listed { name, size: 1 }));
+        let mut bounds = Vec::from_iter(known.iter().map(|object| object.name.to_string()));
+        bounds.extend(["", "00", "foreign"].map(str::to_owned));
+        for after in &bounds {
+            for last in bounds.iter().filter(|last| *last > after).cloned().map(Some).chain([None])
+            {
+                let mut expected = known.clone();
+                expected.retain(|object| {
+                    let name = object.name.to_string();
+                    name <= *after || last.as_ref().is_some_and(|last| name > *last)
+                });
+                let mut objects = known.clone();
+                refresh(&mut objects, after, Page { objects: Vec::new(), last });
+                assert_eq!(objects, expected, "after {after}");
+            }
+        }
+    }
 }

@@ -46,6 +46,15 @@ pub struct Object {
     pub modified_millis: u64,
 }
 
+/// A part of a listing.
+#[derive(Debug)]
+pub struct Page {
+    /// Its objects, in order of their names.
+    pub objects: Vec<Object>,
+    /// The name after which the next page begins. `None`: the listing ends here.
+    pub last: Option<String>,
+}
+
 impl Bucket {
     /// Reads the credentials and the key file. Sends no request yet.
     ///
@@ -81,6 +90,34 @@ impl Bucket {
             prefix.store.list(Some(&prefix.path)).try_collect().await.map_err(prefix.error("list"))
         })?;
         Ok(self.objects_of(listing))
+    }
+
+    /// Like [`Bucket::list`], for about `limit` objects whose names come after `after`.
+    ///
+    /// # Errors
+    /// When the request fails.
+    pub fn list_page(&self, after: &str, limit: usize) -> Result<Page, Error> {
+        let prefix = self.object("");
+        // MinIO answers with nothing if the offset lies before the prefix.
+        let offset = (!after.is_empty()).then(|| self.object(after).path);
+        let (listing, is_cut) = request::run(async move {
+            let mut stream = match &offset {
+                Some(offset) => prefix.store.list_with_offset(Some(&prefix.path), offset),
+                None => prefix.store.list(Some(&prefix.path)),
+            };
+            let mut listing = Vec::new();
+            while let Some(object) = stream.try_next().await.map_err(prefix.error("list"))? {
+                listing.push(object);
+                // Some stores, such as S3's directory buckets, list in no order. Only their whole
+                // listing tells that an object is missing.
+                if listing.len() == limit && listing.is_sorted_by_key(|object| &object.location) {
+                    return Ok((listing, true));
+                }
+            }
+            Ok((listing, false))
+        })?;
+        let last = listing.last().filter(|_| is_cut).map(|object| self.name_of(&object.location));
+        Ok(Page { objects: self.objects_of(listing), last })
     }
 
     /// Lists the objects and the folders directly under the prefix, in order. Leaves out the lock.

@@ -35,7 +35,7 @@ mod reader;
 mod request;
 mod writer;
 
-pub use bucket::{Bucket, Object};
+pub use bucket::{Bucket, Object, Page};
 pub use bucket_url::{BucketUrl, is_url};
 pub use error::Error;
 pub use location::{FileReader, Listing, Location, NewFile};

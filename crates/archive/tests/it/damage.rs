@@ -128,3 +128,23 @@ fn a_flipped_bit_in_any_object_never_changes_a_result() {
         }
     }
 }
+
+#[test]
+fn cleanups_list_a_large_archive_in_turns() {
+    let pump = three_segments();
+    let segments = pump.objects("sst");
+    // These names come after the first segment, and before the second.
+    for number in 100..5700 {
+        let name = format!("{number:020}-{:020}.index", number + 1);
+        fs::write(segments[0].with_file_name(name), "").unwrap();
+    }
+    let mut archiver = pump.connect();
+    pump.store().gc(hour(3)).unwrap();
+    fs::remove_file(&segments[1]).unwrap();
+    archiver.clean_up().unwrap();
+    assert_eq!(pump.history.snapshot().gaps(), []);
+    assert!(read(&pump.history, ALL).is_err(), "a scan notices what the catalog does not know");
+    archiver.clean_up().unwrap();
+    let gaps = pump.history.snapshot().gaps();
+    assert!(gaps.len() == 1 && gaps[0].range.contains(hour(2)), "{gaps:?}");
+}
