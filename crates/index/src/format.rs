@@ -22,7 +22,9 @@ use crate::key_filter;
 
 const MAGIC: &[u8; 8] = b"binlogix";
 /// Increment this whenever the content changes, including changes to row decoding or key hashing.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
+/// Version 2 differs only in its weaker filters.
+const REMAINDER_BITS_OF_VERSION_2: u32 = 7;
 const HEADER_LEN: usize = 48;
 const COMPRESSION_LEVEL: i32 = 3;
 /// The maximum uncompressed size of a part.
@@ -203,6 +205,8 @@ pub(crate) struct IndexFile {
     counts: Part,
     /// The offset of each block's filter.
     filter_offsets: Vec<u64>,
+    /// See [`key_filter`].
+    remainder_bits: u32,
 }
 
 impl IndexFile {
@@ -220,12 +224,13 @@ impl IndexFile {
         {
             return Err(Error::damaged(path, "the header is damaged"));
         }
-        if u32_at(8) != VERSION {
-            return Err(Error::damaged(
-                path,
-                format!("its format is {}, not {VERSION}", u32_at(8)),
-            ));
-        }
+        let remainder_bits = match u32_at(8) {
+            2 => REMAINDER_BITS_OF_VERSION_2,
+            VERSION => key_filter::REMAINDER_BITS,
+            other => {
+                return Err(Error::damaged(path, format!("its format is {other}, not {VERSION}")));
+            }
+        };
         let part = |offset: u64, at: usize| Part {
             offset,
             stored_len: u32_at(at),
@@ -246,7 +251,14 @@ impl IndexFile {
             filter_offsets.push(offset);
             offset += block.filter_len;
         }
-        Ok(IndexFile { path: path.to_owned(), file, outline, counts, filter_offsets })
+        Ok(IndexFile {
+            path: path.to_owned(),
+            file,
+            outline,
+            counts,
+            filter_offsets,
+            remainder_bits,
+        })
     }
 
     /// The range that the file covers.
@@ -300,7 +312,7 @@ impl IndexFile {
         if crc32c::crc32c(&filter) != block.filter_checksum {
             return Err(Error::damaged(&self.path, "a filter is damaged"));
         }
-        Ok(key_filter::may_contain(block.key_count, &filter, hashes))
+        Ok(key_filter::may_contain(block.key_count, &filter, self.remainder_bits, hashes))
     }
 }
 
@@ -325,4 +337,30 @@ fn read_part<T: Message + Default>(file: &File, path: &Path, part: Part) -> Resu
     zstd::bulk::decompress_to_buffer(&stored, &mut plain)
         .map_err(|error| Error::damaged(path, error.to_string()))?;
     T::decode(plain.as_slice()).map_err(|error| Error::damaged(path, error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::TableId;
+
+    use super::*;
+    use crate::key_hash::hash_key;
+
+    /// Each file has one block, with the keys 0 to 999 of the table 7. The files never change.
+    #[test]
+    fn the_files_of_each_version_find_their_keys() {
+        for (version, most_false_matches) in [(2, 60), (3, 2)] {
+            let path =
+                format!("{}/tests/fixtures/version-{version}.index", env!("CARGO_MANIFEST_DIR"));
+            let range = Range { after: CommitTs::new(1), through: CommitTs::new(9) };
+            let file = IndexFile::open(path.as_ref(), StoreUuid::default(), range).unwrap();
+            let has = |key: &u32| {
+                let hash = hash_key(TableId(7), [key.to_string().as_bytes()]);
+                file.may_contain_key(0, &[hash]).unwrap()
+            };
+            assert_eq!((0..1000).filter(has).count(), 1000, "version {version}");
+            assert!((1000..6000).filter(has).count() <= most_false_matches, "version {version}");
+            assert_eq!(file.read_counts().unwrap()[0].inserted, [1000]);
+        }
+    }
 }

@@ -17,6 +17,7 @@ fn file(data: &[u8]) {
     key_filter::may_contain(
         data.first_chunk().map_or(0, |count| u64::from_le_bytes(*count)),
         data,
+        key_filter::REMAINDER_BITS,
         &HASHES,
     );
     if let Ok(outline) = Outline::decode(data) {

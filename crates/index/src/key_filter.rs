@@ -1,19 +1,20 @@
 //! A probabilistic filter of row keys (a Golomb-coded set). It has false positives, but no false
 //! negatives.
 //!
-//! The hashes of n keys are scaled to the range `0..128 * n`, sorted, and delta-encoded. Each delta
-//! is Golomb-Rice coded: the quotient by 128 in unary (ones, then a zero), then the remainder in 7
-//! bits. The filter takes 8.6 bits per key, and its false positive rate is 1 in 128.
+//! With a remainder of r bits, the hashes of n keys are scaled to the range `0..n << r`, sorted,
+//! and delta-encoded. Each delta is Golomb-Rice coded: its upper bits in unary (ones, then a zero),
+//! then the remainder. The filter takes r + 1.6 bits per key, and lets one in 2^r other keys pass.
 
-const REMAINDER_BITS: u32 = 7;
+/// An undo asks each filter for all its rows. With 100 rows, one block in 164 passes by chance.
+pub(crate) const REMAINDER_BITS: u32 = 14;
 /// Zeros after the last delta, so that the decoder can always read 8 bytes.
 const PADDING: usize = 8;
 /// The minimum number of valid bits in each 8-byte read of the decoder.
 const WINDOW_BITS: u32 = 57;
 
-/// Scales a hash to a number below `count * 128`. Keeps the order of the hashes.
-fn scale(hash: u64, count: u64) -> u64 {
-    ((u128::from(hash) * u128::from(count << REMAINDER_BITS)) >> 64) as u64
+/// Scales a hash to a number below `count << remainder_bits`. Keeps the order of the hashes.
+fn scale(hash: u64, count: u64, remainder_bits: u32) -> u64 {
+    ((u128::from(hash) * u128::from(count << remainder_bits)) >> 64) as u64
 }
 
 /// Encodes a set of hashes. Returns the number of distinct hashes, and the filter.
@@ -22,13 +23,13 @@ pub(crate) fn encode(mut hashes: Vec<u64>) -> (u64, Vec<u8>) {
     hashes.dedup();
     let count = hashes.len() as u64;
     let mut writer = BitWriter {
-        bytes: Vec::with_capacity(hashes.len() * 9 / 8 + PADDING),
+        bytes: Vec::with_capacity(hashes.len() * 2 + PADDING),
         buffer: 0,
         buffered_bits: 0,
     };
     let mut previous = 0;
     for hash in hashes {
-        let number = scale(hash, count);
+        let number = scale(hash, count, REMAINDER_BITS);
         let delta = number - previous;
         previous = number;
         let quotient = delta >> REMAINDER_BITS;
@@ -42,8 +43,9 @@ pub(crate) fn encode(mut hashes: Vec<u64>) -> (u64, Vec<u8>) {
 }
 
 /// Whether one of the hashes may be in the set of `count` hashes.
-pub(crate) fn may_contain(count: u64, filter: &[u8], hashes: &[u64]) -> bool {
-    let mut wanted: Vec<u64> = hashes.iter().map(|hash| scale(*hash, count)).collect();
+pub(crate) fn may_contain(count: u64, filter: &[u8], remainder_bits: u32, hashes: &[u64]) -> bool {
+    let mut wanted: Vec<u64> =
+        hashes.iter().map(|hash| scale(*hash, count, remainder_bits)).collect();
     wanted.sort_unstable();
     let mut wanted = wanted.into_iter();
     let Some(mut next) = wanted.next() else { return false };
@@ -51,7 +53,7 @@ pub(crate) fn may_contain(count: u64, filter: &[u8], hashes: &[u64]) -> bool {
     let mut number = 0;
     for _ in 0..count {
         // A truncated filter is damaged, so report a possible match.
-        let Some(delta) = reader.read_delta() else { return true };
+        let Some(delta) = reader.read_delta(remainder_bits) else { return true };
         number += delta;
         while next < number {
             match wanted.next() {
@@ -73,7 +75,7 @@ struct BitWriter {
 }
 
 impl BitWriter {
-    /// Appends up to 8 bits, the lowest first.
+    /// Appends up to 56 bits, the lowest first.
     fn put(&mut self, value: u64, bits: u32) {
         self.buffer |= value << self.buffered_bits;
         self.buffered_bits += bits;
@@ -99,7 +101,7 @@ struct BitReader<'a> {
 
 impl BitReader<'_> {
     /// Reads the next delta. Returns `None` if the filter is truncated.
-    fn read_delta(&mut self) -> Option<u64> {
+    fn read_delta(&mut self, remainder_bits: u32) -> Option<u64> {
         let mut quotient = 0;
         loop {
             let ones = (!self.window()?).trailing_zeros();
@@ -111,9 +113,9 @@ impl BitReader<'_> {
             quotient += u64::from(WINDOW_BITS);
             self.position += WINDOW_BITS as usize;
         }
-        let remainder = self.window()? & ((1 << REMAINDER_BITS) - 1);
-        self.position += REMAINDER_BITS as usize;
-        Some(quotient << REMAINDER_BITS | remainder)
+        let remainder = self.window()? & ((1 << remainder_bits) - 1);
+        self.position += remainder_bits as usize;
+        Some(quotient << remainder_bits | remainder)
     }
 
     /// Peeks at the next 57 to 64 bits.
@@ -129,6 +131,10 @@ mod tests {
     use super::*;
     use crate::key_hash::mix;
 
+    fn may_contain(count: u64, filter: &[u8], hashes: &[u64]) -> bool {
+        super::may_contain(count, filter, REMAINDER_BITS, hashes)
+    }
+
     #[test]
     fn members_are_found_and_few_others() {
         for count in [0, 1, 2, 7, 1000, 20_000] {
@@ -139,12 +145,8 @@ mod tests {
             assert!(hashes.iter().take(1000).all(|hash| may_contain(stored, &filter, &[*hash])));
             let others =
                 (count..count + 2000).filter(|n| may_contain(stored, &filter, &[mix(*n)])).count();
-            assert!(others < 40, "{others} of 2000 others look like members of {count}");
-            assert!(
-                filter.len() as u64 <= count * 9 / 8 + 12,
-                "{} bytes for {count}",
-                filter.len()
-            );
+            assert!(others < 3, "{others} of 2000 others look like members of {count}");
+            assert!(filter.len() as u64 <= count * 2 + 12, "{} bytes for {count}", filter.len());
         }
     }
 
