@@ -12,7 +12,7 @@
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot
 //!   contain any.
 //! - [`AccidentWatcher`] looks for accidents in the newest records.
-//! - [`RowKey`] names a row by its key.
+//! - [`RowKey`] names a row by its key, or carries a [`Lookup`].
 //! - [`possible_duplicates`] finds records that several stores may have.
 //!
 //! The files are in `DATA-DIR/index/`. They can be deleted at any time: a scan then reads
@@ -34,6 +34,7 @@ mod indexer;
 mod key_filter;
 mod key_hash;
 mod large_changes;
+mod lookup;
 mod plan;
 mod ranking;
 mod records;
@@ -48,6 +49,7 @@ pub use duplicates::possible_duplicates;
 pub use error::Error;
 pub use fabrication::fabricate;
 pub use indexer::{Indexer, Progress};
+pub use lookup::Lookup;
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
 pub use table_names::{object_name, table_names};

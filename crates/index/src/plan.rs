@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
+use binlog_catalog::internals::is_undo_mark;
 use binlog_proto::store as wire;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
@@ -12,6 +13,7 @@ use crate::directory::IndexDirectory;
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
 use crate::large_changes::LargeChanges;
+use crate::lookup::Lookups;
 use crate::ranking::Ranking;
 use crate::selection::{Counting, SelectedRows, Selection};
 use crate::table_names::table_names;
@@ -38,6 +40,7 @@ pub(crate) struct Plan {
     /// Whether to delete damaged files, so that the indexer writes them again.
     deletes_damaged: bool,
     selection: Arc<Selection>,
+    lookups: Lookups,
     store: Store,
     /// A cache by table id: whether the selection matches any name that the table has ever had.
     wanted_tables: HashMap<i64, bool>,
@@ -73,7 +76,7 @@ struct OpenFile {
     /// The selected rows of each table, by the table's number in the file.
     selected: Vec<SelectedRows>,
     is_system: Vec<bool>,
-    /// Empty unless the scan counts.
+    /// Empty unless the scan needs them.
     counts: Vec<BlockCounts>,
     sum: CountSum,
 }
@@ -102,6 +105,7 @@ impl Plan {
         Plan {
             directory,
             deletes_damaged,
+            lookups: Lookups::new(&selection.keys),
             selection,
             store,
             wanted_tables: HashMap::new(),
@@ -146,9 +150,9 @@ impl Plan {
 
     /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.
     fn open_file(&mut self, range: Range) -> Option<OpenFile> {
-        let is_counting = self.selection.counting.is_some();
+        let needs_counts = self.selection.counting.is_some() || self.lookups.needs_counts();
         let opened = self.directory.open(range).and_then(|file| {
-            let counts = if is_counting { file.read_counts()? } else { Vec::new() };
+            let counts = if needs_counts { file.read_counts()? } else { Vec::new() };
             Ok((file, counts))
         });
         match opened {
@@ -166,8 +170,12 @@ impl Plan {
     }
 
     fn selected_rows(&mut self, table: &TableEntry) -> SelectedRows {
+        // The last transaction of an undo may change nothing but its mark.
+        if self.selection.counting.is_none() && is_undo_mark(&table.database, &table.name) {
+            return SelectedRows::All;
+        }
         if self.selection.tables.allows(&table.database, &table.name) {
-            return self.selection.rows_of(table);
+            return self.lookups.rows_of(table);
         }
         let store = &self.store;
         let tables = &self.selection.tables;
@@ -185,7 +193,7 @@ impl Plan {
             return SelectedRows::UnderOtherName;
         }
         // The reader may need these rows, because the table has a selected name at another time.
-        self.selection.rows_of(table)
+        self.lookups.rows_of(table)
     }
 
     /// Drops a file from the plan, so that the scan reads the file's whole range.
@@ -236,7 +244,7 @@ impl Plan {
         let ends_file = end == open.file.range().through;
         let needs_reading = match &self.selection.counting {
             Some(counting) => !open.try_count(index, remaining, counting, &self.blocks_to_read),
-            None => match open.may_match(index) {
+            None => match open.may_match(index, &self.lookups) {
                 Ok(may_match) => may_match,
                 Err(error) => {
                     let range = open.file.range();
@@ -285,15 +293,18 @@ impl OpenFile {
     }
 
     /// Whether a block may have rows that the selection wants.
-    fn may_match(&self, index: usize) -> Result<bool, Error> {
+    fn may_match(&self, index: usize, lookups: &Lookups) -> Result<bool, Error> {
         let Some(block) = self.file.outline.blocks.get(index) else { return Ok(true) };
         if block.is_always_read {
             return Ok(true);
         }
+        let has_transaction = lookups.may_have_transaction(block, self.counts.get(index));
         let mut hashes = Vec::new();
         for (position, number) in block.table_numbers().enumerate() {
             match self.selected.get(number) {
                 Some(SelectedRows::None | SelectedRows::UnderOtherName) => {}
+                _ if has_transaction => return Ok(true),
+                Some(SelectedRows::Keys(keys)) if keys.is_empty() => {}
                 Some(SelectedRows::Keys(keys))
                     if !block.tables_without_keys.contains(&(position as u32)) =>
                 {

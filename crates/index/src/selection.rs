@@ -121,15 +121,6 @@ impl Selection {
             }),
         }
     }
-
-    /// Says which rows of a selected table are selected.
-    pub(crate) fn rows_of(&self, table: &TableEntry) -> SelectedRows {
-        let hashes: Option<Vec<u64>> = self.keys.iter().map(|key| key.hash_in(table)).collect();
-        match hashes {
-            Some(hashes) if !hashes.is_empty() => SelectedRows::Keys(hashes),
-            _ => SelectedRows::All,
-        }
-    }
 }
 
 /// The rows of a table that a reader needs.
@@ -138,7 +129,7 @@ pub(crate) enum SelectedRows {
     None,
     /// No rows, but the table has a selected name at another time.
     UnderOtherName,
-    /// The rows whose keys have these hashes.
+    /// The rows whose keys have these hashes, and those of the wanted transactions.
     Keys(Vec<u64>),
     All,
 }
@@ -152,7 +143,7 @@ impl SelectedRows {
 impl RowKey {
     /// The hash of this key in a table. Returns `None` if the columns do not match the table's key,
     /// so that any row may match.
-    fn hash_in(&self, table: &TableEntry) -> Option<u64> {
+    pub(crate) fn hash_in(&self, table: &TableEntry) -> Option<u64> {
         if table.key_columns.is_empty() {
             return None;
         }

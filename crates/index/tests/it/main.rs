@@ -5,6 +5,7 @@
 
 mod counts;
 mod files;
+mod lookups;
 mod random_log;
 mod reader;
 mod rows;
