@@ -1,7 +1,8 @@
 //! Reads the binlogs that an undo needs, and feeds them to the planner.
 
 use binlog_catalog::{Event, TableFilter};
-use binlog_range::{CheckedRange, RangeSettings, Selection};
+use binlog_index::Lookup;
+use binlog_range::{CheckedRange, RangeSettings, ReadBytes, RowKey, Selection};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::error::undo::UndoError;
 use binlog_task::reading::read_events::read_events;
@@ -9,7 +10,7 @@ use binlog_task::selection::cascades::{CascadeCheck, Cascades};
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::selection::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
-use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
+use binlog_types::{ClusterId, CommitTs, Range, SourceGap, StartTs};
 
 use super::database::EarlierRun;
 use super::planning::builder::UndoBuilder;
@@ -65,10 +66,8 @@ pub(super) async fn read_changes(
         || !cluster.pd_urls.is_empty() && binlog_cluster::compares_bytes(cluster.pd().await?).await;
     let stream =
         Stream { source: &source, range, tables, settings, earlier_run, context, compares_bytes };
-    let mut builder = stream.builder().await?;
-    builder.report.gaps = gaps;
-    let later_gaps = stream.read("reading", |event| builder.add_event(event)).await?;
-    builder.report.gaps.extend(later_gaps);
+    let mut builder = Box::pin(stream.collect()).await?;
+    builder.report.gaps.splice(..0, gaps);
     builder.selector.change_filter.check_changed()?;
     // An interrupted run must be able to finish, or its rows would stay half done.
     if earlier_run.conflicts_through.is_none() {
@@ -95,7 +94,57 @@ struct Stream<'a> {
     compares_bytes: bool,
 }
 
+/// What a reader has found, besides the events.
+struct Pass {
+    /// The gaps that it has accepted.
+    gaps: Vec<SourceGap>,
+    bytes: ReadBytes,
+}
+
 impl Stream<'_> {
+    /// Reads the selected transactions first, to learn their rows. If an index has skipped
+    /// something, reads them again together with the later changes of these rows. A builder needs
+    /// all its events from one reader, in one order.
+    async fn collect(&self) -> Result<UndoBuilder, Error> {
+        let mut lookups = self.selected_transactions();
+        let mut builder = self.builder().await?;
+        let mut pass = self.read("reading", &lookups, |event| builder.add_event(event)).await?;
+        let rows = std::mem::take(&mut builder.wanted_rows).lookups();
+        if !lookups.is_empty() && pass.bytes.skipped > 0 && !rows.is_empty() {
+            lookups.extend(rows);
+            builder = self.builder().await?;
+            pass = self
+                .read("reading later changes", &lookups, |event| builder.add_event(event))
+                .await?;
+        }
+        builder.report.gaps = pass.gaps;
+        Ok(builder)
+    }
+
+    /// Asks for each transaction that may have a selected change. Empty: the undo needs all.
+    fn selected_transactions(&self) -> Vec<Lookup> {
+        // In an undo of an earlier release, the order of the steps may depend on other rows.
+        if self.context.undo.with_dependents || self.earlier_run.planner != PlanVersion::Units {
+            return Vec::new();
+        }
+        let commit = |through: CommitTs| {
+            Lookup::Committed(Range { after: through.ts().prev().into(), through })
+        };
+        let mut lookups = Vec::new();
+        for id in &self.settings.transactions {
+            match *id {
+                TransactionId::Both(record) => lookups.push(commit(record.commit_ts)),
+                TransactionId::Either(ts) => {
+                    lookups.extend([commit(CommitTs::new(ts)), Lookup::Started(StartTs::new(ts))]);
+                }
+            }
+        }
+        if lookups.is_empty() && self.source.range.through < self.range.through {
+            lookups.push(Lookup::Committed(self.source.range));
+        }
+        lookups
+    }
+
     fn scope(&self) -> UndoScope {
         UndoScope {
             range: self.source.range,
@@ -143,28 +192,33 @@ impl Stream<'_> {
             if self.compares_bytes {
                 search.ignore_collations();
             }
-            self.read("looking for dependents", |event| search.add_event(event)).await?;
+            self.read("looking for dependents", &[], |event| search.add_event(event)).await?;
             builder.selector.dependents = search.finish();
         }
         Ok(builder)
     }
 
     /// Reads the tables that had one of the selected names at any time, because a table may get
-    /// another name later. Returns the gaps that the reader has found and accepted.
+    /// another name later. With `lookups`, pumps may leave out all other records but DDLs.
     async fn read(
         &self,
         verb: &'static str,
+        lookups: &[Lookup],
         mut each: impl FnMut(&Event) -> Result<(), Error>,
-    ) -> Result<Vec<SourceGap>, Error> {
-        let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
+    ) -> Result<Pass, Error> {
+        let keys = lookups.iter().cloned().map(RowKey::from).collect();
+        let selection = Selection { tables: self.tables.clone(), keys, counting: None };
         let filter = TableFilter::default().with_undo_marks();
         let mut reader =
             self.source.feed.open_selective_reader(self.range, filter, selection).await?;
         let each = |event: &Event| each(event).map(|()| true);
         match read_events(self.range, &mut reader, verb, self.context, each).await {
-            Err(Error::Interrupted { .. }) => Err(UndoError::Signal.into()),
-            result => result.map(|_| reader.gaps().to_vec()),
-        }
+            Err(Error::Interrupted { .. }) => return Err(UndoError::Signal.into()),
+            result => result?,
+        };
+        let bytes = reader.read_bytes();
+        tracing::debug!(read_bytes = bytes.read, skipped_bytes = bytes.skipped, "done {verb}");
+        Ok(Pass { gaps: reader.gaps().to_vec(), bytes })
     }
 }
 

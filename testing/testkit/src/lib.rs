@@ -72,7 +72,7 @@ pub use contents::{DatabaseContents, Row, TableContents};
 pub use contract::{keeps_contract, keeps_pull_contract};
 pub use etcd::Etcd;
 pub use fake_cluster::{FakeCluster, Outcome, RegionFault};
-pub use fake_pump::{CLUSTER, FakePump, PumpState};
+pub use fake_pump::{CLUSTER, FakeIndex, FakePump, PumpState};
 pub use follower::Follower;
 pub use kafka_broker::KafkaBroker;
 pub use metrics::missing_metrics;

@@ -73,6 +73,10 @@ impl Receiver {
                 response.read_bytes =
                     sent_fragments.iter().map(|fragment| fragment.payload.len() as u64).sum();
             }
+            // A reader must know of skipped records before it gets later ones.
+            if let Some(observer) = &self.observer {
+                observer.response_received(&response);
+            }
             for fragment in sent_fragments {
                 fragments.receive(fragment).await?;
             }
@@ -86,9 +90,7 @@ impl Receiver {
                 );
                 return Err(self.invalid_response(why));
             }
-            if let Some(observer) = &self.observer {
-                observer.response_received(&response);
-            }
+
             self.inbox.advance(complete_through);
             self.advancer.note_response();
             if self.is_done() {

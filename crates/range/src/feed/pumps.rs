@@ -274,6 +274,10 @@ impl Pumps {
                 None => selection.counting = None,
             }
         }
+        if selection.counting.is_none() && !names::has_names(&selection.tables) {
+            // With the `ignore` lists, the index of an earlier pump would skip the marks of undos.
+            selection.tables = TableFilter::default();
+        }
         let selection = if selection.is_everything() { None } else { Some(Arc::new(selection)) };
         let totals = Arc::new(ScanTotals::default());
         let options = StreamOptions {

@@ -16,6 +16,7 @@ use super::rules::{PlanVersion, Rules};
 use super::selector::{Selector, UndoScope, record_of};
 use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
+use super::wanted_rows::WantedRows;
 use crate::report::UndoReport;
 
 #[derive(Debug)]
@@ -34,6 +35,7 @@ pub struct UndoBuilder {
     pub(crate) split_updates: SplitUpdates,
     limits: MemoryLimits,
     pub(crate) tables: FollowedTables,
+    pub(crate) wanted_rows: WantedRows,
     pub(crate) cascades: CascadeCheck,
     pub(crate) report: UndoReport,
 }
@@ -71,6 +73,7 @@ impl UndoBuilder {
             rows,
             split_updates,
             limits,
+            wanted_rows: WantedRows::default(),
             cascades: CascadeCheck::default(),
             tables: if rules.has_units() {
                 FollowedTables::for_undo()
@@ -95,6 +98,7 @@ impl UndoBuilder {
                     self.named_transactions.add_selected(record);
                     self.add_unknown_losses(ddl);
                 }
+                self.wanted_rows.add_ddl(ddl);
                 self.tables.add_ddl(ddl, is_in_range, &self.selector.filter, &mut self.report);
                 Ok(())
             }
@@ -111,6 +115,7 @@ impl UndoBuilder {
         let is_selected = role == Role::Selected;
         if is_selected {
             self.report.add_selected(txn.commit_ts);
+            self.wanted_rows.add_selected(change);
             self.named_transactions.add_selected(record_of(txn));
         }
         self.cascades.add_change(txn, change, is_selected);

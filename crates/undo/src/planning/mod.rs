@@ -1,7 +1,8 @@
 //! Plans an undo by the rules in `docs/design/undo.md`. Nothing here uses a database.
 //!
 //! 1. `builder` reads the stream. `selector` and `dependents` choose the changes, `split_updates`
-//!    notes which of them belong together, and `tables` follows later DDL.
+//!    notes which of them belong together, and `tables` follows later DDL. `wanted_rows` tells
+//!    the reader which later changes matter.
 //! 2. `changed_rows` sorts the changes by row. `history` sums each row up, and `rows` decides.
 //! 3. `units` ties the rows together, and leaves the units that cannot be undone whole.
 //! 4. `plan` puts the steps of the others into a `schedule`, and `parts` cuts that for the writers.
@@ -28,6 +29,7 @@ pub(super) mod split_updates;
 pub(super) mod tables;
 mod unique_values;
 mod units;
+mod wanted_rows;
 
 #[cfg(test)]
 mod tests;

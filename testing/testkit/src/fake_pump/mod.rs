@@ -72,6 +72,8 @@ pub struct PumpState {
     pub awaited_ends: Vec<u64>,
     /// All binlogs that were written, in order of arrival.
     pub writes: Vec<Bytes>,
+    /// Without an index, a scan sends all records.
+    pub index: Option<Box<dyn FakeIndex>>,
     /// Unresolved prewrites, by start_ts.
     open: BTreeMap<i64, Binlog>,
     refusal: Option<Refusal>,
@@ -87,6 +89,12 @@ impl PumpState {
             *body = bytes.into();
         }
     }
+}
+
+/// Decides which records a [`FakePump`] skips.
+pub trait FakeIndex: std::fmt::Debug + Send {
+    /// The commit_ts of the records that a scan with this selection leaves out.
+    fn skipped(&self, selection: &binlog_proto::store::Selection) -> Vec<u64>;
 }
 
 struct Refusal(Box<dyn Fn(usize) -> Option<Status> + Send>);
@@ -127,6 +135,7 @@ impl FakePump {
             tso_calls: 0,
             awaited_ends: Vec::new(),
             writes: Vec::new(),
+            index: None,
             open: BTreeMap::new(),
             refusal: None,
             calls: 0,

@@ -78,6 +78,16 @@ impl PumpState {
         responses
     }
 
+    fn apply_index(&self, request: &ScanRequest, responses: &mut [ScanResponse]) {
+        let (Some(index), Some(selection)) = (&self.index, &request.selection) else { return };
+        let skipped = index.skipped(selection);
+        for response in responses {
+            let dropped =
+                response.fragments.pop_if(|fragment| skipped.contains(&fragment.commit_ts));
+            response.skipped_bytes = dropped.map_or(0, |fragment| fragment.payload.len() as u64);
+        }
+    }
+
     fn breaks_before(&mut self, response: &ScanResponse) -> bool {
         let first = response.fragments.first();
         let at = first.map(|fragment| (fragment.commit_ts, fragment.start_ts, fragment.sequence));
@@ -152,7 +162,8 @@ impl Run {
             let end = if self.request.follow { reached } else { self.request.through.min(reached) };
             let gap = self.gap().filter(|(begin, _)| *begin < end);
             let through = gap.map_or(end, |(begin, _)| begin);
-            let responses = self.pump.state.lock().responses(after, through);
+            let mut responses = self.pump.state.lock().responses(after, through);
+            self.pump.state.lock().apply_index(&self.request, &mut responses);
             for response in responses {
                 let breaks = self.pump.state.lock().breaks_before(&response);
                 if breaks {

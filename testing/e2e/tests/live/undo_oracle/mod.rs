@@ -18,6 +18,7 @@ pub(crate) mod steps;
 mod tables;
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Result, ensure};
@@ -30,6 +31,8 @@ use crate::generator::batch::{self, Scenario};
 use crate::site::{Mode, Site};
 
 const QUICK_SEEDS: Range<u64> = 0..100;
+/// Each undo of these needs a new store and its index.
+const QUICK_SEEDS_WITH_INDEX: Range<u64> = 0..30;
 const LONG_SEEDS: Range<u64> = 0..2000;
 const LIVE_SEEDS: Range<u64> = 0..300;
 /// In a real cluster, a scenario mostly waits for DDL and for the pumps' watermarks.
@@ -43,6 +46,12 @@ pub(crate) fn trials_without_a_cluster() -> Result<Vec<Trial>> {
         let run = move |scenarios: Result<Vec<Scenario>>| {
             judge_all(&mut [StandIn::start(mode)?], mode, &scenarios?)
         };
+        let same_seeds =
+            generator::seeds(if is_long { LONG_SEEDS } else { QUICK_SEEDS_WITH_INDEX })?;
+        trials.push(crate::trial_with_servers(
+            format!("undo_oracle::{mode}::seeds_with_an_index"),
+            move || judge_with_index(mode, &generated(same_seeds, mode)?),
+        ));
         let seeds = seeds.clone();
         trials.push(crate::trial_with_servers(format!("undo_oracle::{mode}::seeds"), move || {
             run(generated(seeds, mode))
@@ -52,6 +61,15 @@ pub(crate) fn trials_without_a_cluster() -> Result<Vec<Trial>> {
         }));
     }
     Ok(trials)
+}
+
+/// The model knows no index, so the results must be the same as without one.
+fn judge_with_index(mode: Mode, scenarios: &[Scenario]) -> Result<()> {
+    let scans_by_key = Arc::default();
+    judge_all(&mut [StandIn::start(mode)?.with_index(&scans_by_key)], mode, scenarios)?;
+    let count = scans_by_key.load(Ordering::Relaxed);
+    ensure!(count >= scenarios.len() / 10, "only {count} scans have asked for keys");
+    Ok(())
 }
 
 pub(crate) fn seeds_in_tidb(site: &mut Site) -> Result<()> {

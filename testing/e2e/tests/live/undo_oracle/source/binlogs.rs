@@ -39,6 +39,8 @@ pub(super) struct Binlogs {
     mode: Mode,
     pub(super) pump: FakePump,
     pub(super) last_ts: u64,
+    /// From one record to the next, as a TSO.
+    pub(super) distance: u64,
     version: SchemaVersion,
     tables: BTreeMap<String, KnownTable>,
 }
@@ -46,7 +48,14 @@ pub(super) struct Binlogs {
 impl Binlogs {
     pub(super) fn new(mode: Mode, pump: FakePump) -> Self {
         pump.state.lock().captured_after = (mode == Mode::Capture).then_some(1);
-        Binlogs { mode, pump, last_ts: 0, version: SchemaVersion(0), tables: BTreeMap::new() }
+        Binlogs {
+            mode,
+            pump,
+            last_ts: 0,
+            distance: MILLISECOND,
+            version: SchemaVersion(0),
+            tables: BTreeMap::new(),
+        }
     }
 
     /// Starts anew, with only the databases and reparo's table.
@@ -137,7 +146,7 @@ impl Binlogs {
 
     fn append(&mut self, binlog: &Binlog) -> u64 {
         let start_ts = self.last_ts + 1;
-        self.last_ts += MILLISECOND;
+        self.last_ts += self.distance;
         let payload = prewrite_body(binlog).encode_to_vec().into();
         self.pump.state.lock().records.insert((self.last_ts, start_ts), payload);
         self.pump.set_watermark(self.last_ts);

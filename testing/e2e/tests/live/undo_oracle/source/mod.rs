@@ -2,6 +2,7 @@
 
 mod binlogs;
 mod connection;
+mod real_index;
 mod stand_in;
 mod tidb;
 mod tidb_json;

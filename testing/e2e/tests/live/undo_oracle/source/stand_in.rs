@@ -2,11 +2,14 @@
 //! own binlog says what reparo and its scripts have changed. Both go to the pump.
 
 use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_testkit::{FakePump, Mariadb, SqlServer};
 
 use super::binlogs::Binlogs;
+use super::real_index::{RECORD_DISTANCE, RealIndex};
 use super::{Connection, Source};
 use crate::site::Mode;
 use crate::undo_oracle::model::{Change, Changes, Column, Definition, Kind, Value};
@@ -27,6 +30,8 @@ pub(crate) struct StandIn {
     tables: Vec<String>,
     /// The pump has MariaDB's binlog up to this offset.
     forwarded: String,
+    /// Set if the pump has an index.
+    scans_by_key: Option<Arc<AtomicUsize>>,
     server: SqlServer,
 }
 
@@ -36,7 +41,21 @@ impl StandIn {
         let mut connection = Connection::open(*server)?;
         connection.query("SET sql_log_bin = 0")?;
         let binlogs = Binlogs::new(mode, connection.runtime.block_on(FakePump::start("pump")));
-        Ok(StandIn { connection, binlogs, tables: Vec::new(), forwarded: String::new(), server })
+        Ok(StandIn {
+            connection,
+            binlogs,
+            tables: Vec::new(),
+            forwarded: String::new(),
+            scans_by_key: None,
+            server,
+        })
+    }
+
+    /// Gives the pump a real index. It counts the scans that ask for rows by their keys.
+    pub(crate) fn with_index(mut self, scans_by_key: &Arc<AtomicUsize>) -> Self {
+        self.binlogs.distance = RECORD_DISTANCE;
+        self.scans_by_key = Some(Arc::clone(scans_by_key));
+        self
     }
 
     /// The name and the length of MariaDB's binlog.
@@ -136,6 +155,10 @@ impl Source for StandIn {
     }
 
     fn flags_to_read(&mut self, seen: u64) -> Result<Vec<String>> {
+        if let Some(scans_by_key) = &self.scans_by_key {
+            let mut pump = self.binlogs.pump.state.lock();
+            pump.index = Some(Box::new(RealIndex::of(&pump, Arc::clone(scans_by_key))?));
+        }
         let mut flags = vec![format!("-from-pump={}", self.binlogs.pump.host())];
         if seen < self.binlogs.last_ts {
             flags.push(format!("-seen-tso={seen}"));
