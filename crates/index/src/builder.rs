@@ -17,7 +17,7 @@ use crate::records::StoredRecord;
 /// A block is closed once it has this many bytes of payload.
 const BLOCK_BYTES: u64 = 1 << 20;
 /// A block never crosses a minute boundary, so changes can be counted per minute.
-const BLOCK_MILLIS: u64 = 60_000;
+pub(crate) const BLOCK_MILLIS: u64 = 60_000;
 /// A table counts as changed for this long before and after a change to its schema.
 ///
 /// TiDB starts using a new schema some time before it writes the DDL's binlog, which often goes to

@@ -1,5 +1,5 @@
 //! The directory with the index files of a store. The name of each file says which range it covers:
-//! `AFTER-THROUGH.index`.
+//! `AFTER-THROUGH.index`. The summaries have the same names, in the subdirectory `hours`.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,10 +10,12 @@ use binlog_disk::replace_file;
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 use crate::error::Error;
-use crate::file_list::{EXTENSION, FileList};
+use crate::file_list::{EXTENSION, FileList, overlaps_any};
 use crate::format::{self, FileCounts, IndexFile, Outline};
 
 pub(crate) const EVERYTHING: Range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
+
+const SUMMARIES: &str = "hours";
 
 /// The index files of a store. Clones share one list of them.
 #[derive(Clone, Debug)]
@@ -21,6 +23,24 @@ pub struct IndexDirectory {
     path: PathBuf,
     store: StoreUuid,
     list: Arc<FileList>,
+    summary_list: Arc<FileList>,
+}
+
+/// A file, or a summary of several ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileId {
+    pub(crate) range: Range,
+    pub(crate) is_summary: bool,
+}
+
+impl FileId {
+    pub(crate) fn file(range: Range) -> Self {
+        FileId { range, is_summary: false }
+    }
+
+    pub(crate) fn summary(range: Range) -> Self {
+        FileId { range, is_summary: true }
+    }
 }
 
 impl IndexDirectory {
@@ -32,7 +52,29 @@ impl IndexDirectory {
 
     /// The index files of a store in any directory.
     pub fn new(path: PathBuf, store: StoreUuid) -> Self {
-        IndexDirectory { list: Arc::new(FileList::new(path.clone())), path, store }
+        let list = Arc::new(FileList::new(path.clone()));
+        let summary_list = Arc::new(FileList::new(path.join(SUMMARIES)));
+        IndexDirectory { path, store, list, summary_list }
+    }
+
+    /// The directory of the summaries.
+    pub(crate) fn summaries(&self) -> IndexDirectory {
+        let list = Arc::clone(&self.summary_list);
+        IndexDirectory { list, ..IndexDirectory::new(self.path.join(SUMMARIES), self.store) }
+    }
+
+    pub(crate) fn directory_of(&self, file: FileId) -> IndexDirectory {
+        if file.is_summary { self.summaries() } else { self.clone() }
+    }
+
+    /// The fewest files that describe `range`, in order: summaries, and files where there is none.
+    pub(crate) fn overview(&self, range: Range) -> Result<Vec<FileId>, Error> {
+        let summaries = self.summaries().files(range)?;
+        let files = self.files(range)?.into_iter().filter(|file| !overlaps_any(&summaries, *file));
+        let mut overview: Vec<FileId> = files.map(FileId::file).collect();
+        overview.extend(summaries.into_iter().map(FileId::summary));
+        overview.sort_by_key(|file| file.range.after);
+        Ok(overview)
     }
 
     /// The ranges of the files, in order. Empty if the directory cannot be read.
@@ -56,8 +98,10 @@ impl IndexDirectory {
 
     /// The total size of the files, in bytes.
     pub fn size(&self) -> u64 {
-        let Ok(entries) = fs::read_dir(&self.path) else { return 0 };
-        entries
+        let dirs = [self.path.clone(), self.path.join(SUMMARIES)];
+        dirs.iter()
+            .flat_map(fs::read_dir)
+            .flatten()
             .flatten()
             .filter_map(|entry| entry.metadata().ok())
             .map(|metadata| metadata.len())

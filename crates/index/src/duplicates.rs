@@ -24,12 +24,13 @@ pub fn possible_duplicates(
     range: Range,
     is_stopped: &dyn Fn() -> bool,
 ) -> Vec<Range> {
-    let files = directory.files(range).unwrap_or_default();
+    let files = directory.overview(range).unwrap_or_default();
     let mut found = Vec::new();
     let mut position = range.after;
-    for covered in files.into_iter().take_while(|_| !is_stopped()) {
+    for id in files.into_iter().take_while(|_| !is_stopped()) {
+        let covered = id.range;
         // Treat the file as missing. The scan will report the error.
-        let Ok(file) = directory.open(covered) else { continue };
+        let Ok(file) = directory.directory_of(id).open(covered) else { continue };
         found.push(Range { after: position, through: covered.after });
         let blocks = file.outline.blocks.iter().filter(|block| block.may_have_duplicates);
         found.extend(blocks.map(BlockEntry::range));

@@ -95,6 +95,12 @@ impl FileList {
     }
 }
 
+/// Whether `range` overlaps one of `sorted`, which must not overlap each other.
+pub(crate) fn overlaps_any(sorted: &[Range], range: Range) -> bool {
+    let next = sorted.partition_point(|other| other.through <= range.after);
+    sorted.get(next).is_some_and(|other| other.overlaps(range))
+}
+
 fn sort_key(range: &Range) -> (CommitTs, CommitTs) {
     (range.after, range.through)
 }

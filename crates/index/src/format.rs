@@ -156,6 +156,11 @@ pub(crate) struct BlockCounts {
     pub(crate) table_most_deleted: Vec<u64>,
     #[prost(uint64, repeated, tag = "11")]
     pub(crate) table_longest_millis: Vec<u64>,
+    /// Only in a summary. Per table: bounds for the most updated rows of a transaction.
+    #[prost(uint64, repeated, tag = "12")]
+    pub(crate) table_updated_at_least: Vec<u64>,
+    #[prost(uint64, repeated, tag = "13")]
+    pub(crate) table_updated_at_most: Vec<u64>,
 }
 
 /// Where a compressed part of the file is.

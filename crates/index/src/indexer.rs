@@ -8,10 +8,13 @@ use crate::decoder::{Decoded, Decoder};
 use crate::directory::{EVERYTHING, IndexDirectory};
 use crate::error::Error;
 use crate::records::{RecordReader, StoredRecord};
+use crate::summaries::summarize_an_hour;
 
 /// A file is closed after this many blocks, or on the hour.
 const FILE_BLOCKS: usize = 64;
 const FILE_MILLIS: u64 = 3_600_000;
+/// A summary has about as many blocks as a file, so it would save nothing for fewer files.
+const MIN_SUMMARIZED_FILES: usize = 8;
 
 /// What the indexer has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,8 +68,10 @@ impl Indexer {
     /// When the files cannot be listed or deleted.
     pub fn new(store: Store, directory: IndexDirectory) -> Result<Self, Error> {
         let watermark = store.watermark();
-        directory.recover()?;
-        directory.remove_files(|range| range.through > watermark)?;
+        for files in [&directory, &directory.summaries()] {
+            files.recover()?;
+            files.remove_files(|range| range.through > watermark)?;
+        }
         Ok(Indexer { store, directory, unfinished: None, last_undecodable: None })
     }
 
@@ -153,6 +158,9 @@ impl Indexer {
         let UnfinishedFile { builder, records, decoder, .. } = file;
         let (outline, counts, filters) = builder.finish(through);
         self.directory.write(outline, &counts, &filters)?;
+        if let Err(error) = summarize_an_hour(&self.directory, MIN_SUMMARIZED_FILES) {
+            tracing::warn!(%error, "cannot sum up an hour of the index; searches read its files");
+        }
         self.begin_file(Some(PreviousFile { through, records, decoder }))
     }
 
@@ -160,7 +168,9 @@ impl Indexer {
     /// that are old enough are indexed.
     fn begin_file(&self, previous: Option<PreviousFile>) -> Result<Option<UnfinishedFile>, Error> {
         let safe_point = self.store.safe_point();
-        self.directory.remove_files(|range| range.through <= safe_point)?;
+        for files in [&self.directory, &self.directory.summaries()] {
+            files.remove_files(|range| range.through <= safe_point)?;
+        }
         let mut after = safe_point;
         let mut limit = CommitTs::MAX;
         for file in self.directory.files(EVERYTHING)? {

@@ -6,12 +6,23 @@ use std::collections::HashMap;
 use binlog_accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 use binlog_types::TableId;
 
-use crate::counting::{count_at, has_undo};
+use crate::counting::{Maximum, count_at, has_undo};
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 
 /// How many of the blocks with the highest upper bounds a scan reads. For updates, the index gives
 /// only bounds, and no exact size.
 const MAX_INEXACT_BLOCKS: usize = 16;
+
+/// The most rows that one transaction of a block has updated, in the table at `position`.
+pub(crate) fn most_updated(counts: &BlockCounts, position: usize) -> Maximum {
+    let of = |list: &[u64]| count_at(list, position);
+    if let Some(&at_most) = counts.table_updated_at_most.get(position) {
+        return Maximum { at_least: of(&counts.table_updated_at_least), at_most };
+    }
+    let rows = of(&counts.table_most_rows);
+    let other_rows = of(&counts.inserted).saturating_add(of(&counts.table_most_deleted));
+    Maximum { at_least: rows.saturating_sub(other_rows), at_most: rows.min(of(&counts.updated)) }
+}
 
 /// The size of the largest change in a block.
 #[derive(Debug)]
@@ -59,15 +70,11 @@ impl LargeChanges {
             return;
         }
         for (position, number) in block.table_numbers().enumerate() {
-            let of = |list: &[u64]| count_at(list, position);
-            let rows = of(&counts.table_most_rows);
-            let deleted = of(&counts.table_most_deleted);
-            let updated = of(&counts.updated);
-            let updated_at_least =
-                rows.saturating_sub(of(&counts.inserted).saturating_add(deleted));
+            let deleted = count_at(&counts.table_most_deleted, position);
+            let updated = most_updated(counts, position);
             for (kind, lower, upper) in [
                 (AccidentKind::Delete, deleted, deleted),
-                (AccidentKind::Update, updated_at_least, rows.min(updated)),
+                (AccidentKind::Update, updated.at_least, updated.at_most),
             ] {
                 let Some(table) = tables.get(number) else { continue };
                 if upper < MIN_ROWS / MIN_FACTOR || !is_selected(number) {

@@ -6,7 +6,7 @@
 //! To build a file, the indexer reads records (`records.rs`), decodes their rows (`decoder.rs`),
 //! and sums them up by block (`builder.rs`). A scan asks `plan.rs` whether to read, skip or count
 //! each block. The plan tests keys against the block's filter (`key_filter.rs`), and takes counts
-//! from `counting.rs`.
+//! from `counting.rs`. `summaries.rs` sums up busy hours, and `layered_plan.rs` asks these first.
 //!
 //! - [`Indexer`] builds the index from the records below the watermark.
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot
@@ -34,12 +34,14 @@ mod indexer;
 mod key_filter;
 mod key_hash;
 mod large_changes;
+mod layered_plan;
 mod lookup;
 mod plan;
 mod ranking;
 mod records;
 mod scan;
 mod selection;
+mod summaries;
 mod table_names;
 mod watcher;
 
@@ -52,5 +54,6 @@ pub use indexer::{Indexer, Progress};
 pub use lookup::Lookup;
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
+pub use summaries::summarize_an_hour;
 pub use table_names::{object_name, table_names};
 pub use watcher::AccidentWatcher;

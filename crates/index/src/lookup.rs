@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use binlog_types::{CommitTs, Range, StartTs, TableId};
 
+use crate::file_list::overlaps_any;
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 use crate::selection::{RowKey, SelectedRows};
 
@@ -115,8 +116,7 @@ impl Lookups {
         counts: Option<&BlockCounts>,
     ) -> bool {
         let range = block.range();
-        let next = self.committed.partition_point(|wanted| wanted.through <= range.after);
-        if self.committed.get(next).is_some_and(|wanted| wanted.overlaps(range)) {
+        if overlaps_any(&self.committed, range) {
             return true;
         }
         // No transaction of the block began earlier than its longest one can have.

@@ -9,8 +9,9 @@ use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
 use crate::counting::{CountSum, CountedBlock, has_undo, is_system};
-use crate::directory::IndexDirectory;
+use crate::directory::{FileId, IndexDirectory};
 use crate::error::Error;
+use crate::file_list::overlaps_any;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
 use crate::large_changes::LargeChanges;
 use crate::lookup::Lookups;
@@ -33,7 +34,7 @@ pub(crate) struct Step {
     pub(crate) ends_file: bool,
 }
 
-/// The plan of one scan.
+/// Decides about the blocks of a list of files.
 #[derive(Debug)]
 pub(crate) struct Plan {
     directory: IndexDirectory,
@@ -44,8 +45,9 @@ pub(crate) struct Plan {
     store: Store,
     /// A cache by table id: whether the selection matches any name that the table has ever had.
     wanted_tables: HashMap<i64, bool>,
-    /// The files that the scan has not opened yet.
-    files: VecDeque<Range>,
+    files: Vec<FileId>,
+    /// The position of the first file that the scan has not opened yet.
+    next_file: usize,
     open: Option<OpenFile>,
     /// Set until a scan that counts has seen all files once.
     first_pass: Option<FirstPass>,
@@ -57,8 +59,8 @@ pub(crate) struct Plan {
 #[derive(Debug)]
 struct FirstPass {
     range: Range,
-    /// How many of the plan's files it has seen.
-    ranked_files: usize,
+    /// The files that it has not seen yet.
+    files: VecDeque<FileId>,
     large_changes: LargeChanges,
 }
 
@@ -72,6 +74,7 @@ struct BlocksToRead {
 
 #[derive(Debug)]
 struct OpenFile {
+    id: FileId,
     file: IndexFile,
     /// The selected rows of each table, by the table's number in the file.
     selected: Vec<SelectedRows>,
@@ -82,23 +85,19 @@ struct OpenFile {
 }
 
 impl Plan {
-    /// Plans a scan of `range`.
+    /// Plans a scan of `range` with these files.
     pub(crate) fn new(
         store: Store,
         directory: IndexDirectory,
         deletes_damaged: bool,
         selection: Arc<Selection>,
         range: Range,
+        files: Vec<FileId>,
     ) -> Self {
-        let files = directory.files(range).unwrap_or_else(|error| {
-            tracing::warn!(%error, "reading without the index");
-            Vec::new()
-        });
-        let files = VecDeque::from(files);
         let counting = selection.counting.as_ref();
         let first_pass = counting.map(|_| FirstPass {
             range,
-            ranked_files: 0,
+            files: files.clone().into(),
             large_changes: LargeChanges::default(),
         });
         let ranking = Ranking::new(counting.map_or(0, |counting| counting.top));
@@ -110,6 +109,7 @@ impl Plan {
             store,
             wanted_tables: HashMap::new(),
             files,
+            next_file: 0,
             open: None,
             first_pass,
             blocks_to_read: BlocksToRead { ranking, large_changes: BTreeSet::new() },
@@ -124,19 +124,26 @@ impl Plan {
             return true;
         };
         for _ in 0..FILES_PER_BATCH {
-            let Some(&file) = self.files.get(pass.ranked_files) else {
+            let Some(file) = pass.files.pop_front() else {
                 self.blocks_to_read.large_changes = pass.large_changes.blocks().collect();
                 return true;
             };
-            // An unreadable file leaves the list, and the next one takes its position.
+
             let Some(open) = self.open_file(file) else { continue };
-            pass.ranked_files += 1;
+
             for block in (0..open.counts.len()).filter_map(|index| open.block(index)) {
+                // The part of a minute that lies outside must not take the ranks of what is inside.
+                let range = block.entry.range();
+                let is_inside = if file.is_summary {
+                    pass.range.covers(range)
+                } else {
+                    pass.range.overlaps(range)
+                };
                 pass.large_changes.add(
                     &open.file.outline.tables,
                     block.entry,
                     block.counts,
-                    |number| block.entry.range().overlaps(pass.range) && block.is_selected(number),
+                    |number| is_inside && block.is_selected(number),
                 );
                 // Rank only the blocks that can be counted. The scan reads all others anyway.
                 if block.can_be_counted(pass.range, counting) {
@@ -148,10 +155,24 @@ impl Plan {
         false
     }
 
-    /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.
-    fn open_file(&mut self, range: Range) -> Option<OpenFile> {
+    /// Limits [`Plan::prepare`] to the files that overlap `parts`, which must be sorted.
+    pub(crate) fn rank_only(&mut self, parts: &[Range]) {
+        if let Some(pass) = &mut self.first_pass {
+            pass.files.retain(|file| overlaps_any(parts, file.range));
+        }
+    }
+
+    /// Returns to the start of the range, and forgets the counts.
+    pub(crate) fn rewind(&mut self) {
+        self.open = None;
+        self.next_file = 0;
+        self.counted.clear();
+    }
+
+    /// Returns `None` if the file is unreadable. The scan then reads its whole range.
+    fn open_file(&mut self, id: FileId) -> Option<OpenFile> {
         let needs_counts = self.selection.counting.is_some() || self.lookups.needs_counts();
-        let opened = self.directory.open(range).and_then(|file| {
+        let opened = self.directory.directory_of(id).open(id.range).and_then(|file| {
             let counts = if needs_counts { file.read_counts()? } else { Vec::new() };
             Ok((file, counts))
         });
@@ -160,10 +181,10 @@ impl Plan {
                 let selected =
                     file.outline.tables.iter().map(|table| self.selected_rows(table)).collect();
                 let is_system = file.outline.tables.iter().map(is_system).collect();
-                Some(OpenFile { file, selected, is_system, counts, sum: CountSum::default() })
+                Some(OpenFile { id, file, selected, is_system, counts, sum: CountSum::default() })
             }
             Err(error) => {
-                self.forget_file(range, &error);
+                self.report_unreadable(id, &error);
                 None
             }
         }
@@ -196,16 +217,14 @@ impl Plan {
         self.lookups.rows_of(table)
     }
 
-    /// Drops a file from the plan, so that the scan reads the file's whole range.
-    fn forget_file(&mut self, range: Range, error: &Error) {
+    fn report_unreadable(&self, id: FileId, error: &Error) {
+        let range = id.range;
         tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its \
             range");
-        if let Some(position) = self.files.iter().position(|file| *file == range) {
-            self.files.remove(position);
-        }
+
         if self.deletes_damaged
             && matches!(error, Error::Damaged { .. })
-            && let Err(error) = self.directory.remove_files(|file| file == range)
+            && let Err(error) = self.directory.directory_of(id).remove_files(|file| file == range)
         {
             tracing::warn!(%error, "cannot delete a damaged file of the index");
         }
@@ -222,16 +241,19 @@ impl Plan {
         };
         if self.open.as_ref().is_none_or(|open| !is_within(open.file.range(), after)) {
             self.close_file();
-            while self.files.pop_front_if(|file| file.through <= after).is_some() {}
-            let Some(file) = self.files.pop_front_if(|file| file.after <= after) else {
-                return read(self.files.front().map_or(through, |next| next.after));
-            };
-            self.open = self.open_file(file);
+            let later = &self.files[self.next_file..];
+            self.next_file += later.partition_point(|file| file.range.through <= after);
+            if let Some(&file) = self.files.get(self.next_file)
+                && file.range.after <= after
+            {
+                self.next_file += 1;
+                self.open = self.open_file(file);
+            }
         }
         let Some(open) = &mut self.open else {
-            // The file is damaged. Another one may follow.
-            let next = self.files.iter().find(|file| file.after > after);
-            return read(next.map_or(through, |file| file.after));
+            // No readable file describes this part.
+            let mut starts = self.files[self.next_file..].iter().map(|file| file.range.after);
+            return read(starts.find(|start| *start > after).unwrap_or(through));
         };
         let index = open.file.outline.blocks.partition_point(|block| block.through <= after.raw());
         let Some(block) = open.file.outline.blocks.get(index) else {
@@ -247,15 +269,15 @@ impl Plan {
             None => match open.may_match(index, &self.lookups) {
                 Ok(may_match) => may_match,
                 Err(error) => {
-                    let range = open.file.range();
+                    let id = open.id;
                     self.open = None;
-                    self.forget_file(range, &error);
+                    self.report_unreadable(id, &error);
                     return self.next_step(remaining);
                 }
             },
         };
         if needs_reading {
-            return read(end);
+            return Step { ends_file, ..read(end) };
         }
         Step { through: end.min(through), must_read: false, skipped_bytes: bytes, ends_file }
     }

@@ -7,7 +7,7 @@ use binlog_storage::{Error, Scan, Store};
 use binlog_types::{CommitTs, Fragment, Range};
 
 use crate::directory::IndexDirectory;
-use crate::plan::Plan;
+use crate::layered_plan::LayeredPlan;
 use crate::selection::Selection;
 
 /// Where a [`SelectiveScan`] reads the records that it cannot skip.
@@ -50,7 +50,7 @@ pub struct SelectiveScan<S = Store> {
     /// All selected records at or below this commit_ts were returned.
     position: CommitTs,
     /// Decides which blocks to read. It is `None` if all records are selected.
-    plan: Option<Plan>,
+    plan: Option<LayeredPlan>,
     /// Reads the current part.
     scan: Option<Scan>,
 }
@@ -96,7 +96,7 @@ impl SelectiveScan {
         // Fails if the start of the range is purged.
         let scan = store.scan(range)?;
         let plan = selection.map(|selection| {
-            Plan::new(store.clone(), directory.clone(), deletes_damaged, selection, range)
+            LayeredPlan::new(store, directory, deletes_damaged, &selection, range)
         });
         let scan = plan.is_none().then_some(scan);
         Ok(SelectiveScan { source: store.clone(), through, position: range.after, plan, scan })
@@ -113,8 +113,8 @@ impl<S: RecordSource> SelectiveScan<S> {
         selection: Option<Arc<Selection>>,
         range: Range,
     ) -> Self {
-        let plan = selection
-            .map(|selection| Plan::new(store.clone(), directory.clone(), false, selection, range));
+        let plan =
+            selection.map(|selection| LayeredPlan::new(store, directory, false, &selection, range));
         SelectiveScan { source, through: range.through, position: range.after, plan, scan: None }
     }
 
@@ -171,7 +171,7 @@ impl<S: RecordSource> SelectiveScan<S> {
                 break;
             }
         }
-        batch.counts = self.plan.as_mut().map(Plan::take_counts).unwrap_or_default();
+        batch.counts = self.plan.as_mut().map(LayeredPlan::take_counts).unwrap_or_default();
         batch.complete_through = self.position;
         Ok(batch)
     }

@@ -5,6 +5,7 @@ use binlog_catalog::{FilterLists, TableFilter};
 use binlog_proto::store as wire;
 use binlog_types::{Range, TableId};
 
+use crate::file_list::overlaps_any;
 use crate::format::TableEntry;
 use crate::key_hash::hash_key;
 
@@ -46,8 +47,7 @@ pub struct Counting {
 impl Counting {
     /// Whether the records of a block may be counted.
     pub(crate) fn may_count(&self, block: Range) -> bool {
-        let next = self.uncounted.partition_point(|range| range.through <= block.after);
-        self.uncounted.get(next).is_none_or(|range| !range.overlaps(block))
+        !overlaps_any(&self.uncounted, block)
     }
 }
 

@@ -61,6 +61,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     // The index has no hole before its first file.
     old_pump.store.gc(ranges.first().map_or(CommitTs::ZERO, |range| range.after))?;
     binlog_index::fabricate(&new_pump.index, &old_pump.index, &ranges)?;
+    while binlog_index::summarize_an_hour(&old_pump.index, 1)? {}
 
     print_error("age: writing into the old store, and searching it");
     let old = old_pump.measure(options)?;

@@ -87,9 +87,22 @@ fn counts_equal_those_of_a_full_scan() {
     let seed = seed();
     let mut log = RandomLog::new(seed);
     log.write(1000);
+    compare_counts(&log, seed);
+}
+
+#[test]
+fn summaries_give_the_same_counts() {
+    let seed = seed();
+    let mut log = RandomLog::new(seed);
+    log.write_small_files(500);
+    assert!(log.index_path(0).join("hours").read_dir().unwrap().count() >= 2);
+    compare_counts(&log, seed);
+}
+
+fn compare_counts(log: &RandomLog, seed: u64) {
     let mut rng = SmallRng::seed_from_u64(seed);
     let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
-    let everything = read(&log, all, None).transactions;
+    let everything = read(log, all, None).transactions;
     let mut skipped = 0;
     for round in 0..60 {
         let mut ends = [0; 2].map(|_| everything.choose(&mut rng).unwrap().commit_ts);
@@ -103,7 +116,7 @@ fn counts_equal_those_of_a_full_scan() {
         let names: Vec<_> = names.collect();
         let tables = TableFilter::user_tables(&[], &names, &[], &[]).unwrap();
         let interval_millis = [10_000, 60_000, 3_600_000][rng.random_range(0..3)];
-        let complete = read(&log, range, None);
+        let complete = read(log, range, None);
         let duplicates = log
             .directories
             .iter()
@@ -112,7 +125,7 @@ fn counts_equal_those_of_a_full_scan() {
         Range::join(&mut uncounted);
         let counting = Some(Counting { interval_millis, top: TOP, uncounted });
         let mut counted = read(
-            &log,
+            log,
             range,
             Some(&Selection { tables: tables.clone(), keys: Vec::new(), counting }),
         );

@@ -136,3 +136,26 @@ fn a_count_answers_before_it_has_seen_all_files() {
     while !scan.next_batch(1000).unwrap().is_last {}
     assert!(!last.exists());
 }
+
+#[test]
+fn a_summary_answers_for_its_files_and_expires_with_them() {
+    let mut log = RandomLog::new(seed());
+    log.write(500);
+    let complete = files(&log);
+    let skipped = read_table(&log, CommitTs::ZERO).skipped_bytes;
+    log.summarize();
+    fs::remove_file(&complete[1]).unwrap();
+    assert_eq!(read_table(&log, CommitTs::ZERO).skipped_bytes, skipped);
+
+    // The files answer for a damaged summary.
+    let summaries = log.index_path(0).join("hours");
+    let first = summaries.join(complete[0].file_name().unwrap());
+    assert!(first.exists());
+    fs::write(&first, "damaged").unwrap();
+    assert_eq!(read_table(&log, CommitTs::ZERO).skipped_bytes, skipped);
+    assert!(!first.exists());
+
+    log.stores[0].gc(log.stores[0].watermark()).unwrap();
+    log.build_index();
+    assert_eq!(summaries.read_dir().unwrap().count(), 0);
+}

@@ -34,6 +34,9 @@ fn lookups_find_their_transactions_and_few_others() {
     let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let everything = read(&log, all, None).transactions;
     for round in 0..40 {
+        if round == 20 {
+            log.summarize();
+        }
         let mut any = || everything.choose(&mut rng).unwrap();
         let through = any().commit_ts;
         let commit = Range { after: through.ts().prev().into(), through };

@@ -9,7 +9,7 @@ use binlog_catalog::meta::{
     JobSpec, database_json, database_object, job_json, job_type, objects_of_job, table_json,
 };
 use binlog_catalog::{Column, ColumnType, Database, Row, Table, TableBuilder, Value, tp};
-use binlog_index::{IndexDirectory, Indexer, Progress};
+use binlog_index::{IndexDirectory, Indexer, Progress, summarize_an_hour};
 use binlog_proto::store::SchemaObject;
 use binlog_proto::{PrewriteBody, encode_extra};
 use binlog_storage::{Commit, Options, Prewrite, SchemaEntry, Store, Write};
@@ -93,11 +93,7 @@ impl RandomLog {
     pub(crate) fn write(&mut self, steps: usize) {
         let mut indexers = self.open_indexers();
         for _ in 0..steps {
-            if self.rng.random_bool(0.05) {
-                self.change_schema();
-            } else {
-                self.write_rows();
-            }
+            self.write_step();
             if self.rng.random_bool(0.1) {
                 self.offer_watermark();
                 advance(&mut indexers);
@@ -125,6 +121,31 @@ impl RandomLog {
         let mut indexers = self.open_indexers();
         advance(&mut indexers);
         indexers.into_iter().for_each(|indexer| indexer.finish().unwrap());
+    }
+
+    /// Sums up each hour but the last, however few files it has.
+    pub(crate) fn summarize(&self) {
+        for directory in &self.directories {
+            assert!(summarize_an_hour(directory, 1).unwrap());
+            while summarize_an_hour(directory, 1).unwrap() {}
+        }
+    }
+
+    /// Like [`RandomLog::write`], but each minute has several blocks and files, as in a busy pump.
+    pub(crate) fn write_small_files(&mut self, steps: usize) {
+        for _ in 0..steps {
+            self.write_step();
+            self.offer_watermark();
+            self.build_index();
+        }
+    }
+
+    fn write_step(&mut self) {
+        if self.rng.random_bool(0.05) {
+            self.change_schema();
+        } else {
+            self.write_rows();
+        }
     }
 
     fn offer_watermark(&mut self) {
