@@ -91,6 +91,16 @@ impl Catalog {
         self.objects.binary_search_by_key(&name, |object| object.name).is_ok()
     }
 
+    /// The index files of `range`, in order.
+    pub(crate) fn index_files(&self, range: Range) -> impl Iterator<Item = Listed> {
+        let is_index = |object: &Listed| object.name.kind == Kind::Index;
+        let later = self.objects.partition_point(|object| object.name.first <= range.after.raw());
+        let first = self.objects[..later].iter().rposition(is_index).unwrap_or(later);
+        let objects = self.objects[first..].iter().copied();
+        let objects = objects.take_while(move |object| object.name.first < range.through.raw());
+        objects.filter(move |object| is_index(object) && object.name.range().overlaps(range))
+    }
+
     /// The objects of a kind, in order.
     pub(crate) fn of_kind(&self, kind: Kind) -> impl Iterator<Item = Listed> {
         self.objects.iter().copied().filter(move |object| object.name.kind == kind)

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use binlog_index::{IndexDirectory, RecordSource, ScanBatch, Selection, SelectiveScan};
+use binlog_index::{
+    IndexDirectory, Ranking, RecordSource, ScanBatch, Selection, SelectiveScan, condensed,
+    possible_duplicates,
+};
 use binlog_storage::{ImportedRecords, Scan, Store};
 use binlog_types::{CommitTs, Range};
 use tempfile::TempDir;
@@ -27,6 +30,8 @@ pub struct HistoryScan {
     selection: Option<Arc<Selection>>,
     deletes_damaged: bool,
     part: Option<Part>,
+    /// That of the archived parts so far. Each block that a part reads costs a download.
+    ranking: Option<Ranking>,
 }
 
 #[derive(Debug)]
@@ -49,6 +54,7 @@ impl HistoryScan {
             selection,
             deletes_damaged,
             part: None,
+            ranking: None,
         }
     }
 
@@ -70,6 +76,8 @@ impl HistoryScan {
         let is_part_finished = batch.as_ref().is_ok_and(|batch| batch.is_last);
         if !is_part_finished {
             self.part = Some(part);
+        } else if let Part::Archived { scan, .. } = &mut part {
+            self.ranking = scan.ranking().cloned();
         }
         batch
             .map(|batch| ScanBatch { is_last: batch.is_last && self.remaining.is_empty(), ..batch })
@@ -101,8 +109,11 @@ impl HistoryScan {
                 index = IndexDirectory::new(dir.path().to_owned(), history.store().uuid());
                 range.through = segments.download_index(range, &index)?;
             }
-            let scan =
+            let mut scan =
                 SelectiveScan::of_source(segments, history.store(), &index, selection, range);
+            if let Some((own, earlier)) = scan.ranking().zip(self.ranking.take()) {
+                *own = earlier;
+            }
             Part::Archived { scan: Box::new(scan), _index: dir }
         };
         self.remaining.after = range.through;
@@ -153,9 +164,7 @@ impl Segments {
     /// Downloads the index of the first part of `range`. Returns the end of that part.
     fn download_index(&self, range: Range, index: &IndexDirectory) -> Result<CommitTs, Error> {
         let mut bytes = 0;
-        let files =
-            self.catalog.of_kind(Kind::Index).filter(|file| file.name.range().overlaps(range));
-        for (count, file) in (1..).zip(files) {
+        for (count, file) in (1..).zip(self.catalog.index_files(range)) {
             match self.archive.cache.download(file.name, &index.path_of(file.name.range())) {
                 Err(error) if error.is_transient() => return Err(error),
                 Err(error) => {
@@ -244,6 +253,37 @@ impl Snapshot {
         deletes_damaged: bool,
     ) -> HistoryScan {
         HistoryScan::new(self, range, selection, deletes_damaged)
+    }
+
+    /// See [`binlog_index::possible_duplicates`]. What the bucket does not tell counts as such a part.
+    pub fn possible_duplicates(&self, range: Range, is_stopped: &dyn Fn() -> bool) -> Vec<Range> {
+        let boundary = self.stored_after.max(range.after).min(range.through);
+        let stored = Range { after: boundary, ..range };
+        let mut found = possible_duplicates(&self.history.index, stored, is_stopped);
+        let mut archived = Range { after: range.after.max(self.safe_point()), through: boundary };
+        found.push(Range { through: archived.after, ..range });
+        while !archived.is_empty() && !is_stopped() {
+            // The scan that follows reports the error.
+            let Ok(end) = self.add_archived_duplicates(archived, &mut found) else { break };
+            archived.after = end;
+            found = condensed(found, range);
+        }
+        found.push(archived);
+        condensed(found, range)
+    }
+
+    /// Searches the first part of `range`, and returns the end of that part.
+    fn add_archived_duplicates(
+        &self,
+        range: Range,
+        found: &mut Vec<Range>,
+    ) -> Result<CommitTs, Error> {
+        let segments = Segments::new(self, range.after)?;
+        let dir = segments.archive.cache.temporary_dir()?;
+        let index = IndexDirectory::new(dir.path().to_owned(), self.history.store().uuid());
+        let through = segments.download_index(range, &index)?;
+        found.extend(possible_duplicates(&index, Range { through, ..range }, &|| false));
+        Ok(through)
     }
 
     /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`]

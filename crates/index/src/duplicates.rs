@@ -43,8 +43,8 @@ pub fn possible_duplicates(
     condensed(found, range)
 }
 
-/// Covers the parts that overlap `range` with at most [`MAX_RANGES`] ranges.
-fn condensed(mut found: Vec<Range>, range: Range) -> Vec<Range> {
+/// Covers the parts that overlap `range` with few enough ranges to send them.
+pub fn condensed(mut found: Vec<Range>, range: Range) -> Vec<Range> {
     found.retain(|part| !part.is_empty() && part.overlaps(range));
     Range::join(&mut found);
     while found.len() > MAX_RANGES {

@@ -9,6 +9,7 @@ use binlog_types::{CommitTs, Range};
 use crate::directory::{FileId, IndexDirectory};
 use crate::error::Error;
 use crate::plan::{Plan, Step};
+use crate::ranking::Ranking;
 use crate::selection::Selection;
 
 /// The plan of one scan.
@@ -71,6 +72,10 @@ impl LayeredPlan {
             self.rehearsal = None;
         }
         self.details.prepare()
+    }
+
+    pub(crate) fn ranking(&mut self) -> &mut Ranking {
+        self.details.ranking()
     }
 
     /// See [`Plan::next_step`].

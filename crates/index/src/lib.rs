@@ -47,11 +47,12 @@ mod watcher;
 
 pub use binlog_catalog::equal_keys::fold_text;
 pub use directory::IndexDirectory;
-pub use duplicates::possible_duplicates;
+pub use duplicates::{condensed, possible_duplicates};
 pub use error::Error;
 pub use fabrication::fabricate;
 pub use indexer::{Indexer, Progress};
 pub use lookup::Lookup;
+pub use ranking::Ranking;
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
 pub use summaries::summarize_an_hour;

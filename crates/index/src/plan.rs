@@ -162,6 +162,10 @@ impl Plan {
         }
     }
 
+    pub(crate) fn ranking(&mut self) -> &mut Ranking {
+        &mut self.blocks_to_read.ranking
+    }
+
     /// Returns to the start of the range, and forgets the counts.
     pub(crate) fn rewind(&mut self) {
         self.open = None;

@@ -9,9 +9,9 @@ use crate::counting::{BlockMaxima, Maximum};
 /// A client that wants more transactions than this gets all blocks.
 const MAX_TOP: usize = 100_000;
 
-/// Add all blocks first, and then ask about each.
-#[derive(Debug)]
-pub(crate) struct Ranking {
+/// The best blocks so far. Add all blocks first, and then ask about each.
+#[derive(Clone, Debug)]
+pub struct Ranking {
     rows: Leaders,
     millis: Leaders,
     deleted: Leaders,
@@ -36,14 +36,14 @@ impl Ranking {
 }
 
 /// A smaller rank is a better one. Of two equal sizes, the earlier block wins.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     size: Reverse<u64>,
     block: u64,
 }
 
 /// The `top` blocks with the highest lower bounds of one measure.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Leaders {
     top: usize,
     /// The worst one is at the root.

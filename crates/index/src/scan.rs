@@ -8,6 +8,7 @@ use binlog_types::{CommitTs, Fragment, Range};
 
 use crate::directory::IndexDirectory;
 use crate::layered_plan::LayeredPlan;
+use crate::ranking::Ranking;
 use crate::selection::Selection;
 
 /// Where a [`SelectiveScan`] reads the records that it cannot skip.
@@ -116,6 +117,12 @@ impl<S: RecordSource> SelectiveScan<S> {
         let plan =
             selection.map(|selection| LayeredPlan::new(store, directory, false, &selection, range));
         SelectiveScan { source, through: range.through, position: range.after, plan, scan: None }
+    }
+
+    /// The largest transactions so far. If the scan of the next range starts with them, it reads
+    /// only blocks that beat them. `None`: the scan has no selection.
+    pub fn ranking(&mut self) -> Option<&mut Ranking> {
+        self.plan.as_mut().map(LayeredPlan::ranking)
     }
 
     /// Where the records come from.

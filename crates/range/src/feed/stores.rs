@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use binlog_archive::Archive;
 use binlog_cluster::NodeStatus;
-use binlog_index::{IndexDirectory, Selection, possible_duplicates};
+use binlog_index::Selection;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_pull::{
     Error as PullError, FeedMember, HistoryPart, SchemaSource, SchemaStart, keep_oldest_snapshot,
@@ -258,10 +258,13 @@ impl Stores {
     /// # Errors
     /// When the search panics.
     pub(super) async fn possible_duplicates(&self, range: Range) -> Result<Vec<Range>, Error> {
-        let indexes: Vec<IndexDirectory> =
-            self.dirs.iter().map(|dir| dir.history.index().clone()).collect();
+        let snapshots: Vec<_> = self.dirs.iter().map(|dir| dir.history.snapshot()).collect();
+        // Ends the search if this future is dropped.
+        let caller = Arc::new(());
+        let waiting = Arc::downgrade(&caller);
         let search = move || {
-            indexes.iter().flat_map(|index| possible_duplicates(index, range, &|| false)).collect()
+            let is_stopped = || waiting.strong_count() == 0;
+            snapshots.iter().flat_map(|one| one.possible_duplicates(range, &is_stopped)).collect()
         };
         let found = tokio::task::spawn_blocking(search).await;
         found.map_err(|_| Error::ReaderPanicked { position: range.after })

@@ -75,6 +75,20 @@ async fn the_index_saves_downloads() {
 }
 
 #[tokio::test]
+async fn the_archives_of_several_pumps_are_counted_by_their_index() {
+    let server = S3Server::start();
+    archive(&server, "pump", 0..1800);
+    archive(&server, "pump", 1800..1900);
+    let range = open(&server, 1800).await.unwrap();
+    let counting = Counting { interval_millis: 3_600_000, top: 1, ..Counting::default() };
+    let mut reader =
+        range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
+    assert_eq!(count(&mut reader).await, (1800, 3600));
+    let bytes = reader.read_bytes();
+    assert!(bytes.read * 10 < bytes.skipped, "{bytes:?}");
+}
+
+#[tokio::test]
 async fn the_minutes_between_a_lost_disk_and_its_successor_are_a_gap() {
     let server = S3Server::start();
     archive(&server, "pump", 0..10);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::CapturedTables;
-use binlog_index::possible_duplicates;
+
 use binlog_proto::store as wire;
 use binlog_proto::store::store_server::Store as Service;
 use binlog_storage::internals::Feature;
@@ -20,6 +20,8 @@ use crate::settings::checked::Settings;
 
 const PROTOCOL_VERSION: u32 = 1;
 const FEATURES: [&str; 4] = ["scan", "schema", "selection", "tables"];
+/// The search for duplicates gives a cautious answer after half the time for which clients wait.
+const DUPLICATES_LIMIT: Duration = Duration::from_secs(300);
 /// How many prewrites without an outcome `Stats` lists.
 const MAX_LISTED_UNRESOLVED: usize = 1000;
 
@@ -156,13 +158,16 @@ impl Service for StoreService {
     ) -> Result<Response<wire::DuplicatesResponse>, Status> {
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
-        let index = self.context.history.index().clone();
+        let context = self.context.clone();
         let range = request.range.unwrap_or_default().into();
         // If the client leaves, this future is dropped, but the blocking thread would go on.
         let stop = self.context.stop.child_token();
         let _stop_guard = stop.clone().drop_guard();
         let ranges = reader::run_blocking(move || {
-            possible_duplicates(&index, range, &|| stop.is_cancelled())
+            let start = context.clock.monotonic();
+            let is_stopped =
+                || stop.is_cancelled() || context.elapsed_since(start) > DUPLICATES_LIMIT;
+            context.history.snapshot().possible_duplicates(range, &is_stopped)
         })
         .await
         .map_err(|e| e.into_status())?;
