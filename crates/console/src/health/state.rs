@@ -245,6 +245,8 @@ pub struct Disk {
     pub available: u64,
     /// The size in bytes.
     pub capacity: u64,
+    /// The bytes of the store. 0: not known.
+    pub stored: u64,
     /// The pump refuses prewrites if fewer bytes are free. 0: not known.
     pub reserve: u64,
     /// When the disk is full if the store keeps growing at its average rate. `None` if GC stops the

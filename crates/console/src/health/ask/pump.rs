@@ -97,6 +97,7 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         let full_in =
             retention.and_then(|retention| time_until_full(room, stored, span, retention));
         Disk {
+            stored,
             reserve,
             full_in,
             is_past_retention: retention.is_some_and(|retention| span > retention),

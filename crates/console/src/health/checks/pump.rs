@@ -18,6 +18,8 @@ const DAY: Duration = Duration::from_secs(86_400);
 const STUCK_AFTER: Duration = Duration::from_secs(600);
 /// Twice the longest `archive-interval`.
 const MAX_ARCHIVE_LAG: Duration = Duration::from_secs(7200);
+/// Four fifths of the largest store in `docs/operate/sizing.md`.
+const LARGE_STORE_BYTES: u64 = 1_600_000_000_000;
 
 pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_>) {
     // Readers need every pump, unless others capture the same changes.
@@ -82,6 +84,7 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
             disk.full_in = None;
         }
         check_disk(disk, findings);
+        check_size(disk, findings);
     }
     check_watermark(state, pump, severity, findings);
     check_gaps(state, node, pump, findings);
@@ -198,6 +201,15 @@ fn is_gc_held_back(state: &State, pump: &Pump) -> bool {
         .map(|checkpoint| state.age(checkpoint.ts()));
     let longest = lags.chain([pump.archive_lag]).max();
     state.hold.as_ref().is_some_and(|hold| hold.is_active(state.now)) || longest > pump.retention
+}
+
+fn check_size(disk: Disk, findings: &mut Findings<'_>) {
+    if disk.stored >= LARGE_STORE_BYTES {
+        let text =
+            format!("Its store has {}. Plan with at most 2 TB for a pump.", ByteSize(disk.stored));
+        let advice = "Shorten -gc and keep older binlogs in an archive, or add pumps.";
+        findings.add(Warning, "store-size", text, advice);
+    }
 }
 
 fn check_disk(disk: Disk, findings: &mut Findings<'_>) {

@@ -274,12 +274,21 @@ fn a_drainer_that_stays_paused_becomes_a_problem() {
 }
 
 #[test]
+fn a_store_is_named_before_it_reaches_two_terabytes() {
+    let mut state = healthy();
+    answer(&mut state.pumps[0]).disk = Some(Disk { stored: 1_000_000_000_000, ..Disk::default() });
+    answer(&mut state.pumps[1]).disk = Some(Disk { stored: 1_700_000_000_000, ..Disk::default() });
+    expect(&state, Verdict::Yes, &[(Warning, "store-size")]);
+}
+
+#[test]
 fn old_binlogs_fill_a_disk_only_if_something_holds_gc_back() {
     let mut state = healthy();
     let full_in = Some(Duration::from_secs(HOUR));
     answer(&mut state.pumps[0]).disk = Some(Disk {
         available: 200,
         capacity: 1000,
+        stored: 800,
         reserve: 100,
         full_in,
         is_past_retention: true,
