@@ -1,6 +1,7 @@
 //! Does the same work in a new store and in an old one. The old files are fabricated. The real
 //! store and indexer write what is measured.
 
+mod late_undo;
 mod old_store;
 
 use std::path::Path;
@@ -35,6 +36,8 @@ struct Pump {
 
 /// What the same work has cost in one store.
 struct Costs {
+    /// The commit_ts of the first transaction.
+    mistake: u64,
     payload_bytes: u64,
     writing: Usage,
     counting_seconds: f64,
@@ -44,9 +47,12 @@ struct Costs {
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let options = &session.options;
     print_error("age: writing into a new store");
-    let new_pump = Pump::open(&session.create_dir("age-new/binlog")?)?;
+    let new_dir = session.create_dir("age-new/binlog")?;
+    let new_pump = Pump::open(&new_dir)?;
     anyhow::ensure!(new_pump.store.max_commit_ts() == CommitTs::ZERO, "age needs an empty --db");
     let new = new_pump.measure(options)?;
+    let index_share =
+        new_pump.index.size() as f64 / store::figure(&new_pump.store, "log_file_bytes") as f64;
     new_pump.store.close()?;
 
     print_error(&format!("age: fabricating {} files", options.old_files));
@@ -63,6 +69,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     binlog_index::fabricate(&new_pump.index, &old_pump.index, &ranges)?;
     while binlog_index::summarize_an_hour(&old_pump.index, 1)? {}
 
+    let undo = late_undo::measure(&new_dir, new.mistake)?;
+
     print_error("age: writing into the old store, and searching it");
     let old = old_pump.measure(options)?;
     let searching = old_pump.search_everything()?;
@@ -72,6 +80,9 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         .with("open/bare RocksDB", open_seconds / bare_seconds)
         .with("counting the new records, old/new", old.counting_seconds / new.counting_seconds)
         .with("step of a follower, old/new", old.following_seconds / new.following_seconds)
+        .with("index, % of the store", 100.0 * index_share)
+        .with("undo, % of later binlogs read", 100.0 * undo.read_share)
+        .with("undo, time with the index/without", undo.seconds / undo.seconds_without_index)
         .with("four counts of everything, s", searching.elapsed.as_secs_f64())
         .with("four counts of everything, peak MB", searching.peak as f64 / 1e6))
 }
@@ -87,6 +98,7 @@ impl Pump {
         let tables: Vec<Table> = (100..100 + TABLES).map(table).collect();
         put_schema(&self.store, &tables)?;
         let oracle = Oracle::above(&self.store);
+        let mistake = late_undo::write_mistake(&self.store, &oracle, &tables[0])?;
         let mut indexer = Indexer::new(self.store.clone(), self.index.clone())?;
         let meter = Meter::start(None)?;
         let mut payload_bytes = 0;
@@ -102,6 +114,7 @@ impl Pump {
         let written = Range { after: CommitTs::new(FIRST_TS), through };
         let last_step = Range { after: through.ts().prev().into(), through };
         Ok(Costs {
+            mistake,
             payload_bytes,
             writing,
             counting_seconds: self.fastest_scan(written, &counting())?,

@@ -1,0 +1,77 @@
+//! Plans the undo of a store's first transaction, with and without the index.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::{Context as _, ensure};
+use binlog_catalog::encode::{delete_row, prewrite_value};
+use binlog_catalog::{Table, Value};
+use binlog_proto::PrewriteBody;
+use binlog_storage::Store;
+use prost::Message as _;
+
+use crate::benchmarks::index::spread;
+use crate::load::{Oracle, commit, prewrite};
+use crate::store::Waiter;
+
+const ROWS: i64 = 100;
+
+pub(super) struct UndoCosts {
+    /// The share of all payloads that both passes have read.
+    pub(super) read_share: f64,
+    pub(super) seconds: f64,
+    pub(super) seconds_without_index: f64,
+}
+
+struct Run {
+    script: Vec<String>,
+    read_bytes: u64,
+    seconds: f64,
+}
+
+/// Deletes some rows. Returns the commit_ts.
+pub(super) fn write_mistake(store: &Store, oracle: &Oracle, table: &Table) -> anyhow::Result<u64> {
+    let rows = (0..ROWS).map(|id| {
+        let values = [Value::Int(id), Value::Int(id), Value::Null, Value::Null];
+        delete_row(table, id, &values.map(Some).to_vec())
+    });
+    let value = prewrite_value(table.version, vec![(table.id, rows.collect::<Result<_, _>>()?)]);
+    let body = PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() };
+    let waiter = Arc::<Waiter>::default();
+    let start_ts = spread(oracle.next());
+    waiter.write(store, vec![prewrite(start_ts, body.encode_to_vec().into())])?;
+    let commit_ts = spread(oracle.next());
+    waiter.write(store, vec![commit(start_ts, commit_ts)])?;
+    Ok(commit_ts)
+}
+
+/// Deletes the index of the store, which must be closed.
+pub(super) fn measure(store: &Path, commit_ts: u64) -> anyhow::Result<UndoCosts> {
+    let with_index = run(store, commit_ts)?;
+    std::fs::remove_dir_all(store.with_file_name("index"))?;
+    let without = run(store, commit_ts)?;
+    ensure!(with_index.script == without.script, "the index changes the script of the undo");
+    Ok(UndoCosts {
+        read_share: with_index.read_bytes as f64 / without.read_bytes as f64,
+        seconds: with_index.seconds,
+        seconds_without_index: without.seconds,
+    })
+}
+
+fn run(store: &Path, commit_ts: u64) -> anyhow::Result<Run> {
+    let mut command = crate::reparo::command("undo")?;
+    command.args(["-L=debug", &format!("-txn={commit_ts}"), "-from-store"]).arg(store);
+    let begun = Instant::now();
+    let output = command.output().context("start reparo, which `./dev build` builds")?;
+    let seconds = begun.elapsed().as_secs_f64();
+    let log = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?} ended with {}: {log}", output.status);
+    let passes = log.split("read_bytes=").skip(1);
+    let numbers = passes.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
+    let read_bytes = numbers.map(str::parse::<u64>).sum::<Result<u64, _>>()?;
+    ensure!(read_bytes > 0, "reparo does not say what it has read: {log}");
+    let script = String::from_utf8(output.stdout)?;
+    let script = script.lines().filter(|line| !line.starts_with("--")).map(String::from).collect();
+    Ok(Run { script, read_bytes, seconds })
+}
