@@ -15,12 +15,13 @@ use binlog_types::{CommitTs, Range};
 use parking_lot::Mutex;
 
 use super::index::{ROUNDS, put_schema, spread, table, write};
-use crate::load::Oracle;
+use crate::latency::Latencies;
+use crate::load::{Oracle, commit, prewrite};
 use crate::options::Options;
 use crate::process::{Meter, Usage};
 use crate::report::{Report, print_error};
 use crate::session::Session;
-use crate::store::{self, FIRST_TS};
+use crate::store::{self, FIRST_TS, Waiter};
 
 const TABLES: i64 = 20;
 const SEARCHES: usize = 4;
@@ -74,12 +75,14 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     print_error("age: writing into the old store, and searching it");
     let old = old_pump.measure(options)?;
     let searching = old_pump.search_everything()?;
+    let slowdown = old_pump.slowdown_by_a_search(options.num / 30)?;
     old_pump.store.close()?;
     Ok(Report::new("age", options.num, old.payload_bytes, &old.writing)
         .with("CPU of writes, old/new", old.writing.cpu / new.writing.cpu)
         .with("open/bare RocksDB", open_seconds / bare_seconds)
         .with("counting the new records, old/new", old.counting_seconds / new.counting_seconds)
         .with("step of a follower, old/new", old.following_seconds / new.following_seconds)
+        .with("p99 of writes beside a search/alone", slowdown)
         .with("index, % of the store", 100.0 * index_share)
         .with("undo, % of later binlogs read", 100.0 * undo.read_share)
         .with("undo, time with the index/without", undo.seconds / undo.seconds_without_index)
@@ -142,6 +145,35 @@ impl Pump {
             })
         })?;
         meter.usage()
+    }
+
+    /// The p99 of writes while one search follows the other, divided by that without them.
+    fn slowdown_by_a_search(&self, transactions: u64) -> anyhow::Result<f64> {
+        let range = store::readable(&self.store);
+        let alone = self.p99_of_writes(transactions)?;
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| self.p99_of_writes(transactions));
+            while !writer.is_finished() {
+                self.scan(range, counting())?;
+            }
+            let beside = writer.join().unwrap_or_else(|_| anyhow::bail!("the writer panicked"))?;
+            Ok(beside / alone)
+        })
+    }
+
+    fn p99_of_writes(&self, transactions: u64) -> anyhow::Result<f64> {
+        let first = self.store.watermark().max(self.store.max_commit_ts()).raw() + 1;
+        let waiter = Arc::<Waiter>::default();
+        let latencies = Latencies::new();
+        let mut recorder = latencies.recorder();
+        for start_ts in (0..transactions).map(|number| first + 2 * number) {
+            let begun = Instant::now();
+            waiter.write(&self.store, vec![prewrite(start_ts, vec![0; 1024].into())])?;
+            waiter.write(&self.store, vec![commit(start_ts, start_ts + 1)])?;
+            recorder.record_since(begun);
+        }
+        drop(recorder);
+        Ok(latencies.summary().0.p99 as f64)
     }
 
     fn scan(&self, range: Range, selection: Selection) -> anyhow::Result<()> {
