@@ -6,7 +6,7 @@ use std::sync::Arc;
 use binlog_bucket::{Bucket, BucketUrl};
 use binlog_index::IndexDirectory;
 use binlog_storage::{Origin, Store};
-use binlog_types::{KnownPumps, StoreUuid};
+use binlog_types::{CommitTs, KnownPumps, StoreUuid};
 
 use crate::cache::Cache;
 use crate::catalog::Catalog;
@@ -22,10 +22,11 @@ pub struct Archive {
 
 impl Archive {
     /// Lists the archives under a prefix. The URL may also name the folder of a single archive.
+    /// Missing objects are known as gaps only above `after`.
     ///
     /// # Errors
     /// When the bucket or a manifest cannot be read.
-    pub fn find_all(url: &BucketUrl) -> Result<Vec<Archive>, Error> {
+    pub fn find_all(url: &BucketUrl, after: CommitTs) -> Result<Vec<Archive>, Error> {
         let (prefix, folders) =
             match url.split_name().filter(|(_, name)| names::is_archive_folder(name)) {
                 Some((parent, name)) => (Bucket::open(&parent)?, vec![name]),
@@ -39,7 +40,7 @@ impl Archive {
         for folder in folders {
             let Some(uuid) = names::parse_folder(&folder) else { continue };
             let bucket = prefix.folder(&folder);
-            match Catalog::read(&bucket)? {
+            match Catalog::read(&bucket, after)? {
                 Some(catalog) => {
                     archives.push(Archive { bucket, uuid, catalog: Arc::new(catalog) })
                 }

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use binlog_bucket::{Bucket, WriterLock};
+use binlog_index::{IndexSource as _, Level};
 use binlog_storage::internals::Feature;
 use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
 
-use crate::catalog::{self, Catalog, Listed};
+use crate::catalog::{self, Catalog};
 use crate::history::SharedArchive;
 use crate::manifest::{
     FORMAT, FORMAT_OF_SHARED_CLUSTER, FORMAT_WITH_CAPTURED_TABLES, Manifest, SchemaFile,
 };
 use crate::names::{Kind, Name};
+use crate::objects::{Listed, Objects};
 use crate::schema::SchemaHistory;
 use crate::snapshot::NOT_ARCHIVED;
 use crate::{Error, History, cleanup};
@@ -42,8 +44,9 @@ pub struct Archiver {
     archive: Arc<SharedArchive>,
     lock: WriterLock,
     manifest: Manifest,
-    /// Sorted, except for those of the running upload.
-    objects: Vec<Listed>,
+    objects: Objects,
+    /// The index files up to here need no upload. Each cleanup looks again, for rebuilt files.
+    index_checked_through: CommitTs,
     /// The name after which the next cleanup lists the bucket.
     listed_through: String,
     /// The schema history at the last upload.
@@ -61,7 +64,7 @@ impl Archiver {
         let archive = history.archive.clone().ok_or(Error::NotConnected)?;
         let lock = archive.cache.bucket.lock(owner)?;
         let store = history.store();
-        let (manifest, objects) = match Catalog::read(&archive.cache.bucket)? {
+        let (manifest, objects) = match Catalog::read(&archive.cache.bucket, CommitTs::ZERO)? {
             Some(catalog) => (catalog.manifest, catalog.objects),
             None => {
                 let manifest = Manifest {
@@ -79,7 +82,7 @@ impl Archiver {
                     peers_polled_at: CommitTs::ZERO,
                     schema: SchemaFile::default(),
                 };
-                (manifest, Vec::new())
+                (manifest, Objects::default())
             }
         };
         // A store saves each manifest's range before the upload. So an archive that is ahead proves
@@ -94,12 +97,13 @@ impl Archiver {
                 directory is an old copy; its missing time is a gap");
             store.record_gap_of_other_pump(lost)?;
         }
-        let mut archiver = Archiver {
+        let archiver = Archiver {
             history: history.clone(),
             archive,
             lock,
             manifest,
             objects,
+            index_checked_through: CommitTs::ZERO,
             listed_through: String::new(),
             schema: None,
         };
@@ -192,7 +196,7 @@ impl Archiver {
         self.lock.check()?;
         let name = Name { first: manifest.number, through: range.through, kind: Kind::Manifest };
         self.bucket().create(&name.to_string(), &manifest.to_bytes())?;
-        self.objects.push(Listed { name, size: 0 });
+        self.objects.insert(Listed { name, size: 0 });
         self.manifest = manifest;
         self.publish_catalog();
         Ok(range.through)
@@ -205,6 +209,7 @@ impl Archiver {
     /// # Errors
     /// When the bucket fails. The archiver can still be used.
     pub fn clean_up(&mut self) -> Result<(), Error> {
+        self.index_checked_through = CommitTs::ZERO;
         let after = self.listed_through.clone();
         self.listed_through = self.refresh_after(&after, catalog::PAGE_OBJECTS)?;
         if !after.is_empty() || !self.listed_through.is_empty() {
@@ -214,9 +219,9 @@ impl Archiver {
         }
         let mut obsolete = cleanup::obsolete_objects(&self.publish_catalog());
         obsolete.truncate(MAX_DELETIONS);
-        obsolete.sort();
+
         // An object that cannot be deleted returns with a later listing.
-        self.objects.retain(|object| obsolete.binary_search(&object.name).is_err());
+        obsolete.iter().for_each(|name| self.objects.remove(*name));
         for name in obsolete {
             self.lock.check()?;
             self.bucket().delete(&name.to_string())?;
@@ -228,25 +233,24 @@ impl Archiver {
     fn refresh_after(&mut self, after: &str, limit: usize) -> Result<String, Error> {
         let page = self.bucket().list_page(after, limit)?;
         let last = page.last.clone().unwrap_or_default();
-        catalog::refresh(&mut self.objects, after, page);
-        self.objects.sort();
+        self.objects.refresh(after, page);
+
         Ok(last)
     }
 
     /// Returns the start of the archive after the segments up to `limit` have expired. Only whole
     /// segments expire, so a complete archive keeps starting at 0.
     fn start_after_expiry(&self, limit: CommitTs) -> CommitTs {
-        let segments =
-            self.objects.iter().map(|object| object.name).filter(|name| name.kind.is_segment());
-        segments
-            .map(|name| name.through)
+        self.objects
+            .beginning_in(Kind::Records, 0..=limit.raw())
+            .map(|segment| segment.name.through)
             .filter(|end| *end <= limit)
             .fold(self.manifest.range.after, CommitTs::max)
     }
 
-    fn publish_catalog(&mut self) -> Arc<Catalog> {
-        self.objects.sort();
-        let catalog = Arc::new(Catalog::new(self.manifest.clone(), self.objects.clone()));
+    fn publish_catalog(&self) -> Arc<Catalog> {
+        let catalog =
+            Arc::new(Catalog::new(self.manifest.clone(), self.objects.clone(), CommitTs::ZERO));
         *self.archive.catalog.lock() = Some(Arc::clone(&catalog));
         catalog
     }
@@ -259,7 +263,7 @@ impl Archiver {
         let Some(range) = self.history.store().export(range, max_bytes, &file)? else {
             let name = Name::of_range(Kind::NoRecords, range);
             self.bucket().create(&name.to_string(), &[])?;
-            self.objects.push(Listed { name, size: 0 });
+            self.objects.insert(Listed { name, size: 0 });
             return Ok(range.through);
         };
         self.upload_file(Name::of_range(Kind::Records, range), &file)?;
@@ -271,12 +275,13 @@ impl Archiver {
     fn upload_schema(&mut self, manifest: &mut Manifest) -> Result<(), Error> {
         let history = SchemaHistory::of(self.history.store(), self.schema.take())?;
         self.schema = Some(history.clone());
-        let is_current = |object: &Listed| {
+        let is_current = |object: Listed| {
             cleanup::day(object.name.through) == cleanup::day(manifest.range.through)
-                && object.name.kind == Kind::Schema
                 && object.name.to_string() == manifest.schema.name
         };
-        if history.sha256 != manifest.schema.sha256 || !self.objects.iter().any(is_current) {
+        if history.sha256 != manifest.schema.sha256
+            || !self.objects.of_kind(Kind::Schema).any(is_current)
+        {
             let name = Name {
                 first: manifest.number,
                 through: manifest.range.through,
@@ -293,7 +298,7 @@ impl Archiver {
                 self.bucket().delete(&name.to_string())?;
                 history.upload(self.history.store(), self.bucket(), &name.to_string())?;
             }
-            self.objects.push(Listed { name, size: 0 });
+            self.objects.insert(Listed { name, size: 0 });
             manifest.schema.name = name.to_string();
         }
         manifest.schema.version = history.version;
@@ -303,25 +308,43 @@ impl Archiver {
 
     /// Uploads the new files of the index that end in `archived`.
     fn upload_index(&mut self, archived: Range) -> Result<(), Error> {
-        let index = self.history.index.clone();
-        let catalog = self.history.catalog().ok_or(Error::NotConnected)?;
-        let new = index.ranges().into_iter().filter(|range| {
-            archived.contains(range.through) && !catalog.has(Name::of_range(Kind::Index, *range))
-        });
-        // The index of an old copy of the store lacks records that the archive has.
-        let is_complete = |range: &Range| {
-            let is_harmless =
-                |gap: &Gap| gap.reason != GapReason::OtherPump || gap.range.after == CommitTs::ZERO;
-            self.history.store().first_gap(*range, is_harmless).is_none()
-        };
-        for range in new.filter(is_complete).take(MAX_INDEX_UPLOADS).collect::<Vec<_>>() {
-            match self.upload_file(Name::of_range(Kind::Index, range), &index.path_of(range)) {
-                // The indexer has deleted the file in the meantime.
-                Err(Error::File { .. } | Error::Bucket(binlog_bucket::Error::Local(_))) => {}
-                result => result?,
+        for level in Level::ALL {
+            let kind = Kind::of_index(level);
+            let index = self.history.index.at(level);
+            let after =
+                if level == Level::Blocks { self.index_checked_through } else { CommitTs::ZERO };
+            let mut ranges = index.ranges_in(level, Range { after, ..archived });
+            ranges.retain(|range| {
+                archived.contains(range.through)
+                    && !self.objects.has(Name::of_range(kind, *range))
+                    && self.has_all_records(level, *range)
+            });
+            for range in ranges.into_iter().take(MAX_INDEX_UPLOADS) {
+                match self.upload_file(Name::of_range(kind, range), &index.path_of(range)) {
+                    // The indexer has deleted the file in the meantime.
+                    Err(Error::File { .. } | Error::Bucket(binlog_bucket::Error::Local(_))) => {}
+                    result => result?,
+                }
+                if level == Level::Blocks {
+                    self.index_checked_through = range.through;
+                }
             }
         }
         Ok(())
+    }
+
+    /// The index of an old copy of the store lacks records that the archive has.
+    fn has_all_records(&self, level: Level, range: Range) -> bool {
+        let store = self.history.store();
+        let is_harmless =
+            |gap: &Gap| gap.reason != GapReason::OtherPump || gap.range.after == CommitTs::ZERO;
+        let has_gap = store.first_gap(range, is_harmless).is_some();
+        // A summary may reach back to gaps that GC has made the store forget.
+        let is_later = |gap: &Gap| !is_harmless(gap) && gap.range.through > range.after;
+        let may_have_had_gap = level != Level::Blocks
+            && range.after < store.safe_point()
+            && self.manifest.gaps.iter().any(is_later);
+        !has_gap && !may_have_had_gap
     }
 
     fn upload_file(&mut self, name: Name, path: &std::path::Path) -> Result<(), Error> {
@@ -332,7 +355,7 @@ impl Archiver {
             Ok(()) | Err(binlog_bucket::Error::Exists { .. }) => {}
             Err(error) => return Err(error.into()),
         }
-        self.objects.push(Listed { name, size });
+        self.objects.insert(Listed { name, size });
         Ok(())
     }
 }

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use crate::Error;
-use crate::catalog::Listed;
 use crate::names::Name;
+use crate::objects::Listed;
 
 const SEGMENT_FILE: &str = "segment";
 const MAX_BYTES: u64 = 512 << 20;

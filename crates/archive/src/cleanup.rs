@@ -24,8 +24,10 @@ pub(crate) fn day(ts: CommitTs) -> u64 {
 pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
     let range = catalog.manifest.range;
     let grace_start = range.through.ts().minus_millis(GRACE_PERIOD.as_millis() as u64);
-    let names = |kind| catalog.of_kind(kind).map(|object| object.name);
-    let ranges = [Kind::Records, Kind::NoRecords, Kind::Index].into_iter().flat_map(names);
+    let names = |kind| catalog.objects.of_kind(kind).map(|object| object.name);
+    let kinds = [Kind::Records, Kind::Index, Kind::HourSummary, Kind::DaySummary].into_iter();
+    let ranges =
+        kinds.flat_map(|kind| names(kind).take_while(|name| name.first <= range.after.raw()));
     let mut obsolete: Vec<Name> = ranges.filter(|name| name.through <= range.after).collect();
     for kind in [Kind::Manifest, Kind::Schema] {
         for (name, next) in names(kind).zip(names(kind).skip(1)) {

@@ -7,9 +7,10 @@ use binlog_proto::store::{SchemaObject, SchemaResponse};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts};
 use prost::Message as _;
 
-use crate::catalog::{Catalog, Listed};
+use crate::catalog::Catalog;
 use crate::manifest::{FORMAT, Manifest, SchemaFile};
 use crate::names::{Kind, Name, parse_folder};
+use crate::objects::Listed;
 
 fn range(after: u64, through: u64) -> Range {
     Range { after: CommitTs::new(after), through: CommitTs::new(through) }
@@ -21,7 +22,7 @@ fn manifest(data: &[u8]) {
     let Ok(mut manifest) = serde_json::from_slice::<Manifest>(data) else { return };
     let segments = [range(10, 20), range(30, 40)]
         .map(|range| Listed { name: Name::of_range(Kind::Records, range), size: 1 });
-    let catalog = Catalog::new(manifest.clone(), segments.to_vec());
+    let catalog = Catalog::new(manifest.clone(), segments.into_iter().collect(), CommitTs::ZERO);
     catalog.segment_after(manifest.range.after);
     manifest.add_gaps(catalog.gaps);
     manifest.to_bytes();

@@ -28,8 +28,10 @@ mod error;
 #[cfg(test)]
 mod fuzz;
 mod history;
+mod index_files;
 mod manifest;
 mod names;
+mod objects;
 mod scan;
 mod schema;
 mod snapshot;

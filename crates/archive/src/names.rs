@@ -6,11 +6,13 @@
 //! | `AFTER-THROUGH.sst` | a segment: the records of the range, in RocksDB's format |
 //! | `AFTER-THROUGH.empty` | a segment without records |
 //! | `AFTER-THROUGH.index` | a file of the store's index |
+//! | `AFTER-THROUGH.hour.index`, `.day.index` | a summary of such files |
 //! | `NUMBER-THROUGH.schema.gz` | the whole schema history |
 //! | `NUMBER-THROUGH.json` | a manifest; the one with the highest number counts |
 
 use std::fmt;
 
+use binlog_index::Level;
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 const FOLDER_PREFIX: &str = "store-";
@@ -35,16 +37,34 @@ pub(crate) enum Kind {
     Records,
     NoRecords,
     Index,
+    HourSummary,
+    DaySummary,
     Schema,
     Manifest,
 }
 
 impl Kind {
-    const ALL: [Kind; 5] =
-        [Kind::Records, Kind::NoRecords, Kind::Index, Kind::Schema, Kind::Manifest];
+    pub(crate) const ALL: [Kind; 7] = [
+        Kind::Records,
+        Kind::NoRecords,
+        Kind::Index,
+        Kind::HourSummary,
+        Kind::DaySummary,
+        Kind::Schema,
+        Kind::Manifest,
+    ];
 
-    pub(crate) fn is_segment(self) -> bool {
-        matches!(self, Kind::Records | Kind::NoRecords)
+    pub(crate) fn of_index(level: Level) -> Kind {
+        match level {
+            Level::Blocks => Kind::Index,
+            Level::Hours => Kind::HourSummary,
+            Level::Days => Kind::DaySummary,
+        }
+    }
+
+    /// Whether the names begin with the start of a range, and not with the number of a manifest.
+    pub(crate) fn has_range(self) -> bool {
+        !matches!(self, Kind::Schema | Kind::Manifest)
     }
 
     fn extension(self) -> &'static str {
@@ -52,6 +72,8 @@ impl Kind {
             Kind::Records => "sst",
             Kind::NoRecords => "empty",
             Kind::Index => "index",
+            Kind::HourSummary => "hour.index",
+            Kind::DaySummary => "day.index",
             Kind::Schema => "schema.gz",
             Kind::Manifest => "json",
         }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use binlog_index::{
-    IndexDirectory, Ranking, RecordSource, ScanBatch, Selection, SelectiveScan, condensed,
-    possible_duplicates,
+    RecordSource, ScanBatch, Selection, SelectiveScan, condensed, possible_duplicates,
 };
 use binlog_storage::{ImportedRecords, Scan, Store};
 use binlog_types::{CommitTs, Range};
@@ -13,12 +12,9 @@ use tempfile::TempDir;
 
 use crate::catalog::Catalog;
 use crate::history::SharedArchive;
+use crate::index_files::IndexFiles;
 use crate::names::{Kind, Name};
 use crate::{Error, Snapshot};
-
-/// About how much of the archive's index a scan downloads at once.
-const INDEX_BYTES: u64 = 64 << 20;
-const INDEX_FILES: usize = 24;
 
 /// Reads the records of a range in order. With a selection, it downloads only segments that the
 /// index does not exclude.
@@ -30,13 +26,11 @@ pub struct HistoryScan {
     selection: Option<Arc<Selection>>,
     deletes_damaged: bool,
     part: Option<Part>,
-    /// That of the archived parts so far. Each block that a part reads costs a download.
-    ranking: Option<Ranking>,
 }
 
 #[derive(Debug)]
 enum Part {
-    Archived { scan: Box<SelectiveScan<Segments>>, _index: Option<TempDir> },
+    Archived { scan: Box<SelectiveScan<Segments>>, index: Arc<IndexFiles> },
     Stored(Box<SelectiveScan>),
 }
 
@@ -54,7 +48,6 @@ impl HistoryScan {
             selection,
             deletes_damaged,
             part: None,
-            ranking: None,
         }
     }
 
@@ -68,16 +61,14 @@ impl HistoryScan {
             None => self.open_part()?,
         };
         let batch = match &mut part {
-            Part::Archived { scan, .. } => {
+            Part::Archived { scan, index } => index.check().and_then(|()| {
                 scan.next_batch(max_bytes).map_err(|error| scan.source().evict_if_damaged(error))
-            }
+            }),
             Part::Stored(scan) => scan.next_batch(max_bytes).map_err(Error::from),
         };
         let is_part_finished = batch.as_ref().is_ok_and(|batch| batch.is_last);
         if !is_part_finished {
             self.part = Some(part);
-        } else if let Part::Archived { scan, .. } = &mut part {
-            self.ranking = scan.ranking().cloned();
         }
         batch
             .map(|batch| ScanBatch { is_last: batch.is_last && self.remaining.is_empty(), ..batch })
@@ -98,23 +89,12 @@ impl HistoryScan {
             Part::Stored(Box::new(scan))
         } else {
             range.through = range.through.min(self.snapshot.stored_after);
-            let segments = Segments::new(&self.snapshot, range.after)?;
-            let dir = if selection.is_some() {
-                Some(segments.archive.cache.temporary_dir()?)
-            } else {
-                None
-            };
-            let mut index = history.index.clone();
-            if let Some(dir) = &dir {
-                index = IndexDirectory::new(dir.path().to_owned(), history.store().uuid());
-                range.through = segments.download_index(range, &index)?;
-            }
-            let mut scan =
-                SelectiveScan::of_source(segments, history.store(), &index, selection, range);
-            if let Some((own, earlier)) = scan.ranking().zip(self.ranking.take()) {
-                *own = earlier;
-            }
-            Part::Archived { scan: Box::new(scan), _index: dir }
+            let segments = Segments::new(&self.snapshot, range)?;
+            let index = Arc::new(segments.index());
+            let source = Arc::<IndexFiles>::clone(&index);
+            let scan =
+                SelectiveScan::of_source(segments, history.store(), source, selection, range);
+            Part::Archived { scan: Box::new(scan), index }
         };
         self.remaining.after = range.through;
         Ok(part)
@@ -140,18 +120,21 @@ pub(crate) struct Segments {
 }
 
 impl Segments {
-    /// Checks that the archive has the records just above `after`.
-    pub(crate) fn new(snapshot: &Snapshot, after: CommitTs) -> Result<Self, Error> {
+    /// Checks that the archive has the first records of `range`.
+    pub(crate) fn new(snapshot: &Snapshot, range: Range) -> Result<Self, Error> {
         let safe_point = snapshot.safe_point();
-        if after < safe_point {
+        if range.after < safe_point {
             return Err(binlog_storage::Error::Purged { safe_point }.into());
         }
-        let (archive, catalog) = snapshot
+        let (archive, mut catalog) = snapshot
             .history
             .archive
             .clone()
             .zip(snapshot.catalog.clone())
             .ok_or(Error::NotConnected)?;
+        if range.after < catalog.listed_after {
+            catalog = Arc::new(catalog.reaching_back(&archive.cache.bucket, range)?);
+        }
         Ok(Segments {
             store: snapshot.history.store().clone(),
             archive,
@@ -161,23 +144,8 @@ impl Segments {
         })
     }
 
-    /// Downloads the index of the first part of `range`. Returns the end of that part.
-    fn download_index(&self, range: Range, index: &IndexDirectory) -> Result<CommitTs, Error> {
-        let mut bytes = 0;
-        for (count, file) in (1..).zip(self.catalog.index_files(range)) {
-            match self.archive.cache.download(file.name, &index.path_of(file.name.range())) {
-                Err(error) if error.is_transient() => return Err(error),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot use a file of the index; reading all binlogs of \
-                        its range")
-                }
-                Ok(()) => bytes += file.size,
-            }
-            if bytes >= INDEX_BYTES || count >= INDEX_FILES {
-                return Ok(file.name.through.min(range.through));
-            }
-        }
-        Ok(range.through)
+    fn index(&self) -> IndexFiles {
+        IndexFiles::new(self.store.uuid(), Arc::clone(&self.archive), Arc::clone(&self.catalog))
     }
 
     /// Starts a scan of `range` up to the end of its first segment or gap.
@@ -255,35 +223,24 @@ impl Snapshot {
         HistoryScan::new(self, range, selection, deletes_damaged)
     }
 
-    /// See [`binlog_index::possible_duplicates`]. What the bucket does not tell counts as such a part.
+    /// See [`binlog_index::possible_duplicates`]. What the bucket does not tell counts as such a
+    /// part.
     pub fn possible_duplicates(&self, range: Range, is_stopped: &dyn Fn() -> bool) -> Vec<Range> {
         let boundary = self.stored_after.max(range.after).min(range.through);
         let stored = Range { after: boundary, ..range };
         let mut found = possible_duplicates(&self.history.index, stored, is_stopped);
-        let mut archived = Range { after: range.after.max(self.safe_point()), through: boundary };
+        let archived = Range { after: range.after.max(self.safe_point()), through: boundary };
         found.push(Range { through: archived.after, ..range });
-        while !archived.is_empty() && !is_stopped() {
-            // The scan that follows reports the error.
-            let Ok(end) = self.add_archived_duplicates(archived, &mut found) else { break };
-            archived.after = end;
-            found = condensed(found, range);
+        if !archived.is_empty() {
+            match Segments::new(self, archived) {
+                Ok(segments) => {
+                    found.extend(possible_duplicates(&segments.index(), archived, is_stopped))
+                }
+                // The scan that follows reports the error.
+                Err(_) => found.push(archived),
+            }
         }
-        found.push(archived);
         condensed(found, range)
-    }
-
-    /// Searches the first part of `range`, and returns the end of that part.
-    fn add_archived_duplicates(
-        &self,
-        range: Range,
-        found: &mut Vec<Range>,
-    ) -> Result<CommitTs, Error> {
-        let segments = Segments::new(self, range.after)?;
-        let dir = segments.archive.cache.temporary_dir()?;
-        let index = IndexDirectory::new(dir.path().to_owned(), self.history.store().uuid());
-        let through = segments.download_index(range, &index)?;
-        found.extend(possible_duplicates(&index, Range { through, ..range }, &|| false));
-        Ok(through)
     }
 
     /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`]
@@ -296,6 +253,6 @@ impl Snapshot {
             return Ok(self.history.store().scan(range)?);
         }
         let archived = Range { after: range.after, through: range.through.min(self.stored_after) };
-        Segments::new(self, range.after)?.open(archived, Prefetch::Nothing)
+        Segments::new(self, archived)?.open(archived, Prefetch::Nothing)
     }
 }

@@ -1,5 +1,5 @@
 //! The directory with the index files of a store. The name of each file says which range it covers:
-//! `AFTER-THROUGH.index`. The summaries have the same names, in the subdirectory `hours`.
+//! `AFTER-THROUGH.index`. The summaries have the same names, in `hours/` and `days/`.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -10,37 +10,23 @@ use binlog_disk::replace_file;
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 use crate::error::Error;
-use crate::file_list::{EXTENSION, FileList, overlaps_any};
+use crate::file_list::{EXTENSION, FileList};
 use crate::format::{self, FileCounts, IndexFile, Outline};
+use crate::source::{self, FileId, IndexSource, Level};
 
 pub(crate) const EVERYTHING: Range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
 
-const SUMMARIES: &str = "hours";
+/// A cold network disk opens so many files well before a reader gives up.
+const FILES_PER_WINDOW: usize = 2048;
 
 /// The index files of a store. Clones share one list of them.
 #[derive(Clone, Debug)]
 pub struct IndexDirectory {
-    path: PathBuf,
     store: StoreUuid,
-    list: Arc<FileList>,
-    summary_list: Arc<FileList>,
-}
-
-/// A file, or a summary of several ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileId {
-    pub(crate) range: Range,
-    pub(crate) is_summary: bool,
-}
-
-impl FileId {
-    pub(crate) fn file(range: Range) -> Self {
-        FileId { range, is_summary: false }
-    }
-
-    pub(crate) fn summary(range: Range) -> Self {
-        FileId { range, is_summary: true }
-    }
+    /// The level that the methods read and write.
+    level: Level,
+    /// In the order of [`Level::ALL`].
+    lists: Arc<[FileList; 3]>,
 }
 
 impl IndexDirectory {
@@ -52,29 +38,18 @@ impl IndexDirectory {
 
     /// The index files of a store in any directory.
     pub fn new(path: PathBuf, store: StoreUuid) -> Self {
-        let list = Arc::new(FileList::new(path.clone()));
-        let summary_list = Arc::new(FileList::new(path.join(SUMMARIES)));
-        IndexDirectory { path, store, list, summary_list }
+        let dirs = [path.clone(), path.join("hours"), path.join("days")];
+        IndexDirectory { store, level: Level::Blocks, lists: Arc::new(dirs.map(FileList::new)) }
     }
 
-    /// The directory of the summaries.
-    pub(crate) fn summaries(&self) -> IndexDirectory {
-        let list = Arc::clone(&self.summary_list);
-        IndexDirectory { list, ..IndexDirectory::new(self.path.join(SUMMARIES), self.store) }
+    /// The directory of another level.
+    #[must_use]
+    pub fn at(&self, level: Level) -> IndexDirectory {
+        IndexDirectory { level, ..self.clone() }
     }
 
-    pub(crate) fn directory_of(&self, file: FileId) -> IndexDirectory {
-        if file.is_summary { self.summaries() } else { self.clone() }
-    }
-
-    /// The fewest files that describe `range`, in order: summaries, and files where there is none.
-    pub(crate) fn overview(&self, range: Range) -> Result<Vec<FileId>, Error> {
-        let summaries = self.summaries().files(range)?;
-        let files = self.files(range)?.into_iter().filter(|file| !overlaps_any(&summaries, *file));
-        let mut overview: Vec<FileId> = files.map(FileId::file).collect();
-        overview.extend(summaries.into_iter().map(FileId::summary));
-        overview.sort_by_key(|file| file.range.after);
-        Ok(overview)
+    fn list(&self) -> &FileList {
+        &self.lists[self.level as usize]
     }
 
     /// The ranges of the files, in order. Empty if the directory cannot be read.
@@ -84,22 +59,23 @@ impl IndexDirectory {
 
     /// The path of the file that covers `range`.
     pub fn path_of(&self, range: Range) -> PathBuf {
-        self.path.join(format!("{:020}-{:020}.{EXTENSION}", range.after.raw(), range.through.raw()))
-    }
-
-    pub(crate) fn store(&self) -> StoreUuid {
-        self.store
+        self.path().join(format!(
+            "{:020}-{:020}.{EXTENSION}",
+            range.after.raw(),
+            range.through.raw()
+        ))
     }
 
     /// Where the files are.
     pub(crate) fn path(&self) -> &Path {
-        &self.path
+        self.list().dir()
     }
 
     /// The total size of the files, in bytes.
     pub fn size(&self) -> u64 {
-        let dirs = [self.path.clone(), self.path.join(SUMMARIES)];
-        dirs.iter()
+        self.lists
+            .iter()
+            .map(FileList::dir)
             .flat_map(fs::read_dir)
             .flatten()
             .flatten()
@@ -110,16 +86,11 @@ impl IndexDirectory {
 
     /// The ranges of the files that overlap `range`, in order.
     pub(crate) fn files(&self, range: Range) -> Result<Vec<Range>, Error> {
-        self.list.overlapping(range).map_err(Error::file(&self.path))
+        self.list().overlapping(range).map_err(Error::file(self.path()))
     }
 
     pub(crate) fn open(&self, range: Range) -> Result<IndexFile, Error> {
-        let path = self.path_of(range);
-        IndexFile::open(&path, self.store, range).inspect_err(|_| {
-            if !path.exists() {
-                self.list.remove(&[range]);
-            }
-        })
+        source::open(self, FileId { level: self.level, range })
     }
 
     /// Writes a file atomically: a crash never leaves a partial index file.
@@ -135,10 +106,10 @@ impl IndexDirectory {
         let path = self.path_of(range);
         let bytes = format::encode(&outline, counts, filters)
             .map_err(|problem| Error::damaged(&path, problem))?;
-        fs::create_dir_all(&self.path).map_err(Error::file(&self.path))?;
-        self.list.change(|| {
+        fs::create_dir_all(self.path()).map_err(Error::file(self.path()))?;
+        self.list().change(|| {
             replace_file(&path, &bytes).map_err(Error::file(&path))?;
-            self.list.insert(range);
+            self.list().insert(range);
             Ok(())
         })
     }
@@ -150,21 +121,47 @@ impl IndexDirectory {
         if obsolete.is_empty() {
             return Ok(());
         }
-        self.list.change(|| {
-            self.list.remove(&obsolete);
+        self.list().change(|| {
+            self.list().remove(&obsolete);
             obsolete.iter().try_for_each(|range| remove(&self.path_of(*range)))
         })
     }
 
     /// Deletes the temporary files of a killed indexer, and reads the list of files again.
     pub(crate) fn recover(&self) -> Result<(), Error> {
-        self.list.forget();
-        let Ok(entries) = fs::read_dir(&self.path) else { return Ok(()) };
+        self.list().forget();
+        let Ok(entries) = fs::read_dir(self.path()) else { return Ok(()) };
         let mut unfinished = entries
             .flatten()
             .map(|entry| entry.path())
             .filter(|path| path.extension().is_some_and(|e| e == "tmp"));
         unfinished.try_for_each(|path| remove(&path))
+    }
+}
+
+impl IndexSource for IndexDirectory {
+    fn store(&self) -> StoreUuid {
+        self.store
+    }
+
+    fn ranges_in(&self, level: Level, range: Range) -> Vec<Range> {
+        self.at(level).files(range).unwrap_or_else(|error| {
+            tracing::warn!(%error, "reading without the index");
+            Vec::new()
+        })
+    }
+
+    fn fetch(&self, file: FileId) -> Result<PathBuf, Error> {
+        let directory = self.at(file.level);
+        let path = directory.path_of(file.range);
+        if !path.exists() {
+            directory.list().remove(&[file.range]);
+        }
+        Ok(path)
+    }
+
+    fn files_per_window(&self) -> usize {
+        FILES_PER_WINDOW
     }
 }
 

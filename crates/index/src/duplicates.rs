@@ -7,8 +7,8 @@
 
 use binlog_types::Range;
 
-use crate::directory::IndexDirectory;
 use crate::format::BlockEntry;
+use crate::source::{self, IndexSource, Level, overview};
 
 /// Limits the size of the result, which is sent to the other pumps. Above the limit, neighbouring
 /// ranges are merged.
@@ -20,17 +20,17 @@ const MAX_RANGES: usize = 10_000;
 /// If two stores have the same record, at least one of them returns a range that contains the
 /// record. Once `is_stopped`, the rest of `range` counts as such a part.
 pub fn possible_duplicates(
-    directory: &IndexDirectory,
+    index: &dyn IndexSource,
     range: Range,
     is_stopped: &dyn Fn() -> bool,
 ) -> Vec<Range> {
-    let files = directory.overview(range).unwrap_or_default();
+    let files = overview(index, Level::Days, range);
     let mut found = Vec::new();
     let mut position = range.after;
     for id in files.into_iter().take_while(|_| !is_stopped()) {
         let covered = id.range;
         // Treat the file as missing. The scan will report the error.
-        let Ok(file) = directory.directory_of(id).open(covered) else { continue };
+        let Ok(file) = source::open(index, id) else { continue };
         found.push(Range { after: position, through: covered.after });
         let blocks = file.outline.blocks.iter().filter(|block| block.may_have_duplicates);
         found.extend(blocks.map(BlockEntry::range));

@@ -21,6 +21,9 @@ pub enum Error {
         /// What is wrong with it.
         problem: String,
     },
+    /// The bucket with the file does not answer.
+    #[error("the archive does not answer")]
+    Unavailable,
     /// The store cannot be read.
     #[error(transparent)]
     Store(#[from] binlog_storage::Error),

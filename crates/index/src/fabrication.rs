@@ -7,6 +7,7 @@ use binlog_types::Range;
 use crate::directory::IndexDirectory;
 use crate::error::Error;
 use crate::format::{self, FileCounts};
+use crate::source::IndexSource as _;
 
 /// Writes a file for each of `ranges` into `target`, with the tables and counts of the first file
 /// in `template`. The files have no filters of keys, and describe no real records.

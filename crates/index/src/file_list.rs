@@ -35,6 +35,10 @@ impl FileList {
         FileList { dir, state: Mutex::default() }
     }
 
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     /// The ranges that overlap `wanted`, in order.
     pub(crate) fn overlapping(&self, wanted: Range) -> io::Result<Vec<Range>> {
         let mut state = self.state.lock();

@@ -8,7 +8,8 @@ use crate::decoder::{Decoded, Decoder};
 use crate::directory::{EVERYTHING, IndexDirectory};
 use crate::error::Error;
 use crate::records::{RecordReader, StoredRecord};
-use crate::summaries::summarize_an_hour;
+use crate::source::Level;
+use crate::summaries::summarize_next;
 
 /// A file is closed after this many blocks, or on the hour.
 const FILE_BLOCKS: usize = 64;
@@ -68,7 +69,7 @@ impl Indexer {
     /// When the files cannot be listed or deleted.
     pub fn new(store: Store, directory: IndexDirectory) -> Result<Self, Error> {
         let watermark = store.watermark();
-        for files in [&directory, &directory.summaries()] {
+        for files in Level::ALL.map(|level| directory.at(level)) {
             files.recover()?;
             files.remove_files(|range| range.through > watermark)?;
         }
@@ -158,8 +159,8 @@ impl Indexer {
         let UnfinishedFile { builder, records, decoder, .. } = file;
         let (outline, counts, filters) = builder.finish(through);
         self.directory.write(outline, &counts, &filters)?;
-        if let Err(error) = summarize_an_hour(&self.directory, MIN_SUMMARIZED_FILES) {
-            tracing::warn!(%error, "cannot sum up an hour of the index; searches read its files");
+        if let Err(error) = summarize_next(&self.directory, MIN_SUMMARIZED_FILES) {
+            tracing::warn!(%error, "cannot write a summary of the index; searches read its files");
         }
         self.begin_file(Some(PreviousFile { through, records, decoder }))
     }
@@ -168,7 +169,7 @@ impl Indexer {
     /// that are old enough are indexed.
     fn begin_file(&self, previous: Option<PreviousFile>) -> Result<Option<UnfinishedFile>, Error> {
         let safe_point = self.store.safe_point();
-        for files in [&self.directory, &self.directory.summaries()] {
+        for files in Level::ALL.map(|level| self.directory.at(level)) {
             files.remove_files(|range| range.through <= safe_point)?;
         }
         let mut after = safe_point;

@@ -50,6 +50,8 @@ struct Bounds {
     lower: Largest,
     /// The blocks with the highest upper bounds, among those whose size is not exact.
     upper: Largest,
+    /// Whether some change of the table may be large enough for an accident.
+    has_large_change: bool,
 }
 
 #[derive(Debug, Default)]
@@ -81,6 +83,7 @@ impl LargeChanges {
                     continue;
                 }
                 let bounds = self.0.entry((TableId(table.id), kind)).or_default();
+                bounds.has_large_change |= upper >= MIN_ROWS;
                 bounds.lower.add(lower, block.first, USUAL_RANK);
                 if upper > lower {
                     bounds.upper.add(upper, block.first, MAX_INEXACT_BLOCKS);
@@ -92,11 +95,23 @@ impl LargeChanges {
     /// The blocks to read, by their first commit_ts. Leaves out the tables whose changes are all
     /// too small for an accident.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = u64> {
-        let lists = self.0.values().map(|Bounds { lower, upper }| lower.0.iter().chain(&upper.0));
-        lists
-            .filter(|blocks| blocks.clone().any(|candidate| candidate.rows >= MIN_ROWS))
-            .flatten()
+        let large = self.0.values().filter(|bounds| bounds.has_large_change);
+        large
+            .flat_map(|bounds| bounds.lower.0.iter().chain(&bounds.upper.0))
             .map(|candidate| candidate.block)
+    }
+
+    /// Forgets the tables that [`LargeChanges::blocks`] leaves out. A scan has not read their
+    /// blocks, so these must not keep later ones out.
+    pub(crate) fn forget_small_tables(&mut self) {
+        self.0.retain(|_, bounds| bounds.has_large_change);
+    }
+
+    /// Takes over which tables have a large change in `other`.
+    pub(crate) fn add_large_tables_of(&mut self, other: &LargeChanges) {
+        for (table, _) in other.0.iter().filter(|(_, bounds)| bounds.has_large_change) {
+            self.0.entry(*table).or_default().has_large_change = true;
+        }
     }
 
     /// For each table and kind of change, a lower bound for the usual size: the rows of the

@@ -1,128 +1,160 @@
-//! Asks the summaries first, and the index files only where a summary is not enough.
+//! Asks the summaries of days first, then those of hours, and the other files only where no summary
+//! is enough.
+//!
+//! Each layer *delegates* the parts that it can neither skip nor count to the next one. It takes
+//! its files in *windows*, so that the scan advances long before it has seen them all.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
 
 use binlog_proto::store as wire;
-use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
-use crate::directory::{FileId, IndexDirectory};
-use crate::error::Error;
-use crate::plan::{Plan, Step};
-use crate::ranking::Ranking;
-use crate::selection::Selection;
+use crate::plan::{Pause, Plan, Search, Step};
+use crate::source::{FileId, Level, overview};
 
-/// The plan of one scan.
+/// The plan of one level, with those of the finer levels.
 #[derive(Debug)]
 pub(crate) struct LayeredPlan {
-    /// `None`: the range has no summary.
-    overview: Option<Plan>,
-    details: Plan,
-    /// Up to here, the overview has left the decision to the details.
-    detailed_through: CommitTs,
+    search: Search,
+    level: Level,
+    plan: Plan,
+    /// The parts of the log that this layer decides about, in order.
+    parts: Vec<Range>,
+    /// Their files after the current window.
+    later_files: VecDeque<FileId>,
+    window_end: CommitTs,
     rehearsal: Option<Rehearsal>,
+    finer: Option<Box<LayeredPlan>>,
+    delegated_through: CommitTs,
 }
 
-/// A scan that counts must rank all blocks before its first step. So it first walks through the
-/// overview, to learn which files it will open.
+/// The more blocks a layer ranks together, the fewer it reads. So a scan that counts first walks
+/// through its window, and gives the next layer all its parts at once.
 #[derive(Debug)]
 struct Rehearsal {
-    remaining: Range,
-    detailed_parts: Vec<Range>,
+    remaining: VecDeque<Range>,
+    delegated: Vec<Range>,
 }
 
 impl LayeredPlan {
-    pub(crate) fn new(
-        store: &Store,
-        directory: &IndexDirectory,
-        deletes_damaged: bool,
-        selection: &Arc<Selection>,
-        range: Range,
-    ) -> Self {
-        let plan = |files| {
-            Plan::new(
-                store.clone(),
-                directory.clone(),
-                deletes_damaged,
-                Arc::clone(selection),
-                range,
-                files,
-            )
-        };
-        let files = or_none(directory.files(range)).into_iter().map(FileId::file).collect();
-        let overview = or_none(directory.overview(range));
-        let has_summary = overview.iter().any(|file| file.is_summary);
-        let rehearsal = Rehearsal { remaining: range, detailed_parts: Vec::new() };
+    pub(crate) fn new(search: &Search) -> Self {
+        let mut plan = LayeredPlan::layer(search, Level::Blocks, None);
+        for level in [Level::Hours, Level::Days] {
+            if !search.index.ranges_in(level, search.range).is_empty() {
+                plan = LayeredPlan::layer(search, level, Some(Box::new(plan)));
+            }
+        }
+        plan.set_parts(vec![search.range]);
+        plan
+    }
+
+    fn layer(search: &Search, level: Level, finer: Option<Box<LayeredPlan>>) -> Self {
         LayeredPlan {
-            overview: has_summary.then(|| plan(overview)),
-            details: plan(files),
-            detailed_through: if has_summary { range.after } else { range.through },
-            rehearsal: selection.counting.is_some().then_some(rehearsal),
+            search: search.clone(),
+            level,
+            plan: Plan::new(search.clone()),
+            parts: Vec::new(),
+            later_files: VecDeque::new(),
+            window_end: CommitTs::ZERO,
+            rehearsal: None,
+            finer,
+            delegated_through: CommitTs::ZERO,
         }
     }
 
-    /// Does a little more of the ranking. Returns whether [`LayeredPlan::next_step`] may be called.
-    pub(crate) fn prepare(&mut self) -> bool {
-        if let (Some(overview), Some(rehearsal)) = (&mut self.overview, &mut self.rehearsal) {
-            if !overview.prepare() || !rehearsal.walk_a_file(overview) {
-                return false;
-            }
-            overview.rewind();
-            self.details.rank_only(&rehearsal.detailed_parts);
-            self.rehearsal = None;
-        }
-        self.details.prepare()
+    fn set_parts(&mut self, parts: Vec<Range>) {
+        let files_of = |part: &Range| overview(&*self.search.index, self.level, *part);
+        let mut files: Vec<FileId> = parts.iter().flat_map(files_of).collect();
+        files.dedup_by(|file, earlier| file.range.after < earlier.range.through);
+        self.later_files = files.into();
+        self.parts = parts;
+        self.window_end = CommitTs::ZERO;
     }
 
-    pub(crate) fn ranking(&mut self) -> &mut Ranking {
-        self.details.ranking()
-    }
-
-    /// See [`Plan::next_step`].
-    pub(crate) fn next_step(&mut self, remaining: Range) -> Step {
-        if let Some(overview) = &mut self.overview
-            && remaining.after >= self.detailed_through
+    /// See [`Plan::next_step`]. Take the counts after each [`Pause`].
+    pub(crate) fn next_step(&mut self, remaining: Range) -> Result<Step, Pause> {
+        if let Some(finer) = &mut self.finer
+            && remaining.after < self.delegated_through
         {
-            let step = overview.next_step(remaining);
-            if !step.must_read {
-                return step;
-            }
-            self.detailed_through = step.through;
+            return finer.next_step(Range { through: self.delegated_through, ..remaining });
         }
-        self.details.next_step(Range { through: self.detailed_through, ..remaining })
+        if remaining.after >= self.window_end {
+            self.begin_window(remaining.after);
+            if self.rehearsal.is_some() {
+                // The rehearsal drops its counts, so those of the last window must leave first.
+                return Err(Pause);
+            }
+        }
+        self.plan.rank()?;
+        self.rehearse()?;
+        let through = remaining.through.min(self.window_end);
+        let step = self.plan.next_step(Range { through, ..remaining })?;
+        let Some(finer) = self.finer.as_mut().filter(|_| step.must_read) else { return Ok(step) };
+        let part = Range { through: step.through, ..remaining };
+        if self.search.selection.counting.is_none() {
+            finer.set_parts(vec![part]);
+        }
+        self.delegated_through = part.through;
+        finer.next_step(part)
+    }
+
+    fn begin_window(&mut self, after: CommitTs) {
+        let passed = self.later_files.partition_point(|file| file.range.through <= after);
+        self.later_files.drain(..passed);
+        let count = self.later_files.len().min(self.search.index.files_per_window());
+        self.plan.set_files(self.later_files.drain(..count).collect());
+        self.window_end = self.later_files.front().map_or(CommitTs::MAX, |next| next.range.after);
+        if self.finer.is_some() && self.search.selection.counting.is_some() {
+            let inside = self.parts.iter().map(|part| Range {
+                after: part.after.max(after),
+                through: part.through.min(self.window_end),
+            });
+            let remaining = inside.filter(|part| !part.is_empty()).collect();
+            self.rehearsal = Some(Rehearsal { remaining, delegated: Vec::new() });
+        }
+    }
+
+    fn rehearse(&mut self) -> Result<(), Pause> {
+        let (Some(rehearsal), Some(finer)) = (&mut self.rehearsal, &mut self.finer) else {
+            return Ok(());
+        };
+        let walked = rehearsal.walk_a_file(&mut self.plan);
+        // The real walk counts them again.
+        self.plan.take_counts();
+        walked?;
+        self.plan.rewind();
+        finer.plan.learn_from(&self.plan);
+        finer.set_parts(std::mem::take(&mut rehearsal.delegated));
+        self.rehearsal = None;
+        Ok(())
     }
 
     /// Returns the changes that were counted since the last call.
     pub(crate) fn take_counts(&mut self) -> Vec<wire::IntervalCounts> {
-        let mut counts = self.details.take_counts();
-        counts.extend(self.overview.iter_mut().flat_map(Plan::take_counts));
+        let mut counts = self.plan.take_counts();
+        counts.extend(self.finer.iter_mut().flat_map(|finer| finer.take_counts()));
         counts
     }
 }
 
 impl Rehearsal {
-    /// Returns whether it has reached the end.
-    fn walk_a_file(&mut self, overview: &mut Plan) -> bool {
-        while !self.remaining.is_empty() {
-            let step = overview.next_step(self.remaining);
+    fn walk_a_file(&mut self, plan: &mut Plan) -> Result<(), Pause> {
+        while let Some(part) = self.remaining.front_mut() {
+            let step = plan.next_step(*part)?;
             if step.must_read {
-                self.detailed_parts.push(Range { through: step.through, ..self.remaining });
+                match self.delegated.last_mut() {
+                    Some(last) if last.through == part.after => last.through = step.through,
+                    _ => self.delegated.push(Range { through: step.through, ..*part }),
+                }
             }
-            self.remaining.after = step.through;
+            part.after = step.through;
+            if part.is_empty() {
+                self.remaining.pop_front();
+            }
             if step.ends_file {
-                break;
+                return Err(Pause);
             }
         }
-        // The real walk counts them again.
-        overview.take_counts();
-        Range::join(&mut self.detailed_parts);
-        self.remaining.is_empty()
+        Ok(())
     }
-}
-
-fn or_none<T>(files: Result<Vec<T>, Error>) -> Vec<T> {
-    files.unwrap_or_else(|error| {
-        tracing::warn!(%error, "reading without the index");
-        Vec::new()
-    })
 }

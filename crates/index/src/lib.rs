@@ -6,7 +6,8 @@
 //! To build a file, the indexer reads records (`records.rs`), decodes their rows (`decoder.rs`),
 //! and sums them up by block (`builder.rs`). A scan asks `plan.rs` whether to read, skip or count
 //! each block. The plan tests keys against the block's filter (`key_filter.rs`), and takes counts
-//! from `counting.rs`. `summaries.rs` sums up busy hours, and `layered_plan.rs` asks these first.
+//! from `counting.rs`. `summaries.rs` sums up hours and days, and `layered_plan.rs` asks these
+//! first.
 //!
 //! - [`Indexer`] builds the index from the records below the watermark.
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot
@@ -41,6 +42,7 @@ mod ranking;
 mod records;
 mod scan;
 mod selection;
+mod source;
 mod summaries;
 mod table_names;
 mod watcher;
@@ -52,9 +54,9 @@ pub use error::Error;
 pub use fabrication::fabricate;
 pub use indexer::{Indexer, Progress};
 pub use lookup::Lookup;
-pub use ranking::Ranking;
 pub use scan::{RecordSource, ScanBatch, SelectiveScan};
 pub use selection::{Counting, RowKey, Selection};
-pub use summaries::summarize_an_hour;
+pub use source::{FileId, IndexSource, Level};
+pub use summaries::summarize_next;
 pub use table_names::{object_name, table_names};
 pub use watcher::AccidentWatcher;

@@ -9,14 +9,14 @@ use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
 use crate::counting::{CountSum, CountedBlock, has_undo, is_system};
-use crate::directory::{FileId, IndexDirectory};
+use crate::directory::IndexDirectory;
 use crate::error::Error;
-use crate::file_list::overlaps_any;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
 use crate::large_changes::LargeChanges;
 use crate::lookup::Lookups;
 use crate::ranking::Ranking;
 use crate::selection::{Counting, SelectedRows, Selection};
+use crate::source::{self, FileId, IndexSource, Level};
 use crate::table_names::table_names;
 
 /// How many files a scan ranks before it answers its client, and so notices if that has left.
@@ -34,34 +34,38 @@ pub(crate) struct Step {
     pub(crate) ends_file: bool,
 }
 
+/// The plan has no step yet. The scan answers its client, and then asks again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pause;
+
+/// What all plans of a scan have in common.
+#[derive(Clone, Debug)]
+pub(crate) struct Search {
+    pub(crate) store: Store,
+    pub(crate) index: Arc<dyn IndexSource>,
+    /// Where to delete damaged files, so that the indexer writes them again.
+    pub(crate) repairs: Option<IndexDirectory>,
+    pub(crate) selection: Arc<Selection>,
+    pub(crate) range: Range,
+}
+
 /// Decides about the blocks of a list of files.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    directory: IndexDirectory,
-    /// Whether to delete damaged files, so that the indexer writes them again.
-    deletes_damaged: bool,
-    selection: Arc<Selection>,
+    search: Search,
     lookups: Lookups,
-    store: Store,
     /// A cache by table id: whether the selection matches any name that the table has ever had.
     wanted_tables: HashMap<i64, bool>,
     files: Vec<FileId>,
     /// The position of the first file that the scan has not opened yet.
     next_file: usize,
     open: Option<OpenFile>,
-    /// Set until a scan that counts has seen all files once.
-    first_pass: Option<FirstPass>,
+    /// The files that a scan that counts must still see before its next step.
+    unranked: VecDeque<FileId>,
+    ranked_through: CommitTs,
+    large_changes: LargeChanges,
     blocks_to_read: BlocksToRead,
     counted: Vec<wire::IntervalCounts>,
-}
-
-/// The search for the blocks with large transactions.
-#[derive(Debug)]
-struct FirstPass {
-    range: Range,
-    /// The files that it has not seen yet.
-    files: VecDeque<FileId>,
-    large_changes: LargeChanges,
 }
 
 /// The blocks that a scan reads although it could count them.
@@ -85,88 +89,82 @@ struct OpenFile {
 }
 
 impl Plan {
-    /// Plans a scan of `range` with these files.
-    pub(crate) fn new(
-        store: Store,
-        directory: IndexDirectory,
-        deletes_damaged: bool,
-        selection: Arc<Selection>,
-        range: Range,
-        files: Vec<FileId>,
-    ) -> Self {
-        let counting = selection.counting.as_ref();
-        let first_pass = counting.map(|_| FirstPass {
-            range,
-            files: files.clone().into(),
-            large_changes: LargeChanges::default(),
-        });
-        let ranking = Ranking::new(counting.map_or(0, |counting| counting.top));
+    /// Creates a plan without files.
+    pub(crate) fn new(search: Search) -> Self {
+        let top = search.selection.counting.as_ref().map_or(0, |counting| counting.top);
         Plan {
-            directory,
-            deletes_damaged,
-            lookups: Lookups::new(&selection.keys),
-            selection,
-            store,
+            lookups: Lookups::new(&search.selection.keys),
+            search,
             wanted_tables: HashMap::new(),
-            files,
+            files: Vec::new(),
             next_file: 0,
             open: None,
-            first_pass,
-            blocks_to_read: BlocksToRead { ranking, large_changes: BTreeSet::new() },
+            unranked: VecDeque::new(),
+            ranked_through: CommitTs::ZERO,
+            large_changes: LargeChanges::default(),
+            blocks_to_read: BlocksToRead {
+                ranking: Ranking::new(top),
+                large_changes: BTreeSet::new(),
+            },
             counted: Vec::new(),
         }
     }
 
-    /// Ranks the blocks of a few more files. Returns whether [`Plan::next_step`] may be called.
-    pub(crate) fn prepare(&mut self) -> bool {
-        let selection = Arc::clone(&self.selection);
-        let (Some(mut pass), Some(counting)) = (self.first_pass.take(), &selection.counting) else {
-            return true;
-        };
+    /// Goes on with later files. Their blocks must beat those that the scan has read so far.
+    pub(crate) fn set_files(&mut self, files: Vec<FileId>) {
+        if self.search.selection.counting.is_some() {
+            let is_new = |file: &FileId| file.range.after >= self.ranked_through;
+            self.unranked = files.iter().copied().filter(is_new).collect();
+            self.large_changes.forget_small_tables();
+        }
+        self.files = files;
+        self.next_file = 0;
+    }
+
+    /// A coarser plan sees further ahead. So it tells which tables need their usual sizes.
+    pub(crate) fn learn_from(&mut self, coarser: &Plan) {
+        self.large_changes.add_large_tables_of(&coarser.large_changes);
+    }
+
+    /// Ranks the blocks of a few more files. [`Plan::next_step`] needs all of them ranked.
+    pub(crate) fn rank(&mut self) -> Result<(), Pause> {
         for _ in 0..FILES_PER_BATCH {
-            let Some(file) = pass.files.pop_front() else {
-                self.blocks_to_read.large_changes = pass.large_changes.blocks().collect();
-                return true;
-            };
-
-            let Some(open) = self.open_file(file) else { continue };
-
-            for block in (0..open.counts.len()).filter_map(|index| open.block(index)) {
-                // The part of a minute that lies outside must not take the ranks of what is inside.
-                let range = block.entry.range();
-                let is_inside = if file.is_summary {
-                    pass.range.covers(range)
-                } else {
-                    pass.range.overlaps(range)
-                };
-                pass.large_changes.add(
-                    &open.file.outline.tables,
-                    block.entry,
-                    block.counts,
-                    |number| is_inside && block.is_selected(number),
-                );
-                // Rank only the blocks that can be counted. The scan reads all others anyway.
-                if block.can_be_counted(pass.range, counting) {
-                    self.blocks_to_read.ranking.add(&block.maxima());
-                }
+            let Some(&file) = self.unranked.front() else { return Ok(()) };
+            if let Some(open) = self.open_file(file)? {
+                self.rank_file(&open);
+            }
+            self.ranked_through = file.range.through;
+            self.unranked.pop_front();
+            if self.unranked.is_empty() {
+                self.blocks_to_read.large_changes = self.large_changes.blocks().collect();
             }
         }
-        self.first_pass = Some(pass);
-        false
+        Err(Pause)
     }
 
-    /// Limits [`Plan::prepare`] to the files that overlap `parts`, which must be sorted.
-    pub(crate) fn rank_only(&mut self, parts: &[Range]) {
-        if let Some(pass) = &mut self.first_pass {
-            pass.files.retain(|file| overlaps_any(parts, file.range));
+    fn rank_file(&mut self, open: &OpenFile) {
+        let Search { selection, range, .. } = &self.search;
+        let Some(counting) = &selection.counting else { return };
+        for block in (0..open.counts.len()).filter_map(|index| open.block(index)) {
+            // The part of a minute that lies outside must not take the ranks of what is inside.
+            let is_inside = match open.id.level {
+                Level::Blocks => range.overlaps(block.entry.range()),
+                Level::Hours | Level::Days => range.covers(block.entry.range()),
+            };
+            self.large_changes.add(
+                &open.file.outline.tables,
+                block.entry,
+                block.counts,
+                |number| is_inside && block.is_selected(number),
+            );
+            // Rank only the blocks that can be counted. The scan reads all others anyway.
+            if block.can_be_counted(*range, counting) {
+                self.blocks_to_read.ranking.add(&block.maxima());
+            }
         }
     }
 
-    pub(crate) fn ranking(&mut self) -> &mut Ranking {
-        &mut self.blocks_to_read.ranking
-    }
-
-    /// Returns to the start of the range, and forgets the counts.
+    /// Returns to the first file, and forgets the counts.
     pub(crate) fn rewind(&mut self) {
         self.open = None;
         self.next_file = 0;
@@ -174,9 +172,9 @@ impl Plan {
     }
 
     /// Returns `None` if the file is unreadable. The scan then reads its whole range.
-    fn open_file(&mut self, id: FileId) -> Option<OpenFile> {
-        let needs_counts = self.selection.counting.is_some() || self.lookups.needs_counts();
-        let opened = self.directory.directory_of(id).open(id.range).and_then(|file| {
+    fn open_file(&mut self, id: FileId) -> Result<Option<OpenFile>, Pause> {
+        let needs_counts = self.search.selection.counting.is_some() || self.lookups.needs_counts();
+        let opened = source::open(&*self.search.index, id).and_then(|file| {
             let counts = if needs_counts { file.read_counts()? } else { Vec::new() };
             Ok((file, counts))
         });
@@ -185,25 +183,27 @@ impl Plan {
                 let selected =
                     file.outline.tables.iter().map(|table| self.selected_rows(table)).collect();
                 let is_system = file.outline.tables.iter().map(is_system).collect();
-                Some(OpenFile { id, file, selected, is_system, counts, sum: CountSum::default() })
+                let sum = CountSum::default();
+                Ok(Some(OpenFile { id, file, selected, is_system, counts, sum }))
             }
+            Err(Error::Unavailable) => Err(Pause),
             Err(error) => {
                 self.report_unreadable(id, &error);
-                None
+                Ok(None)
             }
         }
     }
 
     fn selected_rows(&mut self, table: &TableEntry) -> SelectedRows {
         // The last transaction of an undo may change nothing but its mark.
-        if self.selection.counting.is_none() && is_undo_mark(&table.database, &table.name) {
+        if self.search.selection.counting.is_none() && is_undo_mark(&table.database, &table.name) {
             return SelectedRows::All;
         }
-        if self.selection.tables.allows(&table.database, &table.name) {
+        if self.search.selection.tables.allows(&table.database, &table.name) {
             return self.lookups.rows_of(table);
         }
-        let store = &self.store;
-        let tables = &self.selection.tables;
+        let store = &self.search.store;
+        let tables = &self.search.selection.tables;
         let had_wanted_name = *self.wanted_tables.entry(table.id).or_insert_with(|| {
             table_names(store, table.id).map_or(true, |names| {
                 names.is_empty()
@@ -213,7 +213,7 @@ impl Plan {
         if !had_wanted_name {
             return SelectedRows::None;
         }
-        if self.selection.counting.is_some() {
+        if self.search.selection.counting.is_some() {
             // Counts are reported under the name that the table had at the time of the change.
             return SelectedRows::UnderOtherName;
         }
@@ -226,16 +226,16 @@ impl Plan {
         tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its \
             range");
 
-        if self.deletes_damaged
+        if let Some(directory) = &self.search.repairs
             && matches!(error, Error::Damaged { .. })
-            && let Err(error) = self.directory.directory_of(id).remove_files(|file| file == range)
+            && let Err(error) = directory.at(id.level).remove_files(|file| file == range)
         {
             tracing::warn!(%error, "cannot delete a damaged file of the index");
         }
     }
 
     /// Decides what to do with the first part of `remaining`, which must not be empty.
-    pub(crate) fn next_step(&mut self, remaining: Range) -> Step {
+    pub(crate) fn next_step(&mut self, remaining: Range) -> Result<Step, Pause> {
         let Range { after, through } = remaining;
         let read = |end: CommitTs| Step {
             through: end.min(through),
@@ -250,25 +250,25 @@ impl Plan {
             if let Some(&file) = self.files.get(self.next_file)
                 && file.range.after <= after
             {
+                self.open = self.open_file(file)?;
                 self.next_file += 1;
-                self.open = self.open_file(file);
             }
         }
         let Some(open) = &mut self.open else {
             // No readable file describes this part.
             let mut starts = self.files[self.next_file..].iter().map(|file| file.range.after);
-            return read(starts.find(|start| *start > after).unwrap_or(through));
+            return Ok(read(starts.find(|start| *start > after).unwrap_or(through)));
         };
         let index = open.file.outline.blocks.partition_point(|block| block.through <= after.raw());
         let Some(block) = open.file.outline.blocks.get(index) else {
             // There are no records up to the end of the file.
             let end = open.file.range().through.min(through);
-            return Step { through: end, must_read: false, skipped_bytes: 0, ends_file: true };
+            return Ok(Step { through: end, must_read: false, skipped_bytes: 0, ends_file: true });
         };
         let end = CommitTs::new(block.through);
         let bytes = block.bytes;
         let ends_file = end == open.file.range().through;
-        let needs_reading = match &self.selection.counting {
+        let needs_reading = match &self.search.selection.counting {
             Some(counting) => !open.try_count(index, remaining, counting, &self.blocks_to_read),
             None => match open.may_match(index, &self.lookups) {
                 Ok(may_match) => may_match,
@@ -281,9 +281,9 @@ impl Plan {
             },
         };
         if needs_reading {
-            return Step { ends_file, ..read(end) };
+            return Ok(Step { ends_file, ..read(end) });
         }
-        Step { through: end.min(through), must_read: false, skipped_bytes: bytes, ends_file }
+        Ok(Step { through: end.min(through), must_read: false, skipped_bytes: bytes, ends_file })
     }
 
     fn close_file(&mut self) {

@@ -10,8 +10,8 @@ use crate::counting::{BlockMaxima, Maximum};
 const MAX_TOP: usize = 100_000;
 
 /// The best blocks so far. Add all blocks first, and then ask about each.
-#[derive(Clone, Debug)]
-pub struct Ranking {
+#[derive(Debug)]
+pub(crate) struct Ranking {
     rows: Leaders,
     millis: Leaders,
     deleted: Leaders,

@@ -8,8 +8,9 @@ use binlog_types::{CommitTs, Fragment, Range};
 
 use crate::directory::IndexDirectory;
 use crate::layered_plan::LayeredPlan;
-use crate::ranking::Ranking;
+use crate::plan::Search;
 use crate::selection::Selection;
+use crate::source::IndexSource;
 
 /// Where a [`SelectiveScan`] reads the records that it cannot skip.
 pub trait RecordSource {
@@ -97,7 +98,9 @@ impl SelectiveScan {
         // Fails if the start of the range is purged.
         let scan = store.scan(range)?;
         let plan = selection.map(|selection| {
-            LayeredPlan::new(store, directory, deletes_damaged, &selection, range)
+            let index = Arc::new(directory.clone());
+            let repairs = deletes_damaged.then(|| directory.clone());
+            LayeredPlan::new(&Search { store: store.clone(), index, repairs, selection, range })
         });
         let scan = plan.is_none().then_some(scan);
         Ok(SelectiveScan { source: store.clone(), through, position: range.after, plan, scan })
@@ -106,23 +109,24 @@ impl SelectiveScan {
 
 impl<S: RecordSource> SelectiveScan<S> {
     /// Starts to read `range` from `source`, such as an archive. `store` is where the records came
-    /// from, and provides the table names.
+    /// from, and provides the table names. While `index` is unavailable, the batches are empty.
     pub fn of_source(
         source: S,
         store: &Store,
-        directory: &IndexDirectory,
+        index: Arc<dyn IndexSource>,
         selection: Option<Arc<Selection>>,
         range: Range,
     ) -> Self {
-        let plan =
-            selection.map(|selection| LayeredPlan::new(store, directory, false, &selection, range));
+        let plan = selection.map(|selection| {
+            LayeredPlan::new(&Search {
+                store: store.clone(),
+                index,
+                repairs: None,
+                selection,
+                range,
+            })
+        });
         SelectiveScan { source, through: range.through, position: range.after, plan, scan: None }
-    }
-
-    /// The largest transactions so far. If the scan of the next range starts with them, it reads
-    /// only blocks that beat them. `None`: the scan has no selection.
-    pub fn ranking(&mut self) -> Option<&mut Ranking> {
-        self.plan.as_mut().map(LayeredPlan::ranking)
     }
 
     /// Where the records come from.
@@ -161,10 +165,7 @@ impl<S: RecordSource> SelectiveScan<S> {
                 self.scan = Some(self.source.scan_first_part(remaining)?);
                 continue;
             };
-            if !plan.prepare() {
-                break;
-            }
-            let step = plan.next_step(remaining);
+            let Ok(step) = plan.next_step(remaining) else { break };
             if step.must_read {
                 self.scan = Some(
                     self.source.scan_first_part(Range { through: step.through, ..remaining })?,

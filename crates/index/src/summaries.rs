@@ -1,10 +1,10 @@
-//! Sums up the index files of a busy hour in one *summary*.
+//! Sums up the index files of a busy hour, or of a day, in one *summary*.
 //!
-//! A summary is an index file without filters, whose blocks are up to a minute long.
+//! A summary is an index file without filters, and with longer blocks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use binlog_types::{CommitTs, Range};
+use binlog_types::CommitTs;
 
 use crate::builder::BLOCK_MILLIS;
 use crate::counting::{count_at, has_undo};
@@ -12,34 +12,61 @@ use crate::directory::{EVERYTHING, IndexDirectory};
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, FileCounts, IndexFile, Outline, TableEntry};
 use crate::large_changes::most_updated;
+use crate::source::{FileId, Level, overview};
 
-const HOUR_MILLIS: u64 = 3_600_000;
+/// What one summary covers.
+#[derive(Clone, Copy)]
+struct Period {
+    level: Level,
+    millis: u64,
+    block_millis: u64,
+}
+
+const HOUR: Period = Period { level: Level::Hours, millis: 3_600_000, block_millis: BLOCK_MILLIS };
+/// The offsets of time zones are multiples of 15 minutes, so no block crosses a local midnight.
+const DAY: Period = Period { level: Level::Days, millis: 86_400_000, block_millis: 900_000 };
+
 /// A summary ends early once its blocks list so many tables. This bounds the memory of its readers.
 const MAX_ENTRIES: usize = 200_000;
 
-/// Writes the summary of the first past hour that has at least `min_files` files without one.
-/// Returns `false` if there is no such hour.
+/// Writes the summary of the first past hour, or else day, that has at least `min_files` finer
+/// files without one. Returns `false` if there is none.
 ///
 /// # Errors
 /// When a file cannot be read or written. An unreadable file is deleted, and built again.
-pub fn summarize_an_hour(directory: &IndexDirectory, min_files: usize) -> Result<bool, Error> {
-    let hour = |file: &Range| file.after.ts().physical() / HOUR_MILLIS;
-    let present = directory.files(EVERYTHING)?.last().map(hour);
-    let overview = directory.overview(EVERYTHING)?.into_iter();
-    let files: Vec<Range> =
-        overview.filter(|file| !file.is_summary).map(|file| file.range).collect();
-    let mut runs =
-        files.chunk_by(|file, next| file.through == next.after && hour(file) == hour(next));
-    let Some(run) = runs.find(|run| run.len() >= min_files && run.first().map(hour) < present)
-    else {
-        return Ok(false);
-    };
+pub fn summarize_next(directory: &IndexDirectory, min_files: usize) -> Result<bool, Error> {
+    for period in [HOUR, DAY] {
+        if let Some(files) = next_run(directory, period, min_files) {
+            write_summary(directory, period, &files)?;
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn next_run(directory: &IndexDirectory, period: Period, min_files: usize) -> Option<Vec<FileId>> {
+    let number = |file: &FileId| file.range.after.ts().physical() / period.millis;
+    let mut files = overview(directory, period.level, EVERYTHING);
+    let present = files.last().map(number)?;
+    files.retain(|file| file.level != period.level && number(file) < present);
+    let mut runs = files.chunk_by(|file, next| {
+        file.range.through == next.range.after && number(file) == number(next)
+    });
+    runs.find(|run| run.len() >= min_files).map(<[FileId]>::to_vec)
+}
+
+fn write_summary(
+    directory: &IndexDirectory,
+    period: Period,
+    files: &[FileId],
+) -> Result<(), Error> {
     let mut summary = Summary::default();
-    summary.outline.after = run[0].after.raw();
-    for &range in run {
-        let added = directory.open(range).and_then(|file| summary.add_file(&file));
+    summary.outline.after = files[0].range.after.raw();
+    for &FileId { level, range } in files {
+        let finer = directory.at(level);
+        let added = finer.open(range).and_then(|file| summary.add_file(&file, period));
         if added.is_err() {
-            directory.remove_files(|file| file == range)?;
+            finer.remove_files(|file| file == range)?;
         }
         added?;
         if summary.entries >= MAX_ENTRIES {
@@ -47,8 +74,7 @@ pub fn summarize_an_hour(directory: &IndexDirectory, min_files: usize) -> Result
         }
     }
     summary.finish_block();
-    directory.summaries().write(summary.outline, &summary.counts, &[])?;
-    Ok(true)
+    directory.at(period.level).write(summary.outline, &summary.counts, &[])
 }
 
 #[derive(Default)]
@@ -63,7 +89,8 @@ struct Summary {
 /// Neighbours merge only if they agree in this. So a DDL does not make a scan open a whole minute.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Class {
-    minute: u64,
+    /// The number of the minute, or of the quarter of an hour.
+    interval: u64,
     is_always_read: bool,
     may_have_duplicates: bool,
     has_undo: bool,
@@ -92,12 +119,12 @@ struct TableSum {
 }
 
 impl Summary {
-    fn add_file(&mut self, file: &IndexFile) -> Result<(), Error> {
+    fn add_file(&mut self, file: &IndexFile, period: Period) -> Result<(), Error> {
         let tables = &file.outline.tables;
         let numbers: Vec<u32> = tables.iter().map(|table| self.number_of(table)).collect();
         for (block, counts) in file.outline.blocks.iter().zip(file.read_counts()?) {
             let class = Class {
-                minute: CommitTs::new(block.first).ts().physical() / BLOCK_MILLIS,
+                interval: CommitTs::new(block.first).ts().physical() / period.block_millis,
                 is_always_read: block.is_always_read,
                 may_have_duplicates: block.may_have_duplicates,
                 has_undo: has_undo(tables, block),
@@ -211,7 +238,7 @@ impl TableSum {
 
 #[cfg(test)]
 mod tests {
-    use binlog_types::StoreUuid;
+    use binlog_types::{Range, StoreUuid};
 
     use super::*;
     use crate::counting::Maximum;
@@ -223,7 +250,7 @@ mod tests {
         let range = Range { after: CommitTs::new(1), through: CommitTs::new(9) };
         let file = IndexFile::open(path.as_ref(), StoreUuid::default(), range).unwrap();
         let mut summary = Summary::default();
-        summary.add_file(&file).unwrap();
+        summary.add_file(&file, HOUR).unwrap();
         summary.finish_block();
         assert_eq!(summary.outline.blocks, file.outline.blocks);
         let bounds = Maximum { at_least: 300, at_most: 400 };

@@ -92,7 +92,8 @@ impl RangeFeed {
                 Ok(RangeFeed::Files(Box::new(Box::pin(files).await?)))
             }
             Source::Pumps { running, stores } => {
-                let pumps = Pumps::open(
+                let pumps = Pumps::open_after(
+                    settings.bounds.after,
                     running,
                     stores,
                     &settings.cluster,

@@ -55,6 +55,7 @@ mod recording;
 mod relay;
 mod replay;
 mod replica;
+mod s3_phantoms;
 mod s3_server;
 mod servers;
 mod sql_client;

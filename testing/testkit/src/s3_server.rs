@@ -19,6 +19,8 @@ use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::RwLock;
 
+use crate::s3_phantoms::Phantoms;
+
 const BUCKET: &str = "binlog";
 const CREDENTIALS: &str = "[default]\naws_access_key_id = test\naws_secret_access_key = \
     test-secret-key\n\
@@ -61,11 +63,15 @@ struct State {
     fault_hits: AtomicU64,
     requests: AtomicU64,
     part_sizes: Mutex<Vec<usize>>,
+    phantoms: Mutex<Option<Phantoms>>,
     /// A write of S3 is atomic. One of `s3s-fs` has several steps, so it must run alone.
     one_writer: RwLock<()>,
 }
 
 impl S3Server {
+    /// The name of its threads, so that a benchmark can leave their CPU time out.
+    pub const THREAD_NAME: &str = "bucket-server";
+
     /// Starts a server with an empty bucket.
     pub fn start() -> Self {
         Self::try_start().expect("the S3 server starts")
@@ -85,6 +91,7 @@ impl S3Server {
             buckets: dir.path().join("buckets"),
             fault,
             fault_hits: AtomicU64::new(0),
+            phantoms: Mutex::default(),
             requests,
             part_sizes,
             one_writer,
@@ -94,6 +101,7 @@ impl S3Server {
         let port = listener.local_addr()?.port();
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
+            .thread_name(Self::THREAD_NAME)
             .thread_stack_size(16 << 20)
             .enable_all()
             .build()?;
@@ -115,6 +123,13 @@ impl S3Server {
     /// The directory that has the bucket's objects as files.
     pub fn dir(&self) -> PathBuf {
         self.dir.path().join("buckets").join(BUCKET)
+    }
+
+    /// Lets listings without a delimiter show `count` more objects, which cannot be read. `key`
+    /// must
+    /// ascend with the number.
+    pub fn add_phantoms(&self, count: u64, key: impl Fn(u64) -> String + Send + 'static) {
+        *self.state.phantoms.lock() = Some(Phantoms { count, key: Box::new(key) });
     }
 
     /// Sets the fault for all further requests.
@@ -211,6 +226,12 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
     } else {
         Err(state.one_writer.write().await)
     };
+    if is_read
+        && let Some(phantoms) = &*state.phantoms.lock()
+        && let Some(page) = phantoms.list(&state.buckets.join(BUCKET), &head.uri)
+    {
+        return Some(Response::new(Body::from(page)));
+    }
     let response =
         Box::pin(state.service.call(Request::from_parts(head, Body::from(body)))).await.ok()?;
     if fault == S3Fault::IgnoresConditions && response.status() == 412 {

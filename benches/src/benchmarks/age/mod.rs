@@ -68,7 +68,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     // The index has no hole before its first file.
     old_pump.store.gc(ranges.first().map_or(CommitTs::ZERO, |range| range.after))?;
     binlog_index::fabricate(&new_pump.index, &old_pump.index, &ranges)?;
-    while binlog_index::summarize_an_hour(&old_pump.index, 1)? {}
+    while binlog_index::summarize_next(&old_pump.index, 1)? {}
 
     let undo = late_undo::measure(&new_dir, new.mistake)?;
 

@@ -95,7 +95,11 @@ impl Pump {
 
     /// Opens the archive as if the pump were gone.
     pub(crate) fn archive_alone(&self) -> Result<History, Error> {
-        let mut archives = Archive::find_all(&self.server.url("archive").parse().unwrap())?;
+        self.archive_after(CommitTs::ZERO)
+    }
+
+    pub(crate) fn archive_after(&self, after: CommitTs) -> Result<History, Error> {
+        let mut archives = Archive::find_all(&self.server.url("archive").parse().unwrap(), after)?;
         assert_eq!(archives.len(), 1);
         archives.remove(0).open(self.dir.path())
     }

@@ -184,3 +184,32 @@ fn a_start_with_another_prefix_does_not_cost_the_schema_history() {
     Archiver::connect(&other, "pump", hour(1)).unwrap().upload(pump.upload()).unwrap();
     assert_eq!((other.safe_point(), other.schema_needed_after()), (hour(1), CommitTs::ZERO));
 }
+
+#[test]
+fn a_reader_lists_its_range_and_still_notices_what_is_missing_before_it() {
+    let mut pump = Pump::start();
+    let mut archiver = pump.connect();
+    for number in [1, 100, 200, 210, 220, 300] {
+        pump.commit(hour(number), &[10]);
+        archiver.upload(pump.upload()).unwrap();
+    }
+    let folder = format!("archive/store-{}", pump.store().uuid());
+    pump.server.add_phantoms(12_000, move |number| {
+        let after = hour(2).raw() + number;
+        format!("{folder}/{after:020}-{:020}.index", after + 1)
+    });
+
+    let before = pump.server.requests();
+    let late = pump.archive_after(hour(205)).unwrap();
+    assert!(pump.server.requests() - before < 12);
+    assert_eq!(late.snapshot().gaps(), []);
+    let range = Range { after: hour(205), ..ALL };
+    assert!(read(&late, range).unwrap() == pump.written(range));
+    assert!(read(&late, ALL).unwrap() == pump.written(ALL));
+    // This segment begins days before the range.
+    assert_eq!(pump.archive_after(hour(290)).unwrap().snapshot().gaps(), []);
+
+    std::fs::remove_file(&pump.objects("sst")[2]).unwrap();
+    let error = read(&late, ALL).unwrap_err().to_string();
+    assert!(error.contains("an object of the archive is missing"), "{error}");
+}

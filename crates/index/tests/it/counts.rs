@@ -97,6 +97,11 @@ fn summaries_give_the_same_counts() {
     log.write_small_files(500);
     assert!(log.index_path(0).join("hours").read_dir().unwrap().count() >= 2);
     compare_counts(&log, seed);
+    log.summarize();
+    assert!(log.index_path(0).join("days").exists());
+    compare_counts(&log, seed);
+    log.has_remote_index = true;
+    compare_counts(&log, seed);
 }
 
 fn compare_counts(log: &RandomLog, seed: u64) {

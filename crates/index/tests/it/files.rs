@@ -148,6 +148,7 @@ fn a_summary_answers_for_its_files_and_expires_with_them() {
     assert_eq!(read_table(&log, CommitTs::ZERO).skipped_bytes, skipped);
 
     // The files answer for a damaged summary.
+    fs::remove_dir_all(log.index_path(0).join("days")).unwrap();
     let summaries = log.index_path(0).join("hours");
     let first = summaries.join(complete[0].file_name().unwrap());
     assert!(first.exists());

@@ -9,7 +9,7 @@ use binlog_catalog::meta::{
     JobSpec, database_json, database_object, job_json, job_type, objects_of_job, table_json,
 };
 use binlog_catalog::{Column, ColumnType, Database, Row, Table, TableBuilder, Value, tp};
-use binlog_index::{IndexDirectory, Indexer, Progress, summarize_an_hour};
+use binlog_index::{IndexDirectory, Indexer, Progress, summarize_next};
 use binlog_proto::store::SchemaObject;
 use binlog_proto::{PrewriteBody, encode_extra};
 use binlog_storage::{Commit, Options, Prewrite, SchemaEntry, Store, Write};
@@ -31,6 +31,7 @@ pub(crate) struct RandomLog {
     pub(crate) objects: Vec<SchemaObject>,
     pub(crate) version: SchemaVersion,
     rng: SmallRng,
+    pub(crate) has_remote_index: bool,
     millis: u64,
     next_id: i64,
     tables: Vec<Table>,
@@ -73,6 +74,7 @@ impl RandomLog {
             objects: Vec::new(),
             version: SchemaVersion(1),
             rng: SmallRng::seed_from_u64(seed),
+            has_remote_index: false,
             millis: START_MILLIS,
             next_id: DATABASE,
             tables: Vec::new(),
@@ -123,11 +125,11 @@ impl RandomLog {
         indexers.into_iter().for_each(|indexer| indexer.finish().unwrap());
     }
 
-    /// Sums up each hour but the last, however few files it has.
+    /// Sums up each hour and day but the last, however few files it has.
     pub(crate) fn summarize(&self) {
         for directory in &self.directories {
-            assert!(summarize_an_hour(directory, 1).unwrap());
-            while summarize_an_hour(directory, 1).unwrap() {}
+            assert!(summarize_next(directory, 1).unwrap());
+            while summarize_next(directory, 1).unwrap() {}
         }
     }
 

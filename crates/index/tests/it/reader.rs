@@ -1,15 +1,19 @@
 //! Reads the stores of a random log as a client does.
 
 use std::collections::HashSet;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use binlog_catalog::{
     ChangeKind, Event, Interpreted, Interpreter, Row, RowChange, Start, Transaction,
 };
-use binlog_index::{RowKey, Selection, SelectiveScan, fold_text};
+use binlog_index::{
+    Error, FileId, IndexDirectory, IndexSource, Level, RowKey, Selection, SelectiveScan, fold_text,
+};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::IntervalCounts;
-use binlog_types::{CommitTs, Fragment, Range};
+use binlog_types::{CommitTs, Fragment, Range, StoreUuid};
 use prost::Message as _;
 
 use crate::random_log::RandomLog;
@@ -36,13 +40,47 @@ impl Received {
     }
 }
 
+/// Has small windows, and is often unavailable.
+#[derive(Debug)]
+struct RemoteIndex {
+    directory: IndexDirectory,
+    fetches: AtomicU64,
+}
+
+impl IndexSource for RemoteIndex {
+    fn store(&self) -> StoreUuid {
+        self.directory.store()
+    }
+
+    fn ranges_in(&self, level: Level, range: Range) -> Vec<Range> {
+        self.directory.ranges_in(level, range)
+    }
+
+    fn fetch(&self, file: FileId) -> Result<PathBuf, Error> {
+        if self.fetches.fetch_add(1, Ordering::Relaxed).is_multiple_of(3) {
+            return Err(Error::Unavailable);
+        }
+        self.directory.fetch(file)
+    }
+
+    fn files_per_window(&self) -> usize {
+        2
+    }
+}
+
 /// Reads all records in (after, through] that the selection needs.
 pub(crate) fn read(log: &RandomLog, range: Range, selection: Option<&Selection>) -> Received {
     let mut received = Received::default();
     let mut fragments: Vec<Fragment> = Vec::new();
     for (store, directory) in log.stores.iter().zip(&log.directories) {
         let selection = selection.cloned().map(Arc::new);
-        let mut scan = SelectiveScan::new(store, directory, true, selection, range).unwrap();
+        let mut scan = if log.has_remote_index {
+            let index = Arc::new(RemoteIndex { directory: directory.clone(), fetches: 0.into() });
+            let range = Range { through: range.through.min(store.watermark()), ..range };
+            SelectiveScan::of_source(store.clone(), store, index, selection, range)
+        } else {
+            SelectiveScan::new(store, directory, true, selection, range).unwrap()
+        };
         let mut position = range.after;
         loop {
             let batch = scan.next_batch(1000).unwrap();

@@ -107,7 +107,7 @@ impl StoreDir {
     /// # Errors
     /// When a store or an archive cannot be read, or a pump is running on the store.
     pub fn open_all(path: &Path) -> Result<Vec<Self>, Error> {
-        match find_archives(path)? {
+        match find_archives(path, CommitTs::ZERO)? {
             None => Ok(vec![Self::open(path, OpenMode::Stopped)?]),
             Some(archives) => archives
                 .into_iter()
@@ -313,13 +313,13 @@ fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_
     scan.next_batch(BATCH_BYTES)
 }
 
-/// Lists the archives under a URL. `None`: the path is local.
-pub(super) fn find_archives(path: &Path) -> Result<Option<Vec<Archive>>, Error> {
+/// Lists the archives under a URL, for ranges above `after`. `None`: the path is local.
+pub(super) fn find_archives(path: &Path, after: CommitTs) -> Result<Option<Vec<Archive>>, Error> {
     let Some(text) = path.to_str().filter(|text| binlog_bucket::is_url(text)) else {
         return Ok(None);
     };
     let url: BucketUrl = text.parse().map_err(binlog_archive::Error::Bucket)?;
-    let archives = Archive::find_all(&url)?;
+    let archives = Archive::find_all(&url, after)?;
     if archives.is_empty() {
         return Err(Error::InvalidSettings(format!(
             "{} has no archive of a pump",

@@ -43,12 +43,16 @@ impl Stores {
     ///
     /// # Errors
     /// When one of the directories is no store, is in use, or belongs to another cluster.
-    pub(super) async fn open(paths: &[PathBuf], mode: OpenMode) -> Result<Self, Error> {
+    pub(super) async fn open(
+        paths: &[PathBuf],
+        mode: OpenMode,
+        after: CommitTs,
+    ) -> Result<Self, Error> {
         let paths = paths.to_vec();
         run_blocking(move || {
             let mut stores = Stores::default();
             for path in &paths {
-                match find_archives(path)? {
+                match find_archives(path, after)? {
                     Some(archives) => stores.archives.extend(archives),
                     None => stores.add(StoreDir::open(path, mode)?)?,
                 }
@@ -412,7 +416,9 @@ mod tests {
         .unwrap();
         let uuid = store.uuid().to_string();
         store.close().unwrap();
-        let stores = Stores::open(&[dir.path().to_owned()], OpenMode::Stopped).await.unwrap();
+        let stores = Stores::open(&[dir.path().to_owned()], OpenMode::Stopped, CommitTs::ZERO)
+            .await
+            .unwrap();
         let pump = NodeStatus::new(name, "h:1", NodeState::Online);
         assert!(stores.has_store_of(&pump) && stores.has_store_of(&pump.clone().owned_by(&uuid)));
         assert!(!stores.has_store_of(&pump.owned_by("another store")));

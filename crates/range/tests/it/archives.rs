@@ -12,8 +12,8 @@ use binlog_types::{ClusterId, CommitTs, NodeId, REGISTRATION_TS_KEY, Range, Syst
 use crate::counting::{count, ts};
 use crate::stores::{insert, settings_through, store_through};
 
-/// Archives a pump that has one transaction of two rows in each of its minutes, with a segment for
-/// each ten.
+/// Archives a pump that has one transaction of two rows in each of its minutes, in up to 20
+/// segments.
 fn archive(server: &S3Server, name: &str, minutes: std::ops::Range<u64>) {
     let transaction = |minute: u64| insert(ts(minute, 1), ts(minute, 10), minute as i64 * 10, 2);
     let end = CommitTs::new(ts(minutes.end, 0));
@@ -42,7 +42,7 @@ fn archive(server: &S3Server, name: &str, minutes: std::ops::Range<u64>) {
     let upload = Upload {
         expires_through: CommitTs::ZERO,
         through: end,
-        max_bytes: 40_000,
+        max_bytes: (2000 * (minutes.end - minutes.start) as usize / 10).max(40_000),
         is_final: false,
     };
     while archiver.upload(upload).unwrap() < end {}
@@ -114,4 +114,19 @@ async fn a_pump_that_was_lost_before_its_first_binlog_was_archived_ends_the_rang
     settings.source = Source::stores(vec![server.url("").into()]);
     settings.bounds.after = CommitTs::new(ts(20, 0));
     assert!(matches!(CheckedRange::open(&settings).await, Err(Error::EndsAboveWatermark { .. })));
+}
+
+#[tokio::test]
+async fn the_days_of_an_archive_are_counted_by_their_summaries() {
+    let server = S3Server::start();
+    let hours = 75;
+    archive(&server, "pump", 0..hours * 60);
+    let range = open(&server, hours * 60).await.unwrap();
+    let before = server.requests();
+    let counting = Counting { interval_millis: 900_000, top: 1, ..Counting::default() };
+    let mut reader =
+        range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
+    assert_eq!(count(&mut reader).await, (hours * 60, hours * 120));
+    let requests = server.requests() - before;
+    assert!(requests < hours / 3, "{requests} requests");
 }

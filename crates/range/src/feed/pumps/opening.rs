@@ -37,8 +37,20 @@ impl Pumps {
         allow_gaps: bool,
         spool_dir: &Path,
     ) -> Result<Self, Error> {
+        Self::open_after(CommitTs::ZERO, running, stores, cluster, allow_gaps, spool_dir).await
+    }
+
+    /// Like [`Pumps::open`], but lists only the part of an archive that is above `after`.
+    pub(crate) async fn open_after(
+        after: CommitTs,
+        running: &RunningPumps,
+        stores: &[PathBuf],
+        cluster: &ClusterAccess,
+        allow_gaps: bool,
+        spool_dir: &Path,
+    ) -> Result<Self, Error> {
         let mode = if allow_gaps { OpenMode::Abandoned } else { OpenMode::Stopped };
-        let stores = Stores::open(stores, mode).await?;
+        let stores = Stores::open(stores, mode, after).await?;
         let asks_registry = *running != RunningPumps::None && cluster.has_registry();
         let registry =
             if asks_registry { Some(read_registry(cluster, &stores).await?) } else { None };
