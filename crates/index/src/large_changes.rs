@@ -101,6 +101,11 @@ impl LargeChanges {
             .map(|candidate| candidate.block)
     }
 
+    /// The blocks that decide [`LargeChanges::usual_rows`].
+    pub(crate) fn usual_blocks(&self) -> impl Iterator<Item = u64> {
+        self.0.values().flat_map(|bounds| &bounds.lower.0).map(|candidate| candidate.block)
+    }
+
     /// Forgets the tables that [`LargeChanges::blocks`] leaves out. A scan has not read their
     /// blocks, so these must not keep later ones out.
     pub(crate) fn forget_small_tables(&mut self) {

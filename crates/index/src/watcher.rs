@@ -15,11 +15,14 @@ use binlog_storage::Store;
 use binlog_types::{CommitTs, JobId, Range, TableId, Ts};
 use prost::Message as _;
 
+use crate::builder::BLOCK_MILLIS;
 use crate::decoder::{Decoded, Decoder};
 use crate::directory::IndexDirectory;
 use crate::error::Error;
+use crate::file_list::overlaps_any;
 use crate::large_changes::LargeChanges;
 use crate::records::{Payload, RecordReader, StoredRecord};
+use crate::source::{self, FileId, Level, overview};
 use crate::table_names::table_names;
 
 /// After a start, read this far back, so that a restart hides no accident.
@@ -35,6 +38,34 @@ const DELETE_ONLY: i32 = 1;
 
 fn earlier(ts: CommitTs, by: Duration) -> CommitTs {
     Ts::compose(ts.ts().physical().saturating_sub(by.as_millis() as u64), 0).into()
+}
+
+/// Finds the busiest minutes of each table in the summaries, and opens only their files.
+fn largest_changes(directory: &IndexDirectory, range: Range) -> LargeChanges {
+    let rough = changes_in(directory, overview(directory, Level::Hours, range));
+    let minute_of = |first: u64| {
+        let first = Ts::new(first);
+        Range {
+            after: first.prev().into(),
+            through: Ts::compose(first.physical() + BLOCK_MILLIS, 0).into(),
+        }
+    };
+    let mut minutes: Vec<Range> = rough.usual_blocks().map(minute_of).collect();
+    Range::join(&mut minutes);
+    let mut files = overview(directory, Level::Blocks, range);
+    files.retain(|file| overlaps_any(&minutes, file.range));
+    changes_in(directory, files)
+}
+
+fn changes_in(directory: &IndexDirectory, files: Vec<FileId>) -> LargeChanges {
+    let mut changes = LargeChanges::default();
+    for file in files.into_iter().filter_map(|id| source::open(directory, id).ok()) {
+        let counts = file.read_counts().unwrap_or_default();
+        for (block, counts) in file.outline.blocks.iter().zip(&counts) {
+            changes.add(&file.outline.tables, block, counts, |_| true);
+        }
+    }
+    changes
 }
 
 /// Follows a store, and knows its recent accidents.
@@ -57,18 +88,10 @@ impl AccidentWatcher {
     /// there.
     pub fn new(store: Store, directory: IndexDirectory) -> Self {
         let start = earlier(store.watermark(), REREAD_WINDOW).max(store.safe_point());
-        let mut changes = LargeChanges::default();
+
         let mut detector = Detector::default();
         let baseline = Range { after: earlier(start, BASELINE_PERIOD), through: CommitTs::MAX };
-        let files = directory.files(baseline).unwrap_or_default();
-        for file in files.into_iter().filter_map(|range| directory.open(range).ok()) {
-            for (block, counts) in
-                file.outline.blocks.iter().zip(&file.read_counts().unwrap_or_default())
-            {
-                changes.add(&file.outline.tables, block, counts, |_| true);
-            }
-        }
-        for (table, kind, rows) in changes.usual_rows() {
+        for (table, kind, rows) in largest_changes(&directory, baseline).usual_rows() {
             detector.set_usual(table, kind, rows);
         }
         let records = RecordReader::new(store.clone(), directory.path().to_owned(), start);
