@@ -274,6 +274,11 @@ impl IndexFile {
         }
     }
 
+    /// Whether the file has the weaker filters of version 2.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.remainder_bits == REMAINDER_BITS_OF_VERSION_2
+    }
+
     /// Reads the counts of all blocks.
     pub(crate) fn read_counts(&self) -> Result<Vec<BlockCounts>, Error> {
         let counts: FileCounts = read_part(&self.file, &self.path, self.counts)?;

@@ -1,7 +1,7 @@
 //! Builds the index of a store, file by file, behind the watermark.
 
 use binlog_storage::Store;
-use binlog_types::{CommitTs, Ts};
+use binlog_types::{CommitTs, Range, Ts};
 
 use crate::builder::{FileBuilder, SCHEMA_CHANGE_WINDOW};
 use crate::decoder::{Decoded, Decoder};
@@ -40,6 +40,8 @@ pub struct Indexer {
     directory: IndexDirectory,
     unfinished: Option<UnfinishedFile>,
     last_undecodable: Option<CommitTs>,
+    /// The files of an earlier version, in order.
+    outdated: Vec<Range>,
 }
 
 /// A file whose content is still in memory.
@@ -73,7 +75,13 @@ impl Indexer {
             files.recover()?;
             files.remove_files(|range| range.through > watermark)?;
         }
-        Ok(Indexer { store, directory, unfinished: None, last_undecodable: None })
+        // They are replaced from the newest back, so those that remain come first.
+        let mut outdated = directory.ranges();
+        let is_outdated =
+            |range: &Range| directory.open(*range).is_ok_and(|file| file.is_outdated());
+        outdated.truncate(outdated.partition_point(is_outdated));
+        outdated.shrink_to_fit();
+        Ok(Indexer { store, directory, unfinished: None, last_undecodable: None, outdated })
     }
 
     /// The commit_ts up to which records are old enough to index.
@@ -86,12 +94,45 @@ impl Indexer {
     }
 
     /// Reads new records until a file is written or everything is read. Also deletes the files of
-    /// purged records.
+    /// purged records. Without new records, replaces a file of an earlier version.
     ///
     /// # Errors
     /// When the store or the index cannot be read or written. The indexer then restarts the
     /// unfinished file.
     pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Progress, Error> {
+        let progress = self.read_new_records(is_stopped)?;
+        if progress == Progress::UpToDate
+            && let Some(range) = self.outdated.pop()
+            && range.after >= self.store.safe_point()
+            && self.directory.path_of(range).exists()
+        {
+            let rebuilt = self.rebuild(range, is_stopped);
+            if !matches!(rebuilt, Ok(Progress::FileWritten)) {
+                // The next start goes on with this file.
+                self.outdated.clear();
+            }
+            return rebuilt;
+        }
+        Ok(progress)
+    }
+
+    /// Scans use the old file until the new one takes its name.
+    fn rebuild(&self, range: Range, is_stopped: &dyn Fn() -> bool) -> Result<Progress, Error> {
+        let mut file = self.empty_file(range.after, range.through);
+        file.decoder.load_schema()?;
+        while let Some(record) = file.records.next(range.through)? {
+            match file.add_record(record, is_stopped)? {
+                Decoded::NeedsSchema => return Ok(Progress::NeedsSchema),
+                Decoded::Stopped => return Ok(Progress::Stopped),
+                Decoded::Done | Decoded::Undecodable(_) => {}
+            }
+        }
+        let (outline, counts, filters) = file.builder.finish(range.through);
+        self.directory.write(outline, &counts, &filters)?;
+        Ok(Progress::FileWritten)
+    }
+
+    fn read_new_records(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Progress, Error> {
         let mut file = match self.unfinished.take() {
             Some(file) => file,
             None => match self.begin_file(None)? {
@@ -184,16 +225,21 @@ impl Indexer {
         if after >= self.indexable_through() {
             return Ok(None);
         }
-        let builder = FileBuilder::new(after);
+
         if let Some(PreviousFile { through, records, decoder }) = previous
             && through == after
         {
+            let builder = FileBuilder::new(after);
             return Ok(Some(UnfinishedFile { limit, builder, records, decoder }));
         }
+        Ok(Some(self.empty_file(after, limit)))
+    }
+
+    fn empty_file(&self, after: CommitTs, limit: CommitTs) -> UnfinishedFile {
         let records =
             RecordReader::new(self.store.clone(), self.directory.path().to_owned(), after);
         let decoder = Decoder::new(self.store.clone(), after);
-        Ok(Some(UnfinishedFile { limit, builder, records, decoder }))
+        UnfinishedFile { limit, builder: FileBuilder::new(after), records, decoder }
     }
 }
 

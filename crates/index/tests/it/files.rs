@@ -160,3 +160,24 @@ fn a_summary_answers_for_its_files_and_expires_with_them() {
     log.build_index();
     assert_eq!(summaries.read_dir().unwrap().count(), 0);
 }
+
+#[test]
+fn files_of_version_2_are_replaced() {
+    let mut log = RandomLog::new(seed());
+    log.write(500);
+    let paths = files(&log);
+    let skipped = read_table(&log, CommitTs::ZERO).skipped_bytes;
+    for path in &paths[..2] {
+        let mut bytes = fs::read(path).unwrap();
+        bytes[8] = 2;
+        let checksum = crc32c::crc32c(&bytes[..44]);
+        bytes[44..48].copy_from_slice(&checksum.to_le_bytes());
+        fs::write(path, bytes).unwrap();
+    }
+    assert_eq!(read_table(&log, CommitTs::ZERO).skipped_bytes, skipped);
+
+    log.build_index();
+    assert_eq!(files(&log), paths);
+    assert!(paths.iter().all(|path| fs::read(path).unwrap()[8] == 3));
+    assert_eq!(read_table(&log, CommitTs::ZERO).skipped_bytes, skipped);
+}
