@@ -1,4 +1,4 @@
-//! A relay log whose files are all open. A running drainer may go on writing and deleting them.
+//! A relay log whose oldest files are open. A running drainer may go on writing and deleting them.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -19,6 +19,8 @@ use crate::messages::message::Binlog;
 /// How often opening is tried. It can race with a running drainer that deletes a file or completes
 /// a record.
 const ATTEMPTS: u32 = 3;
+/// A drainer deletes its oldest files first. An open handle keeps such a file readable.
+const MAX_OPEN_FILES: usize = 256;
 /// How much of a record is read to detect its format.
 const PEEKED_BYTES: u64 = 64 << 20;
 
@@ -44,7 +46,7 @@ impl OpenLog {
         files.iter().find_map(first_payload).is_some_and(|payload| is_message(&payload))
     }
 
-    /// Opens all files, and finds the range that they cover.
+    /// Lists the files, and finds the range that they cover.
     ///
     /// # Errors
     /// When a file cannot be read, or the first or the last one is damaged.
@@ -63,8 +65,9 @@ impl OpenLog {
         let first_file = coverage.map_or(0, |coverage| coverage.first_file);
         let mut files = Vec::new();
         for info in list_files(dir)?.into_iter().filter(|info| info.name.index >= first_file) {
-            let handle = File::open(&info.path).map_err(Error::file("open", &info.path))?;
-            files.push(LogFile { info, handle: Some(Arc::new(handle)) });
+            let opened = (files.len() < MAX_OPEN_FILES).then(|| File::open(&info.path));
+            let handle = opened.transpose().map_err(Error::file("open", &info.path))?;
+            files.push(LogFile { info, handle: handle.map(Arc::new) });
         }
         if let Some(coverage) = coverage
             && files.first().is_none_or(|file| file.info.name.index != first_file)
