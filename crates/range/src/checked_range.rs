@@ -250,6 +250,15 @@ impl CheckedRange {
         }
     }
 
+    /// Lets pumps that divide the selected tables count, too. Returns whether they divide them. A
+    /// transaction then counts once for each pump, and may come without the rows of some pumps.
+    #[doc(hidden)]
+    pub fn allow_partial_counts(&mut self) -> bool {
+        let RangeFeed::Pumps(pumps) = &mut self.feed else { return false };
+        pumps.allows_partial_counts = true;
+        pumps.divide_tables(&self.filter, self.range)
+    }
+
     /// Starts reading the range. Can be called again.
     ///
     /// # Errors

@@ -19,6 +19,8 @@ pub struct Context {
     /// Whether [`Format::Csv`](crate::output::text::Format::Csv) writes the spreadsheet-safe
     /// variant, `csv-excel`.
     pub is_csv_for_spreadsheets: bool,
+    /// How much `activity` spends on a large range.
+    pub activity: ActivityLimits,
     /// The options of an undo.
     pub undo: UndoOptions,
     /// The columns whose values the task must not show.
@@ -36,6 +38,21 @@ pub struct Context {
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
     ready_to_stop: CancellationToken,
+}
+
+/// Beyond these limits, `activity` gives a coarser answer, and says so.
+#[derive(Clone, Copy, Debug)]
+pub struct ActivityLimits {
+    /// The binlogs that it reads although the pumps could count them.
+    pub max_read_bytes: u64,
+    /// The bars of all tables together. With more, the intervals get longer.
+    pub max_bars: usize,
+}
+
+impl Default for ActivityLimits {
+    fn default() -> Self {
+        ActivityLimits { max_read_bytes: 4 << 30, max_bars: usize::MAX }
+    }
 }
 
 impl Context {

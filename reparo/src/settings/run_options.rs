@@ -6,7 +6,7 @@ use binlog_task::advice::inherited_flags::InheritedFlags;
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_task::selection::undo_options::UndoOptions;
-use binlog_task::{Context, Error};
+use binlog_task::{ActivityLimits, Context, Error};
 
 use super::invocation::parse_size;
 use super::output::Env;
@@ -15,6 +15,9 @@ use super::values::invalid;
 use crate::command::Command;
 use crate::flags::{AUTO, Flags};
 
+/// The text shows only a few thousand of them. Programs get the intervals that they ask for.
+const MAX_BARS_OF_TEXT: usize = 500_000;
+
 /// What the program needs besides a [`Task`](crate::Task). [`Context`] explains the fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunOptions {
@@ -22,6 +25,7 @@ pub(crate) struct RunOptions {
     pub(crate) allow_doubts: bool,
     pub(crate) dump_form: DumpForm,
     pub(crate) undo: UndoOptions,
+    pub(crate) activity: ActivityLimits,
     pub(crate) changed: Option<ChangedColumns>,
     pub(crate) old_collations: bool,
     pub(crate) live: Option<MySqlDestination>,
@@ -41,7 +45,13 @@ impl RunOptions {
         };
         match command {
             Command::Undo => options.undo = undo::options(flags)?,
-            Command::Activity => options.live = flags.live_server(env)?,
+            Command::Activity => {
+                options.live = flags.live_server(env)?;
+                let is_text = matches!(flags.format.as_str(), "" | "text");
+                if is_text && flags.csv.as_os_str().is_empty() {
+                    options.activity.max_bars = MAX_BARS_OF_TEXT;
+                }
+            }
             _ => {}
         }
         Ok(options)
@@ -52,6 +62,7 @@ impl RunOptions {
         let mut context = crate::library::context();
         context.dump_form = self.dump_form.clone();
         context.undo = self.undo;
+        context.activity = self.activity;
         context.changed.clone_from(&self.changed);
         context.old_collations = self.old_collations;
         context.live.clone_from(&self.live);

@@ -1,5 +1,7 @@
 //! Calls the library as a program would.
 
+#[cfg(test)]
+mod large_ranges;
 mod masks;
 
 use std::time::Duration;

@@ -156,6 +156,16 @@ impl Coverage {
         !self.is_exact || needs.any(|need| need.pumps.contains(&pump))
     }
 
+    /// The parts of `range` in which two of `pumps` may have the same wanted table.
+    pub fn overlaps(&self, pumps: &[usize], range: Range) -> Vec<Range> {
+        let is_shared = |need: &Need| {
+            let holders = pumps.iter().filter(|pump| !self.is_exact || need.pumps.contains(pump));
+            holders.count() > 1
+        };
+        let spans = self.spans_in(range).filter(|(_, needs)| needs.iter().any(is_shared));
+        spans.map(|(range, _)| range).collect()
+    }
+
     /// The parts of the spans that lie in `range`.
     fn spans_in(&self, range: Range) -> impl Iterator<Item = (Range, &[Need])> {
         self.spans.iter().filter(move |span| span.range.overlaps(range)).map(move |span| {

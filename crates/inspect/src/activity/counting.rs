@@ -3,6 +3,7 @@
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_range::CountedInterval;
+use binlog_task::reading::counts::RowCounts;
 
 use super::interval::start_of_interval;
 use super::report::{Activity, DdlSummary, TransactionSummary};
@@ -45,12 +46,7 @@ impl Activity {
                 let intervals = self.undo_rows.entry(name.clone()).or_default();
                 intervals.entry(interval_start).or_default().add(&change.kind);
             }
-            self.tables
-                .entry(name)
-                .or_default()
-                .entry(interval_start)
-                .or_default()
-                .add(&change.kind);
+            self.bar(name, interval_start).add(&change.kind);
         }
         self.add_transaction(txn, tables, is_undo);
     }
@@ -58,16 +54,23 @@ impl Activity {
     /// Adds changes that the pumps have counted. See [`super::interval::counted_interval`].
     pub(super) fn add_counted(&mut self, start_millis: u64, counted: CountedInterval) {
         let interval_start = start_of_interval(start_millis, self.interval);
-        let counts = &mut self.summary.counts;
-        counts.transactions += counted.transactions;
+        self.summary.counts.transactions += counted.transactions;
         for ((database, table), [inserted, updated, deleted]) in counted.tables {
-            let intervals = self.tables.entry(format!("{database}.{table}")).or_default();
-            for rows in [&mut counts.rows, intervals.entry(interval_start).or_default()] {
+            let add_to = |rows: &mut RowCounts| {
                 rows.inserted += inserted;
                 rows.updated += updated;
                 rows.deleted += deleted;
-            }
+            };
+            add_to(&mut self.summary.counts.rows);
+            add_to(self.bar(format!("{database}.{table}"), interval_start));
         }
+    }
+
+    fn bar(&mut self, table: String, interval_start: u64) -> &mut RowCounts {
+        self.tables.entry(table).or_default().entry(interval_start).or_insert_with(|| {
+            self.bars += 1;
+            RowCounts::default()
+        })
     }
 
     /// Accumulates a transaction, or one chunk of it. Ranks the transaction after its last chunk.

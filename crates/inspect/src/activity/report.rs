@@ -78,6 +78,8 @@ pub struct Activity {
     pub bytes: ReadBytes,
     /// How many tables and transactions are shown.
     pub(super) top: usize,
+    /// The number of intervals in `tables`.
+    pub(super) bars: usize,
     /// The transaction whose chunks are arriving.
     pub(super) unfinished: Option<TransactionSummary>,
     /// The flags that all suggested commands have.

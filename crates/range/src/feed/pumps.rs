@@ -58,6 +58,8 @@ pub struct Pumps {
     pub(crate) is_display_only: bool,
     /// Whether the user lets the command go on without tables that no pump has.
     pub(crate) allows_missing_tables: bool,
+    /// See [`CheckedRange::allow_partial_counts`](crate::CheckedRange::allow_partial_counts).
+    pub(crate) allows_partial_counts: bool,
     /// See [`StreamOptions::trims_after`].
     pub(crate) trims_after: CommitTs,
     /// The pumps and stores, if they capture from TiKV.
@@ -254,20 +256,10 @@ impl Pumps {
             needed_tables = (!self.lacks_tables(tables, range)).then(|| tables.clone());
             selection.tables = related.filter;
         }
-        let mut members = self.members();
-        let mut reads_stores = true;
+        let mut counting_replicas = None;
         if selection.counting.is_some() && self.replicas.read.len() > 1 {
-            // Each replica would count the transactions of which it has a part. So read only one
-            // that has all. If there is none, turn counting off.
-            let counted = self.replicas.want(selection.tables.lists());
-            match self.replicas.sufficient_pump(&counted, range) {
-                Some(pump) => {
-                    members = vec![self.running[pump].member.clone()];
-                    needed_tables = None;
-                    reads_stores = false;
-                }
-                None => selection.counting = None,
-            }
+            counting_replicas = self.choose_counting_replicas(&mut selection, range);
+            needed_tables = needed_tables.filter(|_| counting_replicas.is_none());
         } else if let Some(counting) = &mut selection.counting {
             match find_duplicates(&self.running, &self.stores, range).await? {
                 Some(duplicates) => counting.uncounted = duplicates,
@@ -287,12 +279,40 @@ impl Pumps {
             passes_undecodable_rows: self.is_display_only,
             ..self.options_with_schema(range, needed_tables)?
         };
+        let is_read =
+            |pump: usize| counting_replicas.as_ref().is_none_or(|all| all.contains(&pump));
+        let running = self.members().into_iter().enumerate().filter(|(pump, _)| is_read(*pump));
+        let members = running.map(|(_, member)| member).collect();
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
-        if reads_stores {
-            stream.add_feeds(self.stores.open_feeds(range, selection.as_ref()));
-        }
+        let is_store_read = |store| is_read(self.running.len() + store);
+        stream.add_feeds(self.stores.open_feeds(range, selection.as_ref(), is_store_read));
         let doubts = self.imports.iter().filter_map(|import| import.doubt_in(range)).collect();
         Ok(RangeReader::of_pumps(stream, range.after, totals, doubts).with_gaps(gaps))
+    }
+
+    /// Whether no single pump can count the changes of these tables.
+    pub(crate) fn divide_tables(&self, tables: &TableFilter, range: Range) -> bool {
+        self.replicas.read.len() > 1
+            && self.replicas.sufficient_pump(&self.replicas.want(tables.lists()), range).is_none()
+    }
+
+    /// Chooses replicas so that each row counts once. If there are none, turns counting off.
+    fn choose_counting_replicas(
+        &self,
+        selection: &mut Selection,
+        range: Range,
+    ) -> Option<Vec<usize>> {
+        let mut counting = selection.counting.take()?;
+        let wanted = self.replicas.want(selection.tables.lists());
+        let pumps = match self.replicas.sufficient_pump(&wanted, range) {
+            Some(pump) => vec![pump],
+            None if self.allows_partial_counts => self.replicas.sufficient_pumps(&wanted, range)?,
+            None => return None,
+        };
+        counting.uncounted.extend(wanted.overlaps(&pumps, range));
+        Range::join(&mut counting.uncounted);
+        selection.counting = Some(counting);
+        Some(pumps)
     }
 
     /// Starts reading the records of a range, without decoding them into events. Call this inside a
@@ -304,7 +324,7 @@ impl Pumps {
 
     fn merged_stream(&self, range: Range) -> MergedStream {
         let mut stream = MergedStream::new(self.stream_options(range, None), self.members());
-        stream.add_feeds(self.stores.open_feeds(range, None));
+        stream.add_feeds(self.stores.open_feeds(range, None, |_| true));
         stream
     }
 

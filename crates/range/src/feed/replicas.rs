@@ -62,6 +62,11 @@ impl Wanted {
         self.0.iter().flat_map(|coverage| coverage.holes(range, held)).collect()
     }
 
+    /// See [`Coverage::overlaps`].
+    pub(super) fn overlaps(&self, pumps: &[usize], range: Range) -> Vec<Range> {
+        self.0.iter().flat_map(|coverage| coverage.overlaps(pumps, range)).collect()
+    }
+
     /// The first wanted tables that no replica has selected in a part of `range`.
     pub(super) fn never_captured(&self, range: Range) -> Option<Hole> {
         self.0.iter().find_map(|coverage| coverage.never_captured(range))
@@ -127,18 +132,39 @@ impl Replicas {
         hole.pumps.iter().map(|pump| &self.read[*pump])
     }
 
-    /// Finds a running pump that has all of `range` now, and to whose rows of the wanted tables no
-    /// other replica adds any.
+    /// Finds a replica that has all of `range` now, and to whose rows of the wanted tables no other
+    /// one adds any.
     pub(super) fn sufficient_pump(&self, wanted: &Wanted, range: Range) -> Option<usize> {
         let range = Range { after: range.after.max(self.earliest_start()), ..range };
+        self.complete_pumps(range).find(|pump| self.are_sufficient(&[*pump], wanted, range))
+    }
+
+    /// Like [`Replicas::sufficient_pump`], for several replicas of which none is needless.
+    pub(super) fn sufficient_pumps(&self, wanted: &Wanted, range: Range) -> Option<Vec<usize>> {
+        let range = Range { after: range.after.max(self.earliest_start()), ..range };
+        let mut pumps: Vec<usize> = self.complete_pumps(range).collect();
+        for position in (0..pumps.len()).rev() {
+            let pump = pumps.remove(position);
+            if !self.are_sufficient(&pumps, wanted, range) {
+                pumps.insert(position, pump);
+            }
+        }
+        self.are_sufficient(&pumps, wanted, range).then_some(pumps)
+    }
+
+    fn complete_pumps(&self, range: Range) -> impl Iterator<Item = usize> {
+        (0..self.read.len()).filter(move |pump| {
+            let replica = &self.read[*pump];
+            range.through <= replica.holding.range.through
+                && subtract(range, replica.complete_ranges()).is_empty()
+        })
+    }
+
+    fn are_sufficient(&self, pumps: &[usize], wanted: &Wanted, range: Range) -> bool {
+        let held: Vec<Held> = pumps.iter().map(|&pump| Held { pump, range }).collect();
         let is_in_another =
             |hole: &Hole| self.selecting(hole).any(|replica| replica.extent().overlaps(hole.range));
-        self.read.iter().enumerate().position(|(pump, replica)| {
-            replica.is_running
-                && range.through <= replica.holding.range.through
-                && subtract(range, replica.complete_ranges()).is_empty()
-                && !wanted.holes(range, &[Held { pump, range }]).iter().any(is_in_another)
-        })
+        !pumps.is_empty() && !wanted.holes(range, &held).iter().any(is_in_another)
     }
 }
 

@@ -275,11 +275,12 @@ impl Stores {
     }
 
     /// Starts a thread for each store that reads the records of `range` that `selection` needs.
-    /// Without a selection, the threads read all records.
+    /// Without a selection, the threads read all records. `is_read` chooses among the stores.
     pub(super) fn open_feeds(
         &self,
         range: Range,
         selection: Option<&Arc<Selection>>,
+        is_read: impl Fn(usize) -> bool,
     ) -> Vec<FeedMember> {
         let open = |dir: &StoreDir| FeedMember {
             id: dir.store().node_id(),
@@ -287,7 +288,8 @@ impl Stores {
             replica_gaps: dir.replica_gaps(),
             captured: dir.captured.clone(),
         };
-        self.dirs.iter().map(open).collect()
+        let chosen = self.dirs.iter().enumerate().filter(|(position, _)| is_read(*position));
+        chosen.map(|(_, dir)| open(dir)).collect()
     }
 
     /// The schema history of each store.

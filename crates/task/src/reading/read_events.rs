@@ -1,8 +1,10 @@
 //! Reads the events of a range, and shows the progress.
 
+use std::collections::BTreeMap;
+
 use binlog_catalog::Event;
 use binlog_pull::EventBatch;
-use binlog_range::RangeReader;
+use binlog_range::{CountedInterval, RangeReader};
 use binlog_sink::Doubts;
 use binlog_types::Range;
 
@@ -42,6 +44,17 @@ pub async fn read_batches(
     context: &Context,
     mut each: impl FnMut(EventBatch) -> Result<bool, Error>,
 ) -> Result<u64, Error> {
+    read_and_count(range, reader, verb, context, |batch, _| each(batch)).await
+}
+
+/// Like [`read_batches`], and also passes what the pumps have counted since the last batch.
+pub async fn read_and_count(
+    range: Range,
+    reader: &mut RangeReader,
+    verb: &'static str,
+    context: &Context,
+    mut each: impl FnMut(EventBatch, BTreeMap<u64, CountedInterval>) -> Result<bool, Error>,
+) -> Result<u64, Error> {
     let mut progress = ProgressBar::new(range, verb);
     let mut counts = Counts::default();
     let mut first_commit_ts = None;
@@ -60,7 +73,7 @@ pub async fn read_batches(
         }
         let skipped_count = batch.skipped_count;
         let is_last = batch.is_last;
-        if !each(batch)? {
+        if !each(batch, reader.take_counted_intervals())? {
             progress.finish();
             return Ok(counts.skipped);
         }

@@ -46,7 +46,7 @@ impl Pumps {
         let options = self.options_with_schema(range, self.check_captured(&tables, range)?)?;
         let mut stream =
             EventStream::open(options, self.members(), Start::Version(version), tables);
-        stream.add_feeds(self.stores.open_feeds(range, None));
+        stream.add_feeds(self.stores.open_feeds(range, None, |_| true));
         Ok(RangeReader::of_pumps(stream, range.after, Arc::default(), Vec::new()))
     }
 

@@ -167,6 +167,7 @@ impl Pumps {
             unreachable,
             unknown_ddl: UnknownDdlPolicy::default(),
             is_display_only: false,
+            allows_partial_counts: false,
             allows_missing_tables: false,
             trims_after: CommitTs::MAX,
             wanted: replicas.want_captured(&FilterLists::default()),

@@ -38,6 +38,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         connect: ConnectOptions::default(),
         schema_source: None,
         temporary_store: None,
+        allows_partial_counts: false,
         is_display_only: false,
         allows_missing_tables: false,
         trims_after: CommitTs::MAX,

@@ -215,6 +215,7 @@ fn check_random_source(seed: u64) {
     let accepted = replicas.incomplete_ranges(&wanted, asked);
     let start = available.after.max(replicas.earliest_start()).raw();
     let sufficient = replicas.sufficient_pump(&wanted, asked);
+    let counting = replicas.sufficient_pumps(&wanted, asked);
     let moments = asked.after.raw() + 1..=asked.through.raw();
     let case = format!("{label} in {asked} of {replicas:?}");
     for ts in moments.clone() {
@@ -229,6 +230,15 @@ fn check_random_source(seed: u64) {
         assert_eq!(is_in(&accepted), is_missing, "{at}");
         let behind = replicas.behind(&wanted, CommitTs::new(ts));
         assert_eq!(behind.iter().any(|i| pumps[*i].replica.is_running), must_wait(ts), "{at}");
+        if let Some(counting) = &counting {
+            for table in tables.iter().filter(|table| will_have(table, ts)) {
+                let copies = counting.iter().filter(|pump| pumps[**pump].has(table, ts)).count();
+                assert!(
+                    copies == 1 || copies > 1 && is_in(&wanted.overlaps(counting, asked)),
+                    "{at}"
+                );
+            }
+        }
         if let Some(pump) = sufficient {
             let is_enough = |table: &&str| pumps[pump].has(table, ts) == will_have(table, ts);
             assert!(tables.iter().all(is_enough), "{at}");

@@ -1,0 +1,168 @@
+//! Lets the pumps count a range, and reads it where counts are not enough.
+
+use std::time::Duration;
+
+use binlog_accidents::Detector;
+use binlog_catalog::Event;
+use binlog_range::{CheckedRange, Counting};
+use binlog_task::reading::read_events::read_and_count;
+use binlog_task::selection::own_undo::OwnUndos;
+use binlog_task::{Context, Error};
+use binlog_types::{CommitTs, Range};
+
+use super::accidents;
+use super::groups::Grouping;
+use super::interval::counted_interval;
+use super::report::Activity;
+use super::settings::ActivitySettings;
+
+/// A pump reads about this much to send a single transaction.
+const BLOCK_BYTES: u64 = 1 << 20;
+const LONGER_INTERVALS: [Duration; 3] =
+    [Duration::from_mins(15), Duration::from_hours(1), Duration::from_hours(24)];
+
+const NOT_GROUPED: &str = "note: the updates are too many to group them by their columns \
+                           unasked. With -start, reparo reads and groups all from there on";
+const COUNTED_BY_PUMP: &str = "note: each pump has counted its own tables. The rows are exact, \
+                               but a transaction may count once for each pump, and is ranked by \
+                               its largest part";
+
+/// How a pass gets the changes.
+#[derive(Clone)]
+enum Method {
+    Read,
+    Count { except: Vec<Range> },
+}
+
+struct Pass {
+    activity: Activity,
+    detector: Detector,
+}
+
+struct Reading<'a> {
+    /// What each pass starts with.
+    empty: Activity,
+    range: &'a CheckedRange,
+    context: &'a Context,
+}
+
+/// Returns `empty` with the changes of the range.
+pub(super) async fn read_range(
+    empty: Activity,
+    range: &mut CheckedRange,
+    settings: &ActivitySettings,
+    context: &Context,
+) -> Result<Activity, Error> {
+    let has_partial_counts = range.allow_partial_counts();
+    let has_start = settings.range.bounds.after != CommitTs::ZERO;
+    // The index of a pump knows neither the names from `-rename` nor the changed columns.
+    let must_read = !settings.range.renames.is_empty() || empty.has_grouped && has_start;
+    let mut reading = Reading { empty, range, context };
+    let pass = if must_read {
+        reading.pass(Method::Read).await?
+    } else {
+        Box::pin(reading.count(has_partial_counts)).await?
+    };
+    let mut activity = Activity { accidents: pass.detector.accidents(), ..pass.activity };
+    if activity.interval != settings.interval {
+        let note = "note: the range has too many bars, so the intervals are longer than -by";
+        activity.summary.notes.push(note.to_owned());
+    }
+    Ok(activity)
+}
+
+impl Reading<'_> {
+    /// Counts first, which also tells what it would cost to read.
+    async fn count(&mut self, has_partial_counts: bool) -> Result<Pass, Error> {
+        let mut pass = self.pass(Method::Count { except: Vec::new() }).await?;
+        let Activity { bytes, summary, has_grouped, .. } = &pass.activity;
+        if bytes.skipped == 0 {
+            return Ok(pass);
+        }
+        let lacks_groups = *has_grouped && summary.counts.rows.updated > 0;
+        let unread = bytes.skipped.min(summary.counts.transactions.saturating_mul(BLOCK_BYTES));
+        if (lacks_groups || has_partial_counts) && unread <= self.context.activity.max_read_bytes {
+            return self.pass(Method::Read).await;
+        }
+        if has_partial_counts {
+            // Get the other parts of what the report shows.
+            pass = self.pass(Method::Count { except: pass.notable_commits() }).await?;
+            pass.activity.summary.notes.push(COUNTED_BY_PUMP.to_owned());
+        }
+        if lacks_groups {
+            pass.activity.groups.clear();
+            pass.activity.ungrouped_updates = 0;
+            pass.activity.summary.notes.push(NOT_GROUPED.to_owned());
+        }
+        Box::pin(accidents::follow_samples(&mut pass.detector, self.range, self.context)).await?;
+        Ok(pass)
+    }
+
+    /// Starts again with longer intervals while there are too many bars.
+    async fn pass(&mut self, method: Method) -> Result<Pass, Error> {
+        let max_bars = self.context.activity.max_bars;
+        while let Some(longer) = LONGER_INTERVALS.iter().find(|one| **one > self.empty.interval) {
+            let pass = Box::pin(self.read(method.clone(), max_bars)).await?;
+            if pass.activity.bars <= max_bars {
+                return Ok(pass);
+            }
+            self.empty.interval = *longer;
+        }
+        Box::pin(self.read(method, usize::MAX)).await
+    }
+
+    /// Stops early once there are more than `max_bars`.
+    async fn read(&self, method: Method, max_bars: usize) -> Result<Pass, Error> {
+        let Reading { range, context, .. } = *self;
+        let mut activity = self.empty.clone();
+        let interval_millis = counted_interval(activity.interval).as_millis() as u64;
+        let counting = match method {
+            Method::Read => None,
+            Method::Count { except } => {
+                Some(Counting { interval_millis, top: activity.top, uncounted: except })
+            }
+        };
+        let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;
+        let mut detector = Detector::default();
+        let mut own_undos = OwnUndos::new(activity.filter.clone());
+        let mut grouping = Grouping::new(context.masks.clone());
+        read_and_count(range.range, &mut reader, "reading", context, |batch, intervals| {
+            for event in &batch.events {
+                detector.add_event(event);
+                let Some(seen) = own_undos.classify(event) else { continue };
+                activity.add_event(&seen.event, seen.is_undo);
+                match &*seen.event {
+                    Event::Transaction(txn) if activity.has_grouped && seen.is_undo => {
+                        grouping.add_undo(txn)
+                    }
+                    Event::Transaction(txn) if activity.has_grouped => grouping.add(txn),
+                    _ => {}
+                }
+            }
+            for (start_millis, counted) in intervals {
+                activity.add_counted(start_millis, counted);
+            }
+            Ok(activity.bars <= max_bars)
+        })
+        .await?;
+        activity.finish_transaction();
+        activity.bytes = reader.read_bytes();
+        activity.summary.gaps.extend_from_slice(reader.gaps());
+        activity.ungrouped_updates = grouping.ungrouped_updates;
+        activity.groups = grouping.finish();
+        detector.end_transaction();
+        Ok(Pass { activity, detector })
+    }
+}
+
+impl Pass {
+    fn notable_commits(&self) -> Vec<Range> {
+        let Activity { largest_transactions, longest_transactions, largest_delete, .. } =
+            &self.activity;
+        let ranked = largest_transactions.iter().chain(longest_transactions).chain(largest_delete);
+        let commit = |through: CommitTs| Range { after: through.ts().prev().into(), through };
+        let mut commits = ranked.map(|transaction| commit(transaction.commit_ts)).collect();
+        Range::join(&mut commits);
+        commits
+    }
+}
