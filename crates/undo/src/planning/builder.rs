@@ -16,6 +16,7 @@ use super::rules::{PlanVersion, Rules};
 use super::selector::{Selector, UndoScope, record_of};
 use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
+use super::taken_values::{may_need_value, may_take_value};
 use super::wanted_rows::WantedRows;
 use crate::report::UndoReport;
 
@@ -116,6 +117,11 @@ impl UndoBuilder {
         if is_selected {
             self.report.add_selected(txn.commit_ts);
             self.wanted_rows.add_selected(change);
+            if self.rules.checks_unique_values
+                && may_need_value(change, self.rules.overwrite_conflicts)
+            {
+                self.wanted_rows.add_table(change.table.table.id);
+            }
             self.named_transactions.add_selected(record_of(txn));
         }
         self.cascades.add_change(txn, change, is_selected);
@@ -139,6 +145,9 @@ impl UndoBuilder {
                     label.link = LATER_MOVE;
                 }
                 for keyed in changes.iter().filter(|_| is_followed) {
+                    label.is_selected = is_selected
+                        || self.rules.checks_unique_values
+                            && may_take_value(&change.table.table, keyed);
                     rows.add_keyed(&change.table, keyed, label)?;
                 }
             }

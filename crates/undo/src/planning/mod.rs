@@ -27,6 +27,7 @@ pub(super) mod schedule;
 pub(super) mod selector;
 pub(super) mod split_updates;
 pub(super) mod tables;
+mod taken_values;
 mod unique_values;
 mod units;
 mod wanted_rows;

@@ -7,9 +7,10 @@
 use binlog_changes::{MemoryLimits, Sorter};
 use binlog_task::Error;
 
-use super::changed_rows::{ChangedRows, DecidedRow, Dependency, StreamContext};
+use super::changed_rows::{ChangedRows, DecidedRow, Dependency, SortedRows, StreamContext};
 use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
+use super::taken_values::for_each_present_row;
 use super::unique_values::{UniqueValueChange, unique_byte_changes, unique_value_changes};
 use crate::report::LEFT_WITH_UNIT;
 use crate::sql::guarded_change::{GuardedChange, Phase};
@@ -18,6 +19,7 @@ use crate::sql::guarded_change::{GuardedChange, Phase};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SkipReason {
     ValueWantedTwice,
+    ValueTaken,
     PartlySelected,
     SettledByOthers,
     MovedByOthers,
@@ -39,6 +41,9 @@ impl SkipReason {
             SkipReason::ValueWantedTwice => {
                 "it or a row of its unit wants the same unique value as another row"
             }
+            SkipReason::ValueTaken => {
+                "another row has taken a unique value that it or its unit needs"
+            }
             SkipReason::LeftRow => LEFT_WITH_UNIT,
         }
     }
@@ -50,6 +55,8 @@ enum EdgeKind {
     /// The row has a change with this dependency, or frees this unique value by a delete.
     Member,
     FreesByUpdate,
+    /// Some row has this unique value now. The edge does not tell which.
+    Holds,
     Needs,
     /// Like [`EdgeKind::Needs`], for a generated value, which may turn out to be NULL.
     MayNeed,
@@ -89,6 +96,13 @@ impl Units {
             }
             edges.add_row(&row)
         })?;
+        if rows.facts.rules.checks_unique_values
+            && let SortedRows::Histories(histories) = &mut rows.sorted
+        {
+            for_each_present_row(histories, &rows.facts.tables, |row| {
+                edges.add_holder(row, ignores_collations)
+            })?;
+        }
         units.join_edges(&mut edges)?;
         units.skip_duplicate_claims(&mut edges)?;
         Ok(units)
@@ -103,6 +117,14 @@ impl Units {
                 first = Some(next).filter(|next| next.kind < EdgeKind::Needs);
                 return Ok(());
             };
+            if first.kind == EdgeKind::Holds && next.kind == EdgeKind::Needs {
+                let root = self.root(next.row);
+                let reason = &mut self.node(root).skip_reason;
+                *reason = (*reason).max(Some(SkipReason::ValueTaken));
+            }
+            if first.kind == EdgeKind::Holds || next.kind == EdgeKind::Holds {
+                return Ok(());
+            }
             self.join(first.row, next.row);
             if next.kind >= EdgeKind::Needs {
                 let node = self.node(next.row);
@@ -237,8 +259,14 @@ impl Edge {
         let (row, index) = value.split_first_chunk()?;
         Some(Edge {
             dependency: dependency.try_into().ok()?,
-            kind: *[EdgeKind::Member, EdgeKind::FreesByUpdate, EdgeKind::Needs, EdgeKind::MayNeed]
-                .get(usize::from(*kind))?,
+            kind: *[
+                EdgeKind::Member,
+                EdgeKind::FreesByUpdate,
+                EdgeKind::Holds,
+                EdgeKind::Needs,
+                EdgeKind::MayNeed,
+            ]
+            .get(usize::from(*kind))?,
             row: usize::from_be_bytes(*row),
             index: usize::from_be_bytes(index.try_into().ok()?),
         })
@@ -283,6 +311,20 @@ impl Edges {
                     index: value.index,
                 })?;
             }
+        }
+        Ok(())
+    }
+
+    fn add_holder(
+        &mut self,
+        insert: &GuardedChange,
+        ignores_collations: bool,
+    ) -> Result<(), Error> {
+        for hash in
+            value_changes(insert, ignores_collations).iter().filter_map(|value| value.gained)
+        {
+            let dependency = dependency_id(b'v', hash, 0);
+            self.add(Edge { dependency, kind: EdgeKind::Holds, row: 0, index: 0 })?;
         }
         Ok(())
     }

@@ -42,6 +42,10 @@ impl WantedRows {
         }
     }
 
+    pub(crate) fn add_table(&mut self, table: TableId) {
+        self.tables.insert(table, Rows::All);
+    }
+
     fn add_row(&mut self, table: &Table, row: &Row) {
         let rows = self
             .tables
@@ -117,7 +121,8 @@ fn key_text(table: &Table, row: &Row) -> Option<Vec<Vec<u8>>> {
     Some(texts)
 }
 
-/// The index ignores spaces at the end. But it tells `é` from `e`, `1.0` from `1`, and `-0` from `0`.
+/// The index ignores spaces at the end. But it tells `é` from `e`, `1.0` from `1`, and `-0` from
+/// `0`.
 fn has_one_spelling(ty: &ColumnType, value: &Value) -> bool {
     if ty.is_text() {
         return matches!(Collation::named(&ty.collate), Collation::Bytes | Collation::PaddedBytes);

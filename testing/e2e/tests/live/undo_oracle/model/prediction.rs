@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::history::{Author, Changes, History, RowId};
 use super::rows::{Decision, Fate, Flags, Role, decide};
 use super::table::{Change, Table};
-use super::units::{needs_value_of, selected_updates, units};
+use super::units::{needs_taken_value, needs_value_of, selected_updates, units};
 
 /// Rows with the numbers of their copies.
 pub(crate) type Counts = BTreeMap<RowId, usize>;
@@ -41,7 +41,8 @@ impl Prediction {
         let mut prediction = Prediction { dependents, ..Prediction::default() };
         for unit in units(history, &decisions) {
             let rows: Vec<_> = unit.iter().map(|id| (id, &decisions.rows[id])).collect();
-            prediction.add_unit(history, &rows, flags);
+            let is_taken = |id| !flags.into && needs_taken_value(history, &decisions, id);
+            prediction.add_unit(history, &rows, flags, unit.iter().any(is_taken));
         }
         let has_conflicts = flags.into && !prediction.conflicts.is_empty();
         prediction.stops =
@@ -51,7 +52,13 @@ impl Prediction {
         apply(&mut empty, &prediction.wanted).then_some(prediction)
     }
 
-    fn add_unit(&mut self, history: &History, rows: &[(&RowId, &Decision)], flags: Flags) {
+    fn add_unit(
+        &mut self,
+        history: &History,
+        rows: &[(&RowId, &Decision)],
+        flags: Flags,
+        lacks_value: bool,
+    ) {
         let is_left = rows.iter().any(|(_, row)| match row.fate {
             Fate::Impossible | Fate::Conflict | Fate::Moved => true,
             Fate::PutBackByOthers => !flags.overwrite,
@@ -78,7 +85,7 @@ impl Prediction {
             };
             changes.entry(id.table.clone()).or_default().extend(vec![change; row.copies]);
         }
-        if is_left {
+        if is_left || lacks_value {
             return self.conflicts.extend(counts);
         }
         for (table, changes) in &changes {

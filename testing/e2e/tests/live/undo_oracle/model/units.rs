@@ -1,7 +1,8 @@
 //! Which rows are undone together: "Units" in docs/design/undo.md.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::definition::Row;
 use super::history::{Author, Changes, History, RowId, Transaction};
 use super::rows::{Decision, Decisions, Role};
 use super::table::Change;
@@ -86,6 +87,34 @@ pub(super) fn needs_value_of(
         definition.collide(index, wanted, held) && !keeps
     };
     row.copies > 0 && holder.copies > 0 && definition.indexes.iter().any(is_traded)
+}
+
+/// Whether the binlogs show that another row has a unique value that this one wants, and keeps it.
+pub(super) fn needs_taken_value(history: &History, decisions: &Decisions, id: &RowId) -> bool {
+    let row = &decisions.rows[id];
+    let Some(wanted) = row.change.after.as_ref().filter(|_| row.copies > 0) else { return false };
+    let mut present = BTreeMap::new();
+    let read = history.transactions.iter().zip(&decisions.roles);
+    for (transaction, _) in read.skip_while(|(_, role)| **role != Role::Selected) {
+        let effects = history.effects(&transaction.changes).into_iter();
+        present.extend(effects.map(|(id, effect)| (id, effect.change.after)));
+        present.extend(history.effects(&transaction.lost).into_keys().map(|id| (id, None)));
+    }
+    present.retain(|other, _| other.table == id.table);
+    let definition = history.definition(&id.table);
+    definition.indexes.iter().any(|index| {
+        let has_value = |image: &Option<Row>| {
+            image.iter().any(|image| definition.collide(index, wanted, image))
+        };
+        let frees = |holder: &Decision| {
+            holder.copies > 0
+                && has_value(&holder.change.before)
+                && !has_value(&holder.change.after)
+        };
+        let mut holders = present.iter().filter(|(_, image)| has_value(image));
+        !has_value(&row.change.before)
+            && holders.any(|(other, _)| !decisions.rows.get(other).is_some_and(frees))
+    })
 }
 
 fn rows_of(history: &History, table: &str, changes: &[Change]) -> Unit {
