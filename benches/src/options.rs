@@ -43,6 +43,9 @@ pub(crate) struct Options {
     /// Sorted files and index files that `age` fabricates. The default stands for 2 TB.
     #[arg(long, default_value_t = 60_000)]
     pub(crate) old_files: u64,
+    /// Let `age` really write and index its old files, with 64 MiB each.
+    #[arg(long)]
+    pub(crate) real_files: bool,
     /// Number of concurrent writers.
     #[arg(long, default_value_t = 64)]
     pub(crate) threads: usize,

@@ -128,3 +128,10 @@ pub(crate) fn has_ended(pid: u32) -> anyhow::Result<bool> {
 pub(crate) fn cpu_seconds(pid: Option<u32>) -> anyhow::Result<f64> {
     Ok(counters(pid)?.cpu)
 }
+
+/// The bytes that this process and its ended children have read, also from the page cache.
+pub(crate) fn read_bytes() -> anyhow::Result<u64> {
+    let counters = fs::read_to_string("/proc/self/io")?;
+    let bytes = counters.lines().find_map(|line| line.strip_prefix("rchar: "));
+    Ok(bytes.context("/proc/self/io has no rchar")?.parse()?)
+}

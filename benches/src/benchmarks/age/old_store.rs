@@ -1,31 +1,74 @@
-//! Fabricates a store with as many sorted files as an old one. Each file has two small records.
+//! Makes the store of a week, with fabricated files or with real ones.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
+use binlog_catalog::encode::{insert_row, prewrite_value};
+use binlog_catalog::{Table, Value};
+use binlog_proto::PrewriteBody;
+use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
+use prost::Message as _;
+use rand::rngs::SmallRng;
+use rand::{RngCore as _, SeedableRng as _};
 use rocksdb::{BlockBasedOptions, BottommostLevelCompaction, CompactOptions, DB, Options};
 
 use crate::load::{commit, prewrite};
 use crate::store::{self, FIRST_TS, Waiter};
 
-/// Ten seconds. At that rate, a week has 60 000 files.
-const FILE_SPAN: u64 = 10_000 << 18;
+const WEEK: u64 = (7 * 86_400_000) << 18;
+/// A real file has 64 MiB of random bytes.
+const FILE_TRANSACTIONS: u64 = 4096;
+const ROWS: i64 = 16;
+const ROW_BYTES: usize = 1024;
 
-/// Creates the store in `dir`. Returns the range of each file. The last one ends at [`FIRST_TS`].
-pub(super) fn fabricate(dir: &Path, files: u64) -> anyhow::Result<Vec<Range>> {
-    let starts = (1..=files).rev().map(|age| FIRST_TS - age * FILE_SPAN);
-    let ranges: Vec<Range> = starts
-        .map(|after| Range {
-            after: CommitTs::new(after),
-            through: CommitTs::new(after + FILE_SPAN),
-        })
-        .collect();
+/// The timestamps that each of a week's files covers.
+pub(super) fn file_span(files: u64) -> u64 {
+    WEEK / files.max(1)
+}
+
+/// The range of each file. The last one ends at [`FIRST_TS`].
+pub(super) fn ranges(files: u64) -> Vec<Range> {
+    let start = |age: u64| CommitTs::new(FIRST_TS - age * file_span(files));
+    (1..=files).rev().map(|age| Range { after: start(age), through: start(age - 1) }).collect()
+}
+
+/// Fills each range with the rows of one file.
+pub(super) fn write_real(store: &Store, tables: &[Table], ranges: &[Range]) -> anyhow::Result<()> {
+    let mut rng = SmallRng::seed_from_u64(1);
+    let waiter = Arc::<Waiter>::default();
+    for range in ranges {
+        let step = (range.through.raw() - range.after.raw()) / (FILE_TRANSACTIONS + 1);
+        for (number, table) in (1..=FILE_TRANSACTIONS).zip(tables.iter().cycle()) {
+            let start = range.after.raw() + number * step;
+            let rows = (0..ROWS).map(|row| {
+                let id = start as i64 + row;
+                let mut bytes = vec![0; ROW_BYTES];
+                rng.fill_bytes(&mut bytes);
+                let values =
+                    [Value::Int(id), Value::Int(row), Value::Null, Value::Text(bytes.into())];
+                insert_row(table, id, &values.map(Some).to_vec())
+            });
+            let value =
+                prewrite_value(table.version, vec![(table.id, rows.collect::<Result<_, _>>()?)]);
+            let body = PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() };
+            waiter.write(
+                store,
+                vec![prewrite(start, body.encode_to_vec().into()), commit(start, start + 1)],
+            )?;
+        }
+    }
+    store::wait_for_watermark(store, CommitTs::new(FIRST_TS))?;
+    Ok(store.flush()?)
+}
+
+/// Creates a store in `dir` that has a file with two small records for each range.
+pub(super) fn fabricate(dir: &Path, ranges: &[Range]) -> anyhow::Result<()> {
     let store = store::open_with(dir, |settings| settings.sync = false)?;
     let waiter = Arc::<Waiter>::default();
-    for range in &ranges {
+    for range in ranges {
         // RocksDB sees the size of a block only once the next one has begun.
         for start in [range.after.raw(), range.after.raw() + 2] {
             waiter.write(&store, vec![prewrite(start, "old".into())])?;
@@ -35,8 +78,7 @@ pub(super) fn fabricate(dir: &Path, files: u64) -> anyhow::Result<Vec<Range>> {
     store::wait_for_watermark(&store, CommitTs::new(FIRST_TS))?;
     store.flush()?;
     store.close()?;
-    split_log(dir, files)?;
-    Ok(ranges)
+    split_log(dir, ranges.len() as u64)
 }
 
 /// Lets one compaction write all files. As many flushes would take hours.

@@ -1,16 +1,19 @@
 //! Tests the groups of updates, their selection, and the commands at the end of the report.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use binlog_accidents::{Accident, AccidentKind, Undone};
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value, flag,
+    ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
+    flag,
 };
 use binlog_task::output::masks::Masks;
 use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
 
+use super::groups::Grouping;
 use super::*;
 
 /// A table with the key `id`, and these columns. A column `at` updates itself.
@@ -166,7 +169,7 @@ fn each_mistake_has_one_command() {
         undone,
     };
     let mut activity = with_delete(false);
-    assert_eq!(commands(&activity), ["reparo undo -txn 7 > undo-7.sql"]);
+    assert_eq!(commands(&activity), ["reparo undo -txn 7-6 > undo-7.sql"]);
     activity.accidents = vec![
         accident(7, AccidentKind::Delete, Undone::No),
         accident(7, AccidentKind::Update, Undone::No),
