@@ -17,7 +17,9 @@ mod tests;
 
 use std::collections::{HashMap, VecDeque};
 
-use binlog_catalog::internals::{REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark};
+use binlog_catalog::internals::{
+    QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, undone_job,
+};
 use binlog_catalog::{
     ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction,
 };
@@ -34,7 +36,7 @@ pub const MIN_FACTOR: u64 = 5;
 /// The usual size for a table is that of its n-th largest transaction, with this n.
 pub const USUAL_RANK: usize = 5;
 /// The maximum number of DDLs that the detector remembers.
-const MAX_STATEMENTS: usize = 200;
+const MAX_STATEMENTS: usize = 2000;
 
 /// The deletes or the updates of one transaction in one table.
 #[derive(Debug)]
@@ -88,6 +90,7 @@ pub struct Detector {
     /// The DDLs that deleted data, each with the tables that a RECOVER or a FLASHBACK could still
     /// bring back.
     statements: VecDeque<(Accident, Vec<TableId>)>,
+    forgotten_statements: u64,
     open: OpenTransaction,
 }
 
@@ -127,6 +130,7 @@ impl Detector {
 
     fn add_ddl(&mut self, ddl: &Ddl) {
         let mut lost = Vec::new();
+        let mut names = Vec::new();
         for change in &ddl.changes {
             match change {
                 SchemaChange::RecoverTable(recovered) => {
@@ -141,31 +145,46 @@ impl Detector {
                     }
                 }
                 SchemaChange::DropTable(table)
-                | SchemaChange::TruncateTable { before: table, .. } => lost.push(table.table.id),
+                | SchemaChange::TruncateTable { before: table, .. } => {
+                    lost.push(table.table.id);
+                    names.push(QualifiedName::of(table));
+                }
                 SchemaChange::DropDatabase { tables, .. } => {
                     lost.extend(tables.iter().map(|table| table.table.id))
                 }
                 _ => {}
             }
         }
-        self.add_statement(
-            RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts },
-            &ddl.schema,
-            &ddl.query,
-            &lost,
-        );
+        let record = RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts };
+        if undone_job(ddl).is_none() {
+            self.add_losses(
+                record,
+                &ddl.query,
+                statements::losses_of_job(&ddl.schema, &ddl.query, &names),
+                &lost,
+            );
+        }
     }
 
-    /// Adds a DDL by its text and its default database. `lost` has the tables that it drops or
-    /// truncates, if they are known.
+    /// Adds a DDL by its text and its default database. `tables` has the names of its job's table,
+    /// if they are known.
     pub fn add_statement(
         &mut self,
         record: RecordId,
         database: &str,
         query: &str,
-        lost: &[TableId],
+        tables: &[QualifiedName],
     ) {
-        for Loss { kind, database, table } in statements::losses(database, query) {
+        self.add_losses(record, query, statements::losses_of_job(database, query, tables), &[]);
+    }
+
+    /// How many of the oldest DDLs [`Detector::accidents`] lacks.
+    pub fn forgotten_statements(&self) -> u64 {
+        self.forgotten_statements
+    }
+
+    fn add_losses(&mut self, record: RecordId, query: &str, losses: Vec<Loss>, lost: &[TableId]) {
+        for Loss { kind, database, table } in losses {
             if is_internal(&database, &table) {
                 continue;
             }
@@ -178,6 +197,7 @@ impl Detector {
             let table = format!("{database}.{table}");
             if self.statements.len() == MAX_STATEMENTS {
                 self.statements.pop_front();
+                self.forgotten_statements += 1;
             }
             self.statements.push_back((
                 Accident {

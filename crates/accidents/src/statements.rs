@@ -2,7 +2,7 @@
 //! have nothing else.
 
 use binlog_catalog::ddl::{Statement, StatementEffect, Subject};
-use binlog_catalog::internals::{Cursor, Verb};
+use binlog_catalog::internals::{Cursor, QualifiedName, SCRATCH_PREFIX, SqlName as _, Verb};
 use binlog_catalog::sql::{Token, tokens};
 
 use super::accident::AccidentKind;
@@ -54,6 +54,21 @@ pub(super) fn losses(database: &str, query: &str) -> Vec<Loss> {
         .collect()
 }
 
+/// `DROP TABLE a, b` makes a job for each table, and each job has the whole text. This keeps only
+/// the job's own `tables`, if the text names them.
+pub(super) fn losses_of_job(database: &str, query: &str, tables: &[QualifiedName]) -> Vec<Loss> {
+    let mut losses = losses(database, query);
+    let is_own = |loss: &Loss| {
+        tables.iter().any(|own| {
+            own.database.is_same_name(&loss.database) && own.table.is_same_name(&loss.table)
+        })
+    };
+    if losses.iter().any(is_own) {
+        losses.retain(is_own);
+    }
+    losses
+}
+
 /// Finds the first clause of an ALTER TABLE that deletes data.
 fn first_loss_in_alter(mut cursor: Cursor<'_>) -> Option<AccidentKind> {
     while let Some(word) = cursor.take_token() {
@@ -64,7 +79,10 @@ fn first_loss_in_alter(mut cursor: Cursor<'_>) -> Option<AccidentKind> {
         if word.is_word("drop") && partition_follows {
             return Some(AccidentKind::DropPartition);
         }
-        if word.is_word("drop") && !cursor.is_at_any(&HARMLESS_DROPS) {
+        let mut clause = cursor;
+        let is_own = clause.take("column")
+            && clause.take_column().is_some_and(|name| name.starts_with(SCRATCH_PREFIX));
+        if word.is_word("drop") && !cursor.is_at_any(&HARMLESS_DROPS) && !is_own {
             return Some(AccidentKind::DropColumn);
         }
     }

@@ -131,3 +131,17 @@ fn the_last_mark_of_its_undo_ends_the_accident_of_a_ddl() {
         assert_eq!(detector.accidents()[0].undone, expected, "{id} {state}");
     }
 }
+
+#[test]
+fn each_job_of_a_drop_of_many_tables_is_one_accident() {
+    let names: Vec<String> = (0..20).map(|number| format!("t{number}")).collect();
+    let query = format!("DROP TABLE {}", names.join(", "));
+    let mut detector = Detector::default();
+    for (ts, name) in (1..).zip(&names) {
+        let record = RecordId { commit_ts: CommitTs::new(ts), ..RecordId::default() };
+        detector.add_statement(record, "d", &query, &[QualifiedName::new("d", name)]);
+    }
+    let found: Vec<String> =
+        detector.accidents().into_iter().map(|one| one.table[2..].to_owned()).collect();
+    assert_eq!(found, names);
+}

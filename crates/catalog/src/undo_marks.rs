@@ -1,9 +1,9 @@
 //! Recognises the *mark* of an undo: the row with its progress, which each of its transactions
 //! changes together with the user's rows.
 
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, JobId};
 
-use crate::{ChangeKind, RowChange, Transaction, Value};
+use crate::{ChangeKind, Ddl, RowChange, Transaction, Value};
 
 /// The database in which reparo keeps its progress.
 pub const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
@@ -15,6 +15,20 @@ pub const SCRATCH_PREFIX: &str = "_reparo_";
 pub const DDL_UNDO_PREFIX: &str = "ddl-";
 /// The state of the undo of a DDL that has brought everything back.
 pub const DDL_UNDO_FINISHED: &str = "ddl-finished";
+
+const MARKER_START: &str = "/* reparo undoes job ";
+
+/// Returns the comment in the DDLs that undo `job`. Binlogs keep it, so it must not change.
+pub fn marker(job: JobId) -> String {
+    format!("{MARKER_START}{} */", job.0)
+}
+
+/// Returns the job that the [`marker`] in `ddl` names.
+pub fn undone_job(ddl: &Ddl) -> Option<JobId> {
+    let (_, rest) =
+        ddl.user_query.split_once(MARKER_START).or(ddl.query.split_once(MARKER_START))?;
+    rest.split_once(" */")?.0.parse().ok().map(JobId)
+}
 
 /// Whether the rows of this table are marks. The other tables of [`REPARO_SCHEMA`] may have copies
 /// of the user's rows, which a pump must not capture unasked.

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use binlog_accidents::{Accident, AccidentKind, Detector, deletes_data};
-use binlog_catalog::internals::is_undo_mark;
+use binlog_catalog::internals::{QualifiedName, is_undo_mark};
 use binlog_catalog::packed::limit_cache;
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
@@ -207,12 +207,18 @@ impl AccidentWatcher {
         match self.decoder.job(JobId(body.ddl_job_id))? {
             Some(job) if !job.effective => {}
             None if record.id.commit_ts > earlier(watermark, MAX_JOB_WAIT) => return Ok(false),
-            job => self.detector.add_statement(
-                record.id,
-                job.as_ref().map_or("?", |job| &job.schema_name),
-                &query,
-                &[],
-            ),
+            None => self.detector.add_statement(record.id, "?", &query, &[]),
+            Some(job) => {
+                let names = table_names(&self.store, job.table_id).unwrap_or_default();
+                let names =
+                    names.iter().map(|(database, table)| QualifiedName::new(database, table));
+                self.detector.add_statement(
+                    record.id,
+                    &job.schema_name,
+                    &query,
+                    &Vec::from_iter(names),
+                );
+            }
         }
         Ok(true)
     }

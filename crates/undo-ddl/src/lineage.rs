@@ -5,11 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids};
+use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids, undone_job};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
-use binlog_undo::undone_job;
 
 use super::damage::lost_partitions;
 

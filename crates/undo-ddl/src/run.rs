@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::{Statement, StatementEffect};
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Event, TableFilter, TableKind, TableRef};
 use binlog_task::advice::flashback::full_name;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::{Context, Error};
-use binlog_undo::{UndoSettings, marker};
+use binlog_undo::UndoSettings;
 
 use super::binlogs::{Binlogs, range_of};
 use super::damage::{Damage, DamagedTable, FoundDdl, damaged_tables};

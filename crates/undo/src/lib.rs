@@ -34,7 +34,7 @@ use database::{EarlierRun, UndoInDatabase};
 use reading::{SelectedChanges, read_changes};
 
 pub use planning::builder::UndoBuilder;
-pub use planning::conversions::returned::{marker, undone_job};
+
 pub use planning::plan::UndoPlan;
 pub use planning::rows::changes_unique_key;
 pub use planning::selector::UndoScope;

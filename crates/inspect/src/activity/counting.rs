@@ -26,6 +26,7 @@ impl Activity {
                     // Evict from the middle, because an accident is usually a recent DDL.
                     if ddls.len() == MAX_DDLS {
                         ddls.remove(MAX_DDLS / 2);
+                        self.forgotten_ddls += u64::from(deletes_rows(ddl));
                     }
                     let statement = ddl.query.split_whitespace().collect::<Vec<_>>().join(" ");
                     // The original drainer appends an extra semicolon to DDL in binlog files.

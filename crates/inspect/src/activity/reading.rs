@@ -64,6 +64,11 @@ pub(super) async fn read_range(
         Box::pin(reading.count(has_partial_counts)).await?
     };
     let mut activity = Activity { accidents: pass.detector.accidents(), ..pass.activity };
+    if let forgotten @ 1.. = activity.forgotten_ddls.max(pass.detector.forgotten_statements()) {
+        activity.summary.notes.push(format!(
+            "note: the lists lack up to {forgotten} DDLs that removed data. Choose a shorter range"
+        ));
+    }
     if activity.interval != settings.interval {
         let note = "note: the range has too many bars, so the intervals are longer than -by";
         activity.summary.notes.push(note.to_owned());

@@ -148,7 +148,7 @@ impl Activity {
     fn remedy_for_delete(&self, delete: &TransactionSummary) -> Remedy {
         let TransactionSummary { commit_ts, rows, tables, .. } = delete;
         let time = local_time(commit_ts.ts());
-        let undo = suggestions::undo(&self.flags_with_cascades(*commit_ts), *commit_ts);
+        let undo = suggestions::undo(&self.flags_with_cascades(*commit_ts), delete.record());
         let restore = || suggestions::restore(&self.common_flags, *commit_ts, None);
         Remedy {
             commit_ts: *commit_ts,

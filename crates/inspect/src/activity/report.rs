@@ -80,6 +80,8 @@ pub struct Activity {
     pub(super) top: usize,
     /// The number of intervals in `tables`.
     pub(super) bars: usize,
+    /// How many entries `destructive_ddls` lacks.
+    pub(super) forgotten_ddls: u64,
     /// The transaction whose chunks are arriving.
     pub(super) unfinished: Option<TransactionSummary>,
     /// The flags that all suggested commands have.

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
 use binlog_accidents::{Accident, AccidentKind};
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, RecordId};
 
 use crate::advice::common_flags::{CommonFlags, UNKNOWN_SERVER, table_argument};
 use crate::advice::shell::{Subcommand, Target, shell_command};
@@ -49,11 +49,11 @@ pub fn restore_backup_prefix(backup: &Path) -> String {
     )
 }
 
-/// Returns the command that undoes the transaction at `commit_ts`. Returns `None` for binlog files,
+/// Returns the command that undoes a transaction. Returns `None` for binlog files,
 /// because they lack the key definitions that undo needs.
-pub fn undo(common: &CommonFlags, commit_ts: CommitTs) -> Option<String> {
-    let request = of_transaction(common, TransactionId::Either(commit_ts.raw()));
-    let subcommand = Subcommand::Undo(undo_target(common, commit_ts));
+pub fn undo(common: &CommonFlags, record: RecordId) -> Option<String> {
+    let request = of_transaction(common, TransactionId::Both(record));
+    let subcommand = Subcommand::Undo(undo_target(common, record.commit_ts));
     (!common.is_files).then(|| shell_command(&subcommand, &request, common))
 }
 
@@ -185,14 +185,14 @@ mod tests {
             restore(&source, moment, Some("a.b"))
                 .ends_with("-before 7 -table a.b -into sqlite:before-7.db")
         );
-        assert!(undo(&source, moment).is_some());
+        assert!(undo(&source, RecordId::default()).is_some());
         let files =
             of_report(&range(Source::Files { dir: "d".into(), decoding: Default::default() }));
         assert!(
             restore(&files, moment, None)
                 .ends_with("-from d -before 7 -format sql -out before-7.sql")
         );
-        assert_eq!(undo(&files, moment), None);
+        assert_eq!(undo(&files, RecordId::default()), None);
     }
 
     fn from_directory() -> CommonFlags {
@@ -204,7 +204,8 @@ mod tests {
         let common = &from_directory();
         let moment = CommitTs::new(7);
         assert_eq!(activity(common, "a.b"), "reparo activity -from d -table a.b");
-        assert_eq!(undo(common, moment).unwrap(), "reparo undo -from d -txn 7 > undo-7.sql");
+        let record = RecordId { commit_ts: moment, start_ts: moment.ts().prev().into() };
+        assert_eq!(undo(common, record).unwrap(), "reparo undo -from d -txn 7-6 > undo-7.sql");
         assert_eq!(
             undo_template(common).unwrap(),
             "reparo undo -from d -txn COMMIT_TS > undo-COMMIT_TS.sql"

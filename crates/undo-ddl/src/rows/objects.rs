@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{SqlName as _, marker};
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Database, SchemaChange, TableKind};
 use binlog_snapshot::{dead_foreign_key_note, remove_dead_foreign_keys};
 use binlog_task::Error;
-use binlog_undo::marker;
 
 use super::counters;
 use crate::definition::Definition;

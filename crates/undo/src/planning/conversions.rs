@@ -12,13 +12,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::new_column_ids;
+use binlog_catalog::internals::{new_column_ids, undone_job};
 use binlog_catalog::{Column, Ddl, Projection, Row, Table};
 use binlog_changes::equal_values::Equality;
 use binlog_types::JobId;
 
 use self::partitions::LostPartitions;
-use self::returned::undone_job;
 use self::successors::successors;
 use self::type_change::TypeChange;
 

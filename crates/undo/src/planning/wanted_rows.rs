@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_catalog::internals::undone_job;
 use binlog_catalog::{ChangeKind, ColumnType, Ddl, Row, RowChange, SchemaChange, Table, Value};
 use binlog_changes::equal_values::{Collation, key_index};
 use binlog_index::{Lookup, RowKey};
 use binlog_types::TableId;
-
-use crate::planning::conversions::returned::undone_job;
 
 /// With more keys, most blocks of their tables would pass the filters by chance.
 const MAX_KEYS: usize = 10_000;
@@ -134,11 +133,11 @@ fn has_one_spelling(ty: &ColumnType, value: &Value) -> bool {
 mod tests {
     use std::sync::Arc;
 
+    use binlog_catalog::internals::marker;
     use binlog_catalog::{TableBuilder, TableRef};
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
     use super::*;
-    use crate::planning::conversions::returned::marker;
 
     fn table(id: i64, key: ColumnType) -> TableRef {
         let builder = TableBuilder::new(TableId(id), "t", SchemaVersion(1)).column("k", key);

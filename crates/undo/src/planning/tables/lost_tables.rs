@@ -1,9 +1,8 @@
 //! Remembers dropped and truncated tables, because `undo -with-ddl` may bring their rows back.
 
+use binlog_catalog::internals::undone_job;
 use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, JobId};
-
-use crate::planning::conversions::returned::undone_job;
 
 #[derive(Debug)]
 pub(super) struct LostTable {
