@@ -22,6 +22,9 @@ use super::planning::split_updates::Pairing;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
 
+/// Limits the size of a request. With more transactions, the undo asks for their whole range.
+const MAX_LOOKUPS: usize = 2000;
+
 /// The changes to undo, and where they come from.
 pub(super) struct SelectedChanges {
     pub(super) plan: UndoPlan,
@@ -138,6 +141,9 @@ impl Stream<'_> {
                     lookups.extend([commit(CommitTs::new(ts)), Lookup::Started(StartTs::new(ts))]);
                 }
             }
+        }
+        if lookups.len() > MAX_LOOKUPS {
+            lookups.clear();
         }
         if lookups.is_empty() && self.source.range.through < self.range.through {
             lookups.push(Lookup::Committed(self.source.range));

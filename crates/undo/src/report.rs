@@ -1,7 +1,8 @@
 //! The report of `reparo undo`.
 
+mod text;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use binlog_catalog::{Ddl, SchemaChange, TableRef};
 use binlog_task::advice::common_flags::CommonFlags;
@@ -109,6 +110,12 @@ pub struct UndoReport {
     selected_ddls: BTreeMap<CommitTs, bool>,
     /// The undo runs with `-overwrite`, so that is no advice.
     pub(super) overwrites: bool,
+    /// The rows that `-overwrite` resets although they have later changes.
+    pub(super) overwritten_rows: u64,
+    /// Those of `unchanged_rows` that have later changes.
+    pub(super) rows_reset_by_others: u64,
+    /// `-txn` names a DDL.
+    pub(super) leaves_named_ddl: bool,
     /// The undo has changed the database.
     is_committed: bool,
 }
@@ -201,6 +208,9 @@ impl UndoReport {
             let has_more = self.losses.iter().any(|loss| loss.table != first.table);
             let more = if has_more { " and other tables" } else { "" };
             rest.push(format!("what a DDL removed from {}{more}", first.table));
+        }
+        if self.leaves_named_ddl && self.losses.is_empty() {
+            rest.push("the DDL that -txn names, which `reparo rescue` may take back".to_owned());
         }
         if !self.cascades.is_empty() {
             rest.push(format!("what cascades changed in {}", self.cascades.names().join(", ")));
@@ -296,22 +306,6 @@ impl UndoReport {
         self.selected_ddls.get(&loss.commit_ts) == Some(&true)
     }
 
-    fn write_loss(&self, f: &mut fmt::Formatter<'_>, loss: &Loss) -> fmt::Result {
-        let text = |(advice, command): (String, Option<String>)| match command {
-            Some(command) => format!("{advice}: {command}"),
-            None => advice,
-        };
-        writeln!(f, "CANNOT UNDO: {loss}. {}", text(self.advice_for(loss)))?;
-        let table = format!("{} ", loss.table);
-        let has_earlier_changes =
-            self.impossible_rows.keys().any(|reason| reason.starts_with(&table));
-        if has_earlier_changes && self.can_undo_ddl(loss) {
-            let advice = text(self.restore_advice(loss));
-            writeln!(f, "  That does not undo the table's changes before the DDL. {advice}")?;
-        }
-        Ok(())
-    }
-
     fn restore_advice(&self, loss: &Loss) -> (String, Option<String>) {
         let common = &self.common_flags;
         match self.restore_before {
@@ -339,6 +333,7 @@ impl UndoReport {
         self.gaps.is_empty()
             && self.conflict_count == 0
             && self.impossible_rows.is_empty()
+            && !self.leaves_named_ddl
             && self.losses.is_empty()
             && self.cascades.is_empty()
     }
@@ -346,125 +341,4 @@ impl UndoReport {
 
 fn transaction_text(RecordId { commit_ts, start_ts }: &RecordId) -> String {
     format!("{}  commit_ts {commit_ts}  start_ts {start_ts}", local_time(commit_ts.ts()))
-}
-
-impl fmt::Display for UndoReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verb = if self.is_committed { "selected" } else { "to undo" };
-        match self
-            .first_selected
-            .map(|first| (local_time(first.ts()), local_time(self.last_selected.ts())))
-        {
-            Some((first, last)) if first == last => {
-                writeln!(f, "{} change(s) {verb}, of {first}", self.selected_changes)?;
-            }
-            Some((first, last)) => {
-                writeln!(f, "{} changes {verb}, from {first} to {last}", self.selected_changes)?;
-            }
-            None => {
-                let start = match self.range.after {
-                    CommitTs::ZERO => "the beginning".to_owned(),
-                    after => local_time(after.ts().next()),
-                };
-                writeln!(
-                    f,
-                    "no changes to undo from {start} to {}",
-                    local_time(self.range.through.ts())
-                )?;
-            }
-        }
-        for (table, RowCounts { inserted, updated, deleted }) in &self.tables {
-            if self.is_committed {
-                writeln!(
-                    f,
-                    "  {table}: {deleted} rows deleted, {updated} updated, {inserted} inserted \
-                     again"
-                )?;
-            } else {
-                writeln!(
-                    f,
-                    "  {table}: {deleted} rows to delete, {updated} to update, {inserted} to \
-                     insert again"
-                )?;
-            }
-        }
-        if self.skipped_before > 0 {
-            writeln!(
-                f,
-                "  of these, {} rows were skipped before the undo was interrupted: somebody else \
-                 had changed them",
-                self.skipped_before
-            )?;
-        }
-        if self.unchanged_rows > 0 {
-            writeln!(f, "{} rows are already as they were before", self.unchanged_rows)?;
-        }
-        for line in &self.ddls {
-            writeln!(f, "DDL inside the range, which is not undone: {line}")?;
-        }
-        for note in &self.notes {
-            writeln!(f, "note: {note}")?;
-        }
-        for loss in &self.losses {
-            self.write_loss(f, loss)?;
-        }
-        for line in self.cascades.lines() {
-            writeln!(f, "CASCADE: {line}")?;
-        }
-        if let Some(advice) = &self.cascade_advice {
-            writeln!(f, "{advice}")?;
-        }
-        for gap in &self.gaps {
-            writeln!(f, "GAP: {gap}")?;
-        }
-        for (reason, rows) in &self.impossible_rows {
-            writeln!(f, "CANNOT UNDO: {rows} rows: {reason}")?;
-        }
-        for Conflict { row, history } in &self.conflicts {
-            writeln!(f, "CONFLICT: {row}: {history}")?;
-        }
-        let more =
-            self.conflict_count.saturating_sub(self.conflicts.len() as u64 + self.further_copies);
-        if more > 0 {
-            writeln!(f, "and {more} more conflicts")?;
-        }
-        for line in self.included_lines() {
-            writeln!(f, "{line}")?;
-        }
-        for record in &self.dependents {
-            writeln!(f, "DEPENDENT: {}", transaction_text(record))?;
-        }
-        if !self.dependents.is_empty() {
-            let more = if self.has_more_dependents { " and more" } else { "" };
-            writeln!(
-                f,
-                "these{more} later transactions caused the conflicts; -with-dependents takes them \
-                 back, too"
-            )?;
-        }
-        if let count @ 1.. = self.conflicts_in_other_columns {
-            writeln!(
-                f,
-                "in {count} of these rows, only other columns have changed since; -by-column \
-                 undoes them, and keeps those changes"
-            )?;
-        }
-        if let Some(command) = &self.take_back {
-            writeln!(f, "to take this undo back: {command}")?;
-        }
-        match self.conflict_count {
-            0 => write!(
-                f,
-                "no conflicts with later changes, up to {}",
-                local_time(self.conflicts_through.ts())
-            ),
-            count if self.is_committed || self.overwrites => {
-                write!(f, "{count} conflict(s): these rows are not undone")
-            }
-            count => write!(
-                f,
-                "{count} conflict(s): these rows are not undone; -overwrite undoes them, too"
-            ),
-        }
-    }
 }

@@ -20,7 +20,7 @@ impl SchemaHistory {
 }
 
 /// Whether a TableInfo has a TTL that is on.
-pub(crate) fn has_ttl(json: &[u8]) -> bool {
+pub fn has_ttl(json: &[u8]) -> bool {
     // Few tables have one, and the search is much faster than the parser.
     str::from_utf8(json).is_ok_and(|text| text.contains(r#""ttl_info":{"#))
         && serde_json::from_slice::<serde_json::Value>(json)

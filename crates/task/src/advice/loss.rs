@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use binlog_catalog::TableRef;
+use binlog_catalog::internals::has_ttl;
+use binlog_database::names::mysql_table;
 use binlog_types::{CommitTs, local_time};
 
 /// The [`Loss::cause`] of DROP COLUMN.
@@ -25,4 +28,15 @@ impl fmt::Display for Loss {
         let lost = if *cause == LOST_COLUMNS { "their values" } else { "its rows" };
         write!(f, "{table} {cause} at {}: {lost} are in no binlog", local_time(commit_ts.ts()))
     }
+}
+
+/// Warns if TiDB would delete the rows of a table again, once they are back.
+pub fn ttl_warning(table: &TableRef) -> Option<String> {
+    let name = mysql_table(&table.schema, &table.table.name);
+    has_ttl(&table.table.json).then(|| {
+        format!(
+            "{name} has a TTL, which deletes expired rows again. To keep them, run ALTER TABLE \
+             {name} TTL_ENABLE='OFF'"
+        )
+    })
 }

@@ -1,10 +1,10 @@
 //! Selects changes by the flags `-txn`, `-changed` and `-where`.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use binlog_catalog::{RowChange, TableRef, Transaction};
 use binlog_changes::{TableVersions, VersionId};
-use binlog_types::{CommitTs, StartTs};
+use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::error::Error;
 use crate::selection::changed_columns::{ChangedColumns, changed_offsets};
@@ -14,7 +14,7 @@ use crate::selection::transaction_id::TransactionId;
 /// Tells which changes the user has selected.
 #[derive(Debug, Default)]
 pub struct ChangeFilter {
-    transactions: Vec<TransactionId>,
+    transactions: BTreeSet<TransactionId>,
     condition: Option<Condition>,
     group: Option<GroupFilter>,
     versions: TableVersions,
@@ -26,6 +26,7 @@ impl ChangeFilter {
     /// Selects the changes that match `condition`. If there are `transactions`, selects only from
     /// these.
     pub fn new(transactions: Vec<TransactionId>, condition: Option<Condition>) -> Self {
+        let transactions = transactions.into_iter().collect();
         ChangeFilter { transactions, condition, ..ChangeFilter::default() }
     }
 
@@ -59,8 +60,8 @@ impl ChangeFilter {
 
     /// Whether the transaction with these timestamps passes the `-txn` filter.
     pub fn selects_transaction(&self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
-        self.transactions.is_empty()
-            || self.transactions.iter().any(|id| id.names(start_ts, commit_ts))
+        let ids = TransactionId::all_of(RecordId { commit_ts, start_ts });
+        self.transactions.is_empty() || ids.iter().any(|id| self.transactions.contains(id))
     }
 
     /// Whether `change` passes all filters.

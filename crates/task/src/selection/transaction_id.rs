@@ -24,6 +24,16 @@ impl TransactionId {
         }
     }
 
+    /// The ids that name a transaction.
+    #[doc(hidden)]
+    pub fn all_of(record: RecordId) -> [Self; 3] {
+        [
+            Self::Both(record),
+            Self::Either(record.commit_ts.raw()),
+            Self::Either(record.start_ts.raw()),
+        ]
+    }
+
     /// Returns a lower bound for the transaction's commit_ts.
     pub fn earliest_commit(self) -> u64 {
         match self {

@@ -98,6 +98,7 @@ impl UndoBuilder {
                     let record = RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts };
                     self.named_transactions.add_selected(record);
                     self.add_unknown_losses(ddl);
+                    self.report.leaves_named_ddl |= !self.named_transactions.is_empty();
                 }
                 self.wanted_rows.add_ddl(ddl);
                 self.tables.add_ddl(ddl, is_in_range, &self.selector.filter, &mut self.report);

@@ -34,6 +34,7 @@ pub(super) struct DecidedRow<'a> {
     pub(super) versions: &'a TableVersions,
     pub(super) tables: &'a FollowedTables,
     pub(super) net: &'a NetChange,
+    pub(super) history: &'a RowHistory,
     pub(super) dependencies: &'a [Dependency],
     pub(super) action: Action,
 }
@@ -80,6 +81,7 @@ impl ChangedRows {
                 number,
                 versions,
                 tables,
+                history: &row.history,
                 net,
                 dependencies: &row.dependencies,
                 action,

@@ -8,6 +8,7 @@ use super::rules::Rules;
 use super::split_updates::LATER_MOVE;
 use super::tables::FollowedTables;
 use crate::report::MAX_LINES;
+use crate::sql::guarded_change::Guard;
 
 /// What a change is to the undo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -164,6 +165,16 @@ impl RowHistory {
         let mut net = NetChange::new(before, after, added_copies, record.commit_ts, is_selected);
         net.selected_count *= changes;
         self.net.append(net);
+    }
+
+    /// Whether others have since written what a change with this guard sets.
+    pub(super) fn has_later_values(&self, guard: Guard) -> bool {
+        match &self.columns {
+            Some(columns) if guard == Guard::Columns => {
+                columns.iter().any(|column| !column.later.0.is_empty())
+            }
+            _ => self.net.later_unselected.count > 0,
+        }
     }
 
     /// Whether `image` has the wanted values, as a whole or by column.

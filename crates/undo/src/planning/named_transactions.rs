@@ -4,25 +4,22 @@
 //! start_ts of another transaction:
 //! <https://pingcap.github.io/tidb-dev-guide/understand-tidb/async-commit.html>.
 
+use std::collections::BTreeMap;
+
 use binlog_task::error::undo::UndoError;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::RecordId;
 
 #[derive(Debug)]
-struct Name {
-    id: TransactionId,
-    selected: Vec<RecordId>,
-}
-
-#[derive(Debug)]
 pub(crate) struct NamedTransactions {
-    names: Vec<Name>,
+    /// What each value has selected.
+    names: BTreeMap<TransactionId, Vec<RecordId>>,
     last: Option<RecordId>,
 }
 
 impl NamedTransactions {
     pub(super) fn new(ids: &[TransactionId]) -> Self {
-        let names = ids.iter().map(|&id| Name { id, selected: Vec::new() }).collect();
+        let names = ids.iter().map(|&id| (id, Vec::new())).collect();
         NamedTransactions { names, last: None }
     }
 
@@ -32,25 +29,32 @@ impl NamedTransactions {
             return;
         }
         self.last = Some(record);
-        for name in &mut self.names {
-            if name.id.names(record.start_ts, record.commit_ts) {
-                name.selected.push(record);
+        for id in TransactionId::all_of(record) {
+            if let Some(selected) = self.names.get_mut(&id)
+                && selected.last() != Some(&record)
+            {
+                selected.push(record);
             }
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.names.is_empty()
+    }
+
     /// Returns a value that has selected nothing.
     pub(crate) fn first_unseen(&self) -> Option<TransactionId> {
-        self.names.iter().find(|name| name.selected.is_empty()).map(|name| name.id)
+        self.names.iter().find(|(_, selected)| selected.is_empty()).map(|(id, _)| *id)
     }
 
     pub(crate) fn check_unambiguous(&self) -> Result<(), UndoError> {
-        let Some(name) = self.names.iter().find(|name| name.selected.len() > 1) else {
+        let Some((id, selected)) = self.names.iter().find(|(_, selected)| selected.len() > 1)
+        else {
             return Ok(());
         };
         let full_name = |record: &RecordId| TransactionId::Both(*record).to_string();
-        let candidates: Vec<String> = name.selected.iter().map(full_name).collect();
-        Err(UndoError::AmbiguousTransaction { ts: name.id, candidates: candidates.join(",") })
+        let candidates: Vec<String> = selected.iter().map(full_name).collect();
+        Err(UndoError::AmbiguousTransaction { ts: *id, candidates: candidates.join(",") })
     }
 }
 

@@ -6,6 +6,7 @@ use binlog_catalog::{Row, TableRef};
 use binlog_changes::{MemoryLimits, NetChange};
 use binlog_sink::zoned_columns;
 use binlog_task::Error;
+use binlog_task::advice::loss::ttl_warning;
 use binlog_task::selection::undo_options::AppZone;
 use binlog_types::TableId;
 
@@ -97,6 +98,9 @@ impl UndoPlan {
             keyless.add(&row);
             let is_settled = matches!(row.action, Action::SettledByOthers);
             lost_halves += u64::from(is_settled && !row.dependencies.is_empty());
+            let has_later_changes = row.net.later_unselected.count > 0;
+            let is_kept = matches!(row.action, Action::Keep) && row.net.before.is_some();
+            report.rows_reset_by_others += u64::from(is_kept && has_later_changes);
             let Some(change) = change_to_make(row.action, &mut report) else { return Ok(()) };
             let placement = match dependencies.place(row.number, &change) {
                 Ok(placement) => placement,
@@ -107,6 +111,8 @@ impl UndoPlan {
                 }
             };
             size.add(&change);
+            report.overwritten_rows +=
+                u64::from(rules.overwrite_conflicts && row.history.has_later_values(change.guard));
             *report.row_count(&change.table, change.phase()) += change.copies;
             let Some(placement) = placement else { return Ok(()) };
             digest.add(&change, placement);
@@ -140,6 +146,10 @@ impl UndoPlan {
                 "{}.{} has no key, so {consequence}",
                 table.schema, table.table.name
             ));
+        }
+        for warning in self.schedule.tables().filter_map(ttl_warning) {
+            tracing::warn!("{warning}");
+            notes.push(warning);
         }
         let treatment = match self.schedule.chosen_zone {
             Some(WriteZone::Server) => "is written in the server's zone (-app-zone)",
