@@ -8,6 +8,7 @@ mod lost_tables;
 mod plan_tests;
 pub(super) mod row_keys;
 mod spellings;
+mod swaps;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -15,7 +16,9 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use binlog_accidents::deletes_data;
-use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, SqlName as _, UndoMark};
+use binlog_catalog::internals::{
+    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, SqlName as _, UndoMark, undone_job,
+};
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
 use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef, Transaction};
 use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
@@ -42,6 +45,8 @@ pub struct FollowedTables {
     next_ids: HashMap<TableId, TableId>,
     keys: RowKeys,
     lost: Vec<LostTable>,
+    /// The followed tables that a RENAME has given another name, by the folded name before it.
+    retired: HashMap<QualifiedName, TableId>,
     ddl_undos: DdlUndoChunks,
 }
 
@@ -163,12 +168,14 @@ impl FollowedTables {
         filter: &TableFilter,
         report: &mut UndoReport,
     ) {
+        let selection = filter;
         let filter = is_in_range.then_some(filter);
         let mut losses = DdlLosses { ddl, filter, list: &mut report.losses };
         for change in &ddl.changes {
             self.add_schema_change(change, &mut losses);
             self.lost.iter_mut().for_each(|lost| lost.add_change(change, ddl));
         }
+        self.follow_swaps(ddl, selection, &mut report.notes);
         if is_in_range && !ddl.changes.is_empty() && !ddl.early_index_drop {
             report.add_ddl(ddl);
         }
@@ -176,6 +183,7 @@ impl FollowedTables {
 
     fn add_schema_change(&mut self, change: &SchemaChange, losses: &mut DdlLosses<'_>) {
         if self.reach == DdlSupport::SameKeys
+            && undone_job(losses.ddl).is_none()
             && let Some(table) = table_that_loses_columns(change, losses.ddl)
             && self.is_selected(table, losses)
         {

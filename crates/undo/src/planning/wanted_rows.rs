@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::undone_job;
-use binlog_catalog::{ChangeKind, ColumnType, Ddl, Row, RowChange, SchemaChange, Table, Value};
+use binlog_catalog::internals::{QualifiedName, undone_job};
+use binlog_catalog::{
+    ChangeKind, ColumnType, Ddl, Row, RowChange, SchemaChange, Table, TableRef, Value,
+};
 use binlog_changes::equal_values::{Collation, key_index};
 use binlog_index::{Lookup, RowKey};
 use binlog_types::TableId;
@@ -19,6 +21,8 @@ pub(crate) struct WantedRows {
     tables: BTreeMap<TableId, Rows>,
     /// The tables of each DDL that leaves a table behind, before and after it.
     ddls: Vec<Vec<TableId>>,
+    /// The table that a RENAME has last moved away from each folded name.
+    former_names: BTreeMap<QualifiedName, TableId>,
     key_count: usize,
     key_bytes: usize,
 }
@@ -67,6 +71,7 @@ impl WantedRows {
         for change in &ddl.changes {
             match change {
                 SchemaChange::DropDatabase { .. } | SchemaChange::DropTable(_) => {}
+                SchemaChange::RenameTable { before, after } => self.add_rename(before, after),
                 // The undo of a DROP may bring selected rows back into this table.
                 SchemaChange::CreateTable(new) if undone_job(ddl).is_some() => {
                     self.tables.insert(new.table.id, Rows::All);
@@ -74,6 +79,13 @@ impl WantedRows {
                 _ => self.ddls.push(change.tables().iter().map(|one| one.table.id).collect()),
             }
         }
+    }
+
+    /// The undo may follow a name to the table that takes it.
+    fn add_rename(&mut self, before: &TableRef, after: &TableRef) {
+        let retired = self.former_names.remove(&QualifiedName::of(after).folded());
+        self.former_names.insert(QualifiedName::of(before).folded(), before.table.id);
+        self.ddls.push(retired.into_iter().chain([after.table.id]).collect());
     }
 
     /// A table with a DDL is wanted whole, and so is its successor. The DDL may change the text of
@@ -133,8 +145,8 @@ fn has_one_spelling(ty: &ColumnType, value: &Value) -> bool {
 mod tests {
     use std::sync::Arc;
 
+    use binlog_catalog::TableBuilder;
     use binlog_catalog::internals::marker;
-    use binlog_catalog::{TableBuilder, TableRef};
     use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
     use super::*;
