@@ -10,6 +10,7 @@
 //! tracks whether the lost rows come back, and `accident` describes the results.
 
 mod accident;
+mod narrowing;
 mod sample;
 mod statements;
 #[cfg(test)]
@@ -28,6 +29,7 @@ use sample::Sample;
 use statements::Loss;
 
 pub use accident::{Accident, AccidentKind, Undone};
+pub use narrowing::{narrowed_columns, narrows};
 
 /// An accident deletes or updates at least this many rows.
 pub const MIN_ROWS: u64 = 50;

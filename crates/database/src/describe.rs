@@ -18,6 +18,8 @@ pub fn table_definition(
     let columns: Vec<Column> = columns
         .into_iter()
         .filter(|column| !column.is_hidden_key())
+        // While a MODIFY COLUMN runs, TiDB 6 lists the column that it fills.
+        .filter(|column| !column.name.folded().starts_with("_col$_"))
         .enumerate()
         .map(|(offset, column)| parse_column(offset, column))
         .collect();

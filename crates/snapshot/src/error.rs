@@ -12,6 +12,12 @@ pub enum Error {
     /// The server of the snapshot cannot be read.
     #[error("cannot read the snapshot: {0}")]
     Live(#[source] binlog_sink::Error),
+    /// TiDB has taken a wrong schema from its cache.
+    #[error(
+        "TiDB reads the snapshot of {table} with an older schema, which gives wrong values. Use \
+         another TiDB server, or restart this one, and run the command again"
+    )]
+    StaleSchema { table: String },
     /// A backup cannot be read.
     #[error(transparent)]
     Backup(#[from] binlog_formats::backup::Error),

@@ -28,6 +28,7 @@ mod pace;
 mod ranges;
 mod reader;
 mod repair;
+mod schema_check;
 mod source_table;
 mod swap;
 mod table_pair;
@@ -53,6 +54,7 @@ pub use pace::Pace;
 pub use ranges::{Bound, Side};
 pub use reader::{SnapshotReader, SnapshotRows, TableSize};
 pub use repair::{Repair, RepairError, RepairedRows, SavedRows};
+pub use schema_check::check_schema;
 pub use source_table::SourceTable;
 pub use swap::{
     Blueprint, Keep, SourceDefinitions, Swap, SwapError, SwapOutcome, SwapPlanner, SwapReport,

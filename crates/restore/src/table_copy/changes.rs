@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use binlog_accidents::narrowed_columns;
 use binlog_catalog::internals::{DdlKind, Object, Verb};
 use binlog_catalog::{
     Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
@@ -98,6 +99,7 @@ impl LaterChanges {
             let each = |event: &Event| {
                 if let Event::Ddl(ddl) = event {
                     replacement = find_replacement(ddl, &filter, &mut created_tables);
+                    warn_of_narrowed_columns(ddl);
                 }
                 match event {
                     Event::Transaction(txn) if !created_tables.is_empty() => {
@@ -218,6 +220,23 @@ fn full_name(table: &TableRef) -> (String, String) {
 fn without_tables(txn: &Transaction, tables: &HashSet<(String, String)>) -> Transaction {
     let changes = txn.changes.iter().filter(|change| !tables.contains(&full_name(&change.table)));
     Transaction { changes: changes.cloned().collect(), ..*txn }
+}
+
+/// No binlog has the values that an ALTER has rounded or cut.
+fn warn_of_narrowed_columns(ddl: &Ddl) {
+    for change in &ddl.changes {
+        let SchemaChange::AlterTable { before, after } = change else { continue };
+        for column in narrowed_columns(&before.table, &after.table, ddl) {
+            tracing::warn!(
+                "the copy may have WRONG values in {}.{}.{}: a later ALTER has narrowed the \
+                 column, and TiKV no longer has the values before it. Restore a full backup to \
+                 get them",
+                before.schema,
+                before.table.name,
+                column.name
+            );
+        }
+    }
 }
 
 /// Returns the first selected table whose earlier rows `ddl` makes unrecoverable. Adds newly

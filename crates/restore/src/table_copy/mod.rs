@@ -19,7 +19,7 @@ mod settings;
 
 use binlog_snapshot::{
     CopyTarget, CopyWriter, KeptVersions, RevertedRow, SnapshotReader, SourceTable, TableSize,
-    copy_names, read_before_drops,
+    check_schema, copy_names, read_before_drops,
 };
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::masks::Masks;
@@ -85,6 +85,9 @@ async fn copy(
         reader.read_now().await?;
     }
     let mut tables = SourceTable::read_all(&mut reader, &settings.range.tables).await?;
+    for table in tables.iter().filter(|_| reads_moment).map(|table| &table.definition) {
+        check_schema(&mut reader, &table.schema, &table.table.name).await?;
+    }
     let new_name = |name: &str| settings.range.renames.new_name(name).cloned();
     let target = CopyTarget {
         destination: &settings.destination,

@@ -32,6 +32,7 @@ impl From<binlog_changes::Error> for Error {
 impl From<Snapshot> for Error {
     fn from(error: Snapshot) -> Self {
         match error {
+            Snapshot::StaleSchema { .. } => Error::Config(error.to_string()),
             Snapshot::Live(source) | Snapshot::NoSafePoint { source, .. } => {
                 Error::LiveDatabase { source }
             }
