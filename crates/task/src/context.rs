@@ -1,6 +1,8 @@
 //! What a task needs besides its settings. New options go here, because a new field in a public
 //! settings struct would break the released API.
 
+use std::sync::Arc;
+
 use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
@@ -8,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::advice::inherited_flags::InheritedFlags;
 use crate::backup_to_load::BackupToLoad;
 use crate::output::masks::Masks;
+use crate::selection::change_filter::ChosenChanges;
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::undo_options::UndoOptions;
 
@@ -23,6 +26,8 @@ pub struct Context {
     pub activity: ActivityLimits,
     /// The options of an undo.
     pub undo: UndoOptions,
+    /// Set if the undo is a step of `reparo rescue`.
+    pub rescue: Option<RescueRules>,
     /// The columns whose values the task must not show.
     pub masks: Masks,
     /// `-changed`: select only the updates of exactly these columns.
@@ -38,6 +43,16 @@ pub struct Context {
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
     ready_to_stop: CancellationToken,
+}
+
+/// What an undo does differently in a rescue. It also fills a table or a column that has taken the
+/// name of a dropped one, and lets a required column return as nullable.
+#[derive(Clone, Debug, Default)]
+pub struct RescueRules {
+    /// Old rows get new ids if newer rows have theirs.
+    pub gives_new_ids: bool,
+    /// Only these changes are selected. `None`: all.
+    pub chosen: Option<Arc<ChosenChanges>>,
 }
 
 /// Beyond these limits, `activity` gives a coarser answer, and says so.
@@ -59,6 +74,22 @@ impl Context {
     /// The default context, but with `masks`.
     pub fn with_masks(masks: Masks) -> Self {
         Context { masks, ..Context::default() }
+    }
+
+    /// The context for one step of a rescue. It stops together with this one.
+    pub fn for_rescue(&self, rules: RescueRules) -> Self {
+        Context {
+            rescue: Some(rules),
+            undo: UndoOptions { by_column: true, ..self.undo },
+            dump_form: self.dump_form.clone(),
+            masks: self.masks.clone(),
+            old_collations: self.old_collations,
+            full_backup: self.full_backup.clone(),
+            inherited: self.inherited.clone(),
+            stop: self.stop.clone(),
+            ready_to_stop: self.ready_to_stop.clone(),
+            ..Context::default()
+        }
     }
 
     /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe

@@ -1,5 +1,6 @@
 //! Finds the DDL, and what it has removed from each table.
 
+use binlog_accidents::narrowed_columns;
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableFilter, TableRef};
@@ -25,6 +26,7 @@ pub(super) enum Damage {
     Truncated,
     DroppedPartitions(Vec<String>),
     TruncatedPartitions(Vec<String>),
+    /// Dropped columns, or else narrowed ones.
     Columns(Vec<Column>),
 }
 
@@ -156,7 +158,10 @@ pub(super) fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTa
                 }
             }
             SchemaChange::AlterTable { before, after } if before.table.id == after.table.id => {
-                let columns = dropped_columns(&before.table, &after.table, ddl);
+                let mut columns = dropped_columns(&before.table, &after.table, ddl);
+                if columns.is_empty() {
+                    columns = narrowed_columns(&before.table, &after.table, ddl);
+                }
                 if !columns.is_empty() {
                     add(before, Damage::Columns(columns));
                 }

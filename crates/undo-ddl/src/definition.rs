@@ -38,6 +38,12 @@ impl Definition {
         self.0.option(name).and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
+    /// Returns the statement with one more column or index.
+    pub(super) fn with_part(&self, part: &str) -> String {
+        let (head, options) = self.0.split_at_options();
+        format!("{},\n  {part}\n){options}", head.strip_suffix(')').unwrap_or(head).trim_end())
+    }
+
     pub(super) fn with_option(&self, option: &str) -> String {
         self.0.with_option(option)
     }
@@ -51,6 +57,23 @@ pub(super) fn split_after_type(column: &str) -> (&str, &str) {
     cursor.take_brackets();
     while cursor.take_any(&["unsigned", "zerofill"]) {}
     column.split_at(cursor.previous().map_or(column.len(), Token::end))
+}
+
+/// Returns the definition of a column without its DEFAULT, which must be an expression.
+pub(super) fn without_default(column: &str) -> String {
+    let words: Vec<Token<'_>> = tokens(column).collect();
+    let mut cursor = Cursor::new(&words);
+    if !cursor.skip_past("default") {
+        return column.to_owned();
+    }
+    let start = cursor.previous().map_or(0, |word| word.start);
+    // TiDB 6 shows a function without brackets around it.
+    if cursor.take_brackets().is_none() {
+        cursor.skip(1);
+        cursor.take_brackets();
+    }
+    let end = cursor.previous().map_or(column.len(), Token::end);
+    [column[..start].trim_end(), &column[end..]].concat()
 }
 
 /// Returns the tokens that name the columns that an index, a constraint or an expression uses.

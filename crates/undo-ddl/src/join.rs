@@ -1,7 +1,7 @@
 //! The SQL that compares rows of the side table, `s`, with those of the live table, `l`. The server
 //! does this, so keys are equal when the database takes them for equal.
 
-use binlog_catalog::{Column, ColumnType, Table, tp};
+use binlog_catalog::{Column, ColumnType, Table, flag, tp};
 use binlog_database::names::backtick;
 use binlog_task::Error;
 
@@ -48,7 +48,7 @@ impl ColumnPair {
     }
 
     /// The condition that an index of the live table takes both values for equal.
-    fn is_equal(&self) -> String {
+    pub(super) fn is_equal(&self) -> String {
         let ColumnType { charset, collate, .. } = &self.live.ty;
         let mut old = self.in_side();
         if self.live.ty.is_text() && *collate != self.side.ty.collate {
@@ -95,6 +95,12 @@ impl ColumnPair {
         };
         Some(format!("{value} <> {stored}"))
     }
+}
+
+/// Whether an INSERT must name the column.
+pub(super) fn is_required(column: &Column) -> bool {
+    let has_default = column.default.is_some() || column.ty.flag & flag::AUTO_INCREMENT != 0;
+    column.is_writable() && column.ty.is_not_null() && !has_default
 }
 
 /// Returns the value that ADD COLUMN gives to existing rows if the column is NOT NULL, and has no

@@ -29,6 +29,7 @@ mod verdict;
 mod zone;
 
 use binlog_database::Destination;
+use binlog_task::advice::loss::ttl_warning;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::{Context, Error};
@@ -78,6 +79,11 @@ async fn check_and_undo(
     Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
     let mut run = Run::new(settings, context, server, found);
     let mut tables = Box::pin(run.open_tables()).await?;
+    let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));
+    for warning in of_ttls.chain(tables.iter().flat_map(columns::warnings)) {
+        tracing::warn!("{warning}");
+        run.report.say(format!("NOTE: {warning}"));
+    }
     zone::check_known(&mut run, &tables).await?;
     let old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;
     Box::pin(steps::check_account(&mut run, &tables, &old_rows)).await?;

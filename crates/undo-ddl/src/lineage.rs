@@ -1,7 +1,7 @@
 //! Follows a table and its columns from the DDL to the present.
 //!
 //! The DDLs of an undo carry a marker. A table or a column that such a DDL creates continues
-//! the dropped one. Any other one only has its name.
+//! the dropped one. Any other one only has its name, unless a rescue *adopts* it.
 
 use std::collections::BTreeSet;
 
@@ -58,10 +58,18 @@ pub(super) struct Lineage {
     dropped_by: Option<JobId>,
     /// Whether another table has the name of the dropped one.
     pub(super) is_name_taken: bool,
+    /// The tables that had the name in between, under their next names.
+    pub(super) renamed_namesakes: Vec<TableRef>,
     /// Whether RECOVER or FLASHBACK has undone the DDL.
     pub(super) is_recovered: bool,
     /// Whether FLASHBACK has put truncated rows into another table.
     pub(super) has_recovered_copy: bool,
+    /// Whether a table or a column that is created under a dropped one's name continues it.
+    pub(super) adopts: bool,
+    /// Whether the table is adopted.
+    pub(super) is_adopted: bool,
+    /// Whether the DDL has only narrowed the damaged columns.
+    pub(super) is_narrowed: bool,
     /// Whether this undo has altered the table.
     pub(super) has_own_alter: bool,
     /// The partitions that later DDLs have dropped.
@@ -93,13 +101,19 @@ impl Lineage {
             lost_track: None,
             dropped_by: None,
             is_name_taken: false,
+            renamed_namesakes: Vec::new(),
             is_recovered: false,
             has_recovered_copy: false,
             has_own_alter: false,
+            adopts: false,
+            is_adopted: false,
+            is_narrowed: false,
             dropped_partitions: Vec::new(),
         };
         lineage.apply(ddl);
         lineage.dropped_partitions.clear();
+        let first = dropped_columns.first().and_then(|old| lineage.column(&old.name));
+        lineage.is_narrowed = first.is_some_and(|column| column.dropped_by.is_none());
         lineage
     }
 
@@ -189,13 +203,17 @@ impl Lineage {
                 self.revive(table);
             }
             SchemaChange::CreateTable(table)
-                if self.has_name_of(table) && undoes(ddl, dropped_by) =>
+                if self.has_name_of(table)
+                    && (undoes(ddl, dropped_by) || self.may_adopt(table)) =>
             {
                 for column in self.columns.iter_mut().filter(|c| c.dropped_by.is_none()) {
                     if let Some(created) = table.table.column(&column.now.name) {
                         column.continue_as(created);
+                    } else if self.adopts {
+                        column.dropped_by = Some(ddl.job_id);
                     }
                 }
+                self.is_adopted = !undoes(ddl, self.job);
                 self.lose_track("it was dropped and created again since");
                 self.revive(table);
             }
@@ -203,6 +221,9 @@ impl Lineage {
                 if self.has_name_of(table) =>
             {
                 self.is_name_taken = false;
+                if let SchemaChange::RenameTable { after, .. } = change {
+                    self.renamed_namesakes.push(after.clone());
+                }
             }
             SchemaChange::CreateTable(table)
             | SchemaChange::RecoverTable(table)
@@ -211,6 +232,10 @@ impl Lineage {
             }
             _ => {}
         }
+    }
+
+    fn may_adopt(&self, table: &TableRef) -> bool {
+        self.adopts && table.table.kind == self.table.table.kind
     }
 
     fn revive(&mut self, table: &TableRef) {
@@ -225,7 +250,9 @@ impl Lineage {
             let id = *new_ids.get(&column.now.id).unwrap_or(&column.now.id);
             let successor = match column.dropped_by {
                 None => after.table.columns.iter().find(|new| new.id == id && new.is_visible()),
-                Some(job) if undoes(ddl, job) => after.table.column(&column.now.name),
+                Some(job) if self.adopts || undoes(ddl, job) => {
+                    after.table.column(&column.now.name)
+                }
                 Some(_) => None,
             };
             if let Some(successor) = successor {

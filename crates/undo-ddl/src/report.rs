@@ -10,8 +10,12 @@ use binlog_types::{Range, local_time};
 #[derive(Clone, Debug)]
 pub struct DdlUndoReport {
     pub(super) range: Range,
-    pub(super) returned_rows: u64,
-    pub(super) left_rows: u64,
+    /// The rows that this run has brought back.
+    pub returned_rows: u64,
+    /// The rows that wait in side tables.
+    pub left_rows: u64,
+    /// The tables in which `-new-ids` would bring more rows back.
+    pub tables_for_new_ids: Vec<String>,
     lines: Vec<String>,
     problem_count: usize,
     is_dry_run: bool,
@@ -26,6 +30,7 @@ impl DdlUndoReport {
             range: Range { after: through.ts().prev().into(), through },
             returned_rows: 0,
             left_rows: 0,
+            tables_for_new_ids: Vec::new(),
             lines: vec![format!("the DDL at {through} ({time}): {}", words.join(" "))],
             problem_count: 0,
             is_dry_run,
@@ -45,6 +50,11 @@ impl DdlUndoReport {
     /// Whether all rows and definitions are back. For a dry run: whether no obstacle is known.
     pub fn is_complete(&self) -> bool {
         self.left_rows == 0 && self.problem_count == 0
+    }
+
+    /// What the undo has done and found, without the line that names the DDL.
+    pub fn lines(&self) -> &[String] {
+        &self.lines[1..]
     }
 
     /// Returns the last line.

@@ -110,7 +110,8 @@ impl<'a> Run<'a> {
         for DamagedTable { before, damage } in damaged {
             let side = SideTable::beside(&before, self.ddl.commit_ts);
             let entry = Entry::open(&mut self.server, &self.ddl, before.table.id, side).await?;
-            let lineage = Lineage::new(&before, &self.ddl, damage.columns());
+            let mut lineage = Lineage::new(&before, &self.ddl, damage.columns());
+            lineage.adopts = self.context.rescue.is_some();
             let problems = Vec::new();
             tables.push(TableUndo { before, damage, lineage, entry, problems, is_blocked: false });
         }

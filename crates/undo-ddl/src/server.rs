@@ -141,6 +141,13 @@ impl Server {
         sql: &str,
     ) -> Result<Option<String>, Error> {
         tracing::info!("running {sql}");
+        if self.is_source {
+            // Our sessions ignore placement policies, because a replica lacks them. TiDB 5 has
+            // neither.
+            if let Err(error) = self.execute("SET SESSION tidb_placement_mode = 'strict'").await {
+                tracing::debug!(%error, "the server has no placement policies");
+            }
+        }
         let message = match Box::pin(self.session.execute_ddl(Some(database), sql, false)).await {
             Ok(StatementOutcome::Done) => return Ok(None),
             Ok(

@@ -55,6 +55,13 @@ pub(super) async fn show_plan(
         let obstacle = obstacle(run, table).await?;
         match obstacle.or_else(|| columns::why_values_stay(table)) {
             Some(why) => run.report.problem(format!("{name}: {why}")),
+            None if table.lineage.is_narrowed => run.report.say(format!(
+                "{name}: would widen the columns again, and fill the rows whose values nobody \
+                 has written since"
+            )),
+            None if table.lineage.is_adopted => {
+                run.report.say(format!("{name}: would {}", Damage::Truncated.remedy()))
+            }
             None => run.report.say(format!("{name}: would {}", table.damage.remedy())),
         }
     }

@@ -13,8 +13,10 @@ pub enum DdlUndoError {
     )]
     NoSuchDdl { id: String },
     #[error(
-        "the old rows are in no binlog, and {why}. Add -full-backup DIR, with a backup from before \
-         the DDL. Nothing was changed"
+        "the binlog of a DDL does not have the old rows, and {why}. Add -full-backup DIR, with \
+         a backup from before the DDL. If the binlogs reach back to the CREATE TABLE, `reparo \
+         restore` with -table, -before and -rename copies the old table without one. Nothing \
+         was changed"
     )]
     NoOldRows { why: &'static str },
     #[error("cannot get the old rows from the full backup: {why}")]

@@ -1,19 +1,24 @@
-//! Takes back DROP COLUMN: adds the columns, then their values, and then their indexes.
+//! Takes back DROP COLUMN, or a narrowing MODIFY: adds or widens the columns, then their values,
+//! and then their indexes.
 //!
 //! `key_events` reads from the later binlogs what became of each row, `follow` records that in the
 //! side table, and `values` writes the old values into the rows that are still the same.
 
 mod follow;
 mod key_events;
+mod reshaping;
 mod values;
 
-use binlog_catalog::sql::{backtick, tokens};
-use binlog_catalog::{Column, ColumnType, Table};
+use binlog_catalog::sql::backtick;
+use binlog_catalog::{Column, Table};
 use binlog_task::Error;
 
-use super::definition::{Definition, split_after_type, uses_column, with_column_names};
+use self::reshaping::definition_of;
+use super::definition::{Definition, uses_column, with_column_names};
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
+use crate::definition::{split_after_type, without_default};
+use crate::join::is_required;
 
 /// Returns the reason why the columns cannot return.
 pub(super) async fn obstacle(
@@ -28,15 +33,30 @@ pub(super) async fn obstacle(
         };
         let has_returned = lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());
         let is_name_taken = !has_returned && lineage.table.table.column(name).is_some();
-        let is_ours = table.entry.stage == Stage::Returning && !is_name_taken;
+        let continues = has_returned && (lineage.adopts || lineage.is_narrowed);
+        let is_ours = continues || table.entry.stage == Stage::Returning && !is_name_taken;
         if live.column(name).is_some() && !is_ours {
             return Ok(Some(format!(
-                "the name of the column {name} is taken again. Rename that column, and run this \
-                 command again"
+                "the name of the column {name} is taken again. `reparo rescue` fills that column"
             )));
         }
     }
     Ok(None)
+}
+
+/// Warns of the columns whose return stops an application that no longer writes them.
+pub(super) fn warnings(table: &TableUndo) -> impl Iterator<Item = String> {
+    let returns_unchanged = !table.lineage.adopts && !table.lineage.is_narrowed;
+    let required =
+        table.damage.columns().iter().filter(move |old| returns_unchanged && is_required(old));
+    required.map(|old| {
+        format!(
+            "{} returns to {} as NOT NULL without a default, so inserts that leave it out will \
+             fail. `reparo rescue` lets them go on",
+            old.name,
+            table.name()
+        )
+    })
 }
 
 /// Returns the reason why dropped columns return without their values.
@@ -64,52 +84,70 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     for old in &dropped {
         let live = run.server.describe(&table.lineage.table).await?;
         if table.lineage.present_name(&old.name).is_some_and(|name| live.column(name).is_some()) {
+            Box::pin(reshaping::widen(run, table, old, &live)).await?;
+            add_default(run, table, old).await?;
             continue;
         }
-        let refusal = match add_column_clause(table, old, &live)? {
+        let refusal = match add_column_clause(run, table, old, &live)? {
             Some(clause) => run.alter(table, &clause).await?,
             None => Some("it uses a column that was dropped later".to_owned()),
         };
         if let Some(refusal) = refusal {
             table.problems.push(format!("the column {} is missing: {refusal}", old.name));
             table.is_blocked |= old.is_writable();
+        } else {
+            add_default(run, table, old).await?;
         }
     }
     Ok(())
 }
 
-/// Returns `None` if the column's expression uses a column that no longer exists.
+/// ADD COLUMN refuses a default such as `UUID()`, but MODIFY COLUMN takes it: see `CreateNewColumn`
+/// in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/add_column.go>.
+async fn add_default(run: &mut Run<'_>, table: &mut TableUndo, old: &Column) -> Result<(), Error> {
+    if !gets_default_later(run, old) || table.lineage.is_narrowed || table.entry.returned_rows > 0 {
+        return Ok(());
+    }
+    let Some(text) = definition_of(table, old)? else { return Ok(()) };
+    match run.alter(table, &format!("MODIFY COLUMN {text}")).await? {
+        Some(refusal) => {
+            table.problems.push(format!("the column {} lacks its default: {refusal}", old.name))
+        }
+        None => run.report.say(format!(
+            "NOTE: rows that {} got since the DDL have no value in {}, because TiDB cannot \
+             compute its default for them",
+            table.name(),
+            old.name
+        )),
+    }
+    Ok(())
+}
+
+fn gets_default_later(run: &Run<'_>, old: &Column) -> bool {
+    old.default_is_expr && run.server.session.is_tidb()
+}
+
 fn add_column_clause(
+    run: &Run<'_>,
     table: &TableUndo,
     old: &Column,
     live: &Table,
 ) -> Result<Option<String>, Error> {
+    let Some(mut text) = definition_of(table, old)? else { return Ok(None) };
+    if gets_default_later(run, old) {
+        text = without_default(&text);
+    }
+    if reshaping::returns_as_nullable(table, old) {
+        let (name_and_type, attributes) = split_after_type(&text);
+        text = [name_and_type, &attributes.replacen(" NOT NULL", " NULL", 1)].concat();
+    }
     let lineage = &table.lineage;
-    let mut text = Definition::parse(&table.entry.definition)?.column(&old.name)?.to_owned();
-    if old.is_generated() {
-        let Some(renamed) = with_column_names(&text, |name| lineage.present_name(name)) else {
-            return Ok(None);
-        };
-        text = renamed;
-    }
-    if lineage.table.table.collate != table.before.table.collate {
-        text = with_collation(&text, &old.ty);
-    }
     let earlier = lineage.columns.iter().rev().filter(|column| column.old.offset < old.offset);
     let mut names = earlier.filter_map(|column| lineage.present_name(&column.old.name));
     Ok(Some(match names.find(|name| live.column(name).is_some()) {
         Some(name) => format!("ADD COLUMN {text} AFTER {}", backtick(name)),
         None => format!("ADD COLUMN {text} FIRST"),
     }))
-}
-
-/// Spells out the collation, which SHOW CREATE TABLE omits if it is the table's.
-fn with_collation(column: &str, ty: &ColumnType) -> String {
-    let (name_and_type, attributes) = split_after_type(column);
-    if ty.charset == "binary" || tokens(attributes).any(|word| word.is_word("collate")) {
-        return column.to_owned();
-    }
-    format!("{name_and_type} COLLATE {}{attributes}", ty.collate)
 }
 
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
@@ -121,6 +159,10 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
             table.block(why);
         }
     }
+    if table.lineage.is_narrowed {
+        return Ok(());
+    }
+    Box::pin(reshaping::require_values(run, table)).await?;
     add_indexes(run, table).await
 }
 

@@ -59,6 +59,8 @@ impl LastWrites {
             written_tables: BTreeSet::new(),
         };
         match tables {
+            // Later transactions have written the narrow column, so their values stay.
+            [table] if table.lineage.is_narrowed => writes.range.through = after,
             [table] if table.has_side_table() && writes.steps.outlast_record(&table.damage) => {
                 Box::pin(writes.read_past_record(run, table)).await?;
             }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use binlog_accidents::narrows;
+use binlog_catalog::Column;
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::definitions;
 use binlog_snapshot::{SnapshotReader, read_before_drops};
@@ -130,6 +132,14 @@ async fn look(reader: &mut SnapshotReader, table: &TableUndo, ts: u64) -> Result
         let statement = reader.create_table_statement(&before.schema, &before.table.name).await?;
         let definition = Definition::parse(&statement)?;
         is_intact = dropped.iter().all(|column| definition.column(&column.name).is_ok());
+    }
+    if is_intact && table.lineage.is_narrowed {
+        let shown = reader.describe(&before.schema, &before.table.name).await?;
+        let is_wide = |old: &Column| {
+            let column = shown.as_ref().and_then(|shown| shown.table.column(&old.name));
+            column.is_some_and(|column| !narrows(&old.ty, &column.ty))
+        };
+        is_intact = dropped.iter().all(is_wide);
     }
     Ok(if is_intact { Snapshot::Intact } else { Snapshot::Damaged })
 }

@@ -53,7 +53,21 @@ async fn report(key: &ForeignKey, run: &mut Run<'_>, condition: &str, target: &s
 }
 
 /// Call this after the rows of all tables have returned.
-pub(crate) async fn check_foreign_keys(run: &mut Run<'_>, table: &TableUndo) -> Result<(), Error> {
+pub(crate) async fn check_foreign_keys(
+    run: &mut Run<'_>,
+    table: &mut TableUndo,
+) -> Result<(), Error> {
+    for namesake in &table.lineage.renamed_namesakes {
+        let keys = run.server.read(definitions::foreign_keys_to, namesake).await?;
+        for ForeignKey { name, child, parent, .. } in
+            keys.iter().filter(|key| key.child != key.parent)
+        {
+            table.problems.push(format!(
+                "the foreign key {name} of {child} has moved to {parent} with a RENAME. Drop it \
+                 and add it again, before you delete any row there"
+            ));
+        }
+    }
     if !table.has_side_table() || !table.damage.columns().is_empty() {
         return Ok(());
     }

@@ -1,13 +1,13 @@
 //! Moves rows from the side table into the live table. It never changes a row that is there.
 
-use binlog_catalog::{Column, Table, flag};
+use binlog_catalog::{Column, Table};
 use binlog_database::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 
 use super::counters::counter_of;
 use crate::batches::{BatchWork, for_each_batch};
-use crate::join::{ColumnPair, Join, zero_value};
+use crate::join::{ColumnPair, Join, is_required, zero_value};
 use crate::run::{Run, TableUndo};
 use crate::server::quoted;
 use crate::side_table::{MAY_RETURN, RowState, among, subtract};
@@ -40,12 +40,16 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
 impl Insert {
     fn new(table: &TableUndo, live: &Table, pairs: &[ColumnPair]) -> Self {
         let pair_at = |offset| pairs.iter().find(|pair| pair.live.offset == offset).cloned();
-        let unique_indexes = live.indexes.iter().filter(|index| index.unique);
+        // `information_schema` shows a partial index as unique, but the binlogs do not.
+        let known = &table.lineage.table.table.indexes;
+        let is_partial = |name: &str| known.iter().any(|index| index.name == name && !index.unique);
+        let unique_indexes =
+            live.indexes.iter().filter(|index| index.unique && !is_partial(&index.name));
         let key = live.key_columns().filter(|_| !table.lineage.key.is_empty());
         let is_same: Vec<String> = pairs.iter().map(ColumnPair::is_same).collect();
         let would_change: Vec<String> = pairs.iter().filter_map(ColumnPair::would_change).collect();
         Insert {
-            statement: insert_statement(table, pairs),
+            statement: insert_statement(table, pairs, None),
             unique_indexes: unique_indexes
                 .filter_map(|index| index.columns.iter().map(|part| pair_at(part.offset)).collect())
                 .collect(),
@@ -117,12 +121,19 @@ impl BatchWork for Insert {
     }
 }
 
-fn insert_statement(table: &TableUndo, pairs: &[ColumnPair]) -> String {
+/// The statement leaves the column `generated` to the server.
+pub(super) fn insert_statement(
+    table: &TableUndo,
+    pairs: &[ColumnPair],
+    generated: Option<&Column>,
+) -> String {
     let live = &table.lineage.table;
     let mut names: Vec<String> = pairs.iter().map(|pair| backtick(&pair.live.name)).collect();
     let mut values: Vec<String> = pairs.iter().map(ColumnPair::in_side).collect();
-    let is_new = |column: &Column| !pairs.iter().any(|pair| pair.live.name == column.name);
-    for column in live.table.columns.iter().filter(|c| is_new(c) && needs_value(c)) {
+    let is_new = |column: &Column| {
+        pairs.iter().map(|pair| &pair.live).chain(generated).all(|old| old.name != column.name)
+    };
+    for column in live.table.columns.iter().filter(|c| is_new(c) && is_required(c)) {
         names.push(backtick(&column.name));
         values.push(zero_value(&column.ty).to_owned());
     }
@@ -133,9 +144,4 @@ fn insert_statement(table: &TableUndo, pairs: &[ColumnPair]) -> String {
         values.join(", "),
         table.entry.side.quoted()
     )
-}
-
-fn needs_value(column: &Column) -> bool {
-    let has_default = column.default.is_some() || column.ty.flag & flag::AUTO_INCREMENT != 0;
-    column.is_writable() && column.ty.is_not_null() && !has_default
 }

@@ -6,6 +6,7 @@
 mod counters;
 mod foreign_keys;
 mod insert;
+mod new_ids;
 mod objects;
 mod partitions;
 
@@ -18,7 +19,7 @@ use super::run::{Run, TableUndo};
 
 pub(super) use self::counters::advance_sequences;
 pub(super) use self::foreign_keys::check_foreign_keys;
-pub(super) use self::insert::put_back;
+
 pub(super) use self::objects::{create_databases, sort_for_creation};
 
 /// Returns the reason why no row can return.
@@ -31,13 +32,15 @@ pub(super) async fn obstacle(
     }
     let lineage = &table.lineage;
     let exists = run.server.has_table(&lineage.table.schema, &lineage.table.table.name).await?;
-    let is_ours = table.entry.stage == Stage::Returning && !lineage.is_name_taken;
+    let is_ours =
+        lineage.is_adopted || table.entry.stage == Stage::Returning && !lineage.is_name_taken;
     let why = match &table.damage {
         Damage::Dropped if lineage.is_recovered => {
             "RECOVER or FLASHBACK has brought it back meanwhile, so you can drop the side table"
         }
         Damage::Dropped if exists && !is_ours => {
-            "its name is taken again. Rename that table, and run this command again"
+            "its name is taken again. Do not rename that table: foreign keys would move with \
+             it. If it was created under this name, `reparo rescue` fills it"
         }
         Damage::Dropped if exists || table.entry.returned_rows == 0 => return Ok(None),
         _ if !exists => "the database does not have this table",
@@ -77,9 +80,19 @@ async fn homeless_values(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<
 /// Makes the live table ready for the old rows.
 pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     match &table.damage {
+        Damage::Dropped if table.lineage.is_adopted => counters::raise(run, table).await,
         Damage::Dropped => objects::create(run, table).await,
         Damage::Truncated => counters::raise(run, table).await,
         Damage::DroppedPartitions(_) => partitions::create(run, table).await,
         Damage::TruncatedPartitions(_) | Damage::Columns(_) => Ok(()),
     }
+}
+
+/// Moves the old rows into the live table.
+pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    Box::pin(insert::put_back(run, table)).await?;
+    if table.entry.unsettled_rows() > 0 && table.entry.side.exists(&mut run.server).await? {
+        Box::pin(new_ids::put_back(run, table)).await?;
+    }
+    Ok(())
 }

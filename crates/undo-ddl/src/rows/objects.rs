@@ -12,7 +12,12 @@ use super::counters;
 use crate::definition::Definition;
 use crate::journal::Stage;
 use crate::run::{Run, TableUndo};
-use crate::server::failed;
+use crate::server::{failed, quoted};
+
+/// TiDB shows a new table before it sets its counter: see `createTableWithInfoPost` in
+/// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/ddl_api.go>. Until then, this column
+/// makes the application's inserts fail, because it has no default.
+const GATE: &str = "_reparo_gate";
 
 /// Creates the dropped database, and those of the side tables, unless they exist.
 pub(crate) async fn create_databases(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
@@ -73,7 +78,8 @@ fn rank_view(
 pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let live = table.lineage.table.clone();
     if run.server.has_table(&live.schema, &live.table.name).await? {
-        return Ok(());
+        // An interrupted run may have ended before TiDB set the counter.
+        return open_gate(run, table, true).await;
     }
     let mut statement = table.entry.definition.clone();
     if statement.is_empty() {
@@ -85,6 +91,9 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     }
     if let Some(counter) = counters::above_old_rows(run, table).await? {
         statement = Definition::parse(&statement)?.with_option(&counter.to_string());
+        if run.server.session.is_tidb() {
+            statement = Definition::parse(&statement)?.with_part(&format!("{GATE} INT NOT NULL"));
+        }
     }
     let marked = statement.replacen(" `", &format!(" {} `", marker(run.ddl.job_id)), 1);
     if let Some(refusal) = run.server.try_ddl(&live.schema, &marked).await? {
@@ -95,6 +104,32 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     if live.table.kind == TableKind::View && run.server.show_create(&live).await? != statement {
         run.report
             .say(format!("{}: check its definer and text. It was: {statement}", table.name()));
+    }
+    open_gate(run, table, false).await
+}
+
+/// Lets the application insert again, once the counter is above the old rows.
+async fn open_gate(
+    run: &mut Run<'_>,
+    table: &mut TableUndo,
+    is_resumed: bool,
+) -> Result<(), Error> {
+    let live = table.lineage.table.clone();
+    if !table.has_side_table() || run.server.describe(&live).await?.column(GATE).is_none() {
+        return Ok(());
+    }
+    let early_rows = run.server.number(&format!("SELECT COUNT(*) FROM {}", quoted(&live))).await?;
+    if early_rows > 0 {
+        run.report.say(format!(
+            "NOTE: {early_rows} rows got into {} without strict mode, and may have old ids",
+            table.name()
+        ));
+    }
+    if early_rows > 0 || is_resumed {
+        counters::raise(run, table).await?;
+    }
+    if let Some(refusal) = run.alter(table, &format!("DROP COLUMN {GATE}")).await? {
+        table.block(format!("inserts fail while it has the column {GATE}: {refusal}"));
     }
     Ok(())
 }

@@ -73,7 +73,20 @@ fn gaps(table: &TableUndo, live: &[String]) -> Option<Vec<MissingPartitions>> {
     }
     let taken = listed_values(&table.lineage.table.table, live);
     let is_free = listed_values(before, &missing).iter().all(|value| !taken.contains(value));
-    is_free.then(|| vec![MissingPartitions { names: missing, successor: None }])
+    let successor = default_partition(&json_of(&table.lineage.table.table));
+    is_free.then(|| vec![MissingPartitions { names: missing, successor }])
+}
+
+/// Beside a DEFAULT partition, TiDB refuses ADD PARTITION:
+/// <https://docs.pingcap.com/tidb/stable/partitioned-table/#default-list-partition>.
+fn default_partition(table: &Json) -> Option<String> {
+    let is_default = |partition: &&Json| {
+        partition["in_values"]
+            .as_array()
+            .is_none_or(|lists| lists.is_empty() || lists.iter().any(|list| list[0] == "DEFAULT"))
+    };
+    let default = table["partition"]["definitions"].as_array()?.iter().find(is_default)?;
+    default["name"]["L"].as_str().map(str::to_owned)
 }
 
 fn listed_values(table: &Table, names: &[String]) -> Vec<Json> {
@@ -156,5 +169,14 @@ mod tests {
         assert_eq!(gaps("a", "cdx"), Some(vec![gap("a", "c")]));
         assert_eq!(gaps("d", "abcx"), None);
         assert_eq!(gaps("b", "axcd"), None);
+    }
+
+    #[test]
+    fn a_list_with_the_keyword_default_is_the_default_partition() {
+        let of = |value: &str| {
+            let partition = serde_json::json!({"name": {"L": "p"}, "in_values": [["1"], [value]]});
+            default_partition(&serde_json::json!({"partition": {"definitions": [partition]}}))
+        };
+        assert_eq!((of("DEFAULT"), of("'DEFAULT'")), (Some("p".to_owned()), None));
     }
 }

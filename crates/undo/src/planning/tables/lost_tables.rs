@@ -29,8 +29,9 @@ impl LostTable {
         self.successor = match change {
             SchemaChange::TruncateTable { after, .. } if ddl.job_id == self.job => Some(after),
             SchemaChange::CreateTable(table)
-                if undone_job(ddl) == Some(self.job)
-                    && table.table.name == self.before.table.name =>
+                if table.schema == self.before.schema
+                    && table.table.name == self.before.table.name
+                    && (id.is_none() || undone_job(ddl) == Some(self.job)) =>
             {
                 Some(table)
             }

@@ -1,0 +1,126 @@
+//! Gives an old row a new id if the table's counter has given its own one to a newer row.
+
+use binlog_catalog::Table;
+use binlog_catalog::internals::SqlName as _;
+use binlog_database::names::{backtick, mysql_table};
+use binlog_database::{definitions, literal};
+use binlog_task::Error;
+use binlog_task::bookkeeping::own_tables::NEW_IDS;
+
+use super::counters::counter_of;
+use super::insert::insert_statement;
+use crate::batches::{BatchWork, for_each_batch};
+use crate::join::ColumnPair;
+use crate::run::{Run, TableUndo};
+use crate::server::{failed, quoted};
+use crate::side_table::{RowState, among};
+use crate::zone;
+
+struct InsertWithoutId {
+    statement: String,
+    old_id: String,
+}
+
+/// Without `-new-ids`, only tells the report that the flag would help.
+pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let (Some(rules), Some((column, _))) = (&run.context.rescue, counter_of(table)) else {
+        return Ok(());
+    };
+    let live = run.server.describe(&table.lineage.table).await?;
+    let mut pairs = ColumnPair::all(&mut run.server, table, &live).await?;
+    let Some(position) = pairs.iter().position(|pair| pair.side.name.is_same_name(&column.name))
+    else {
+        return Ok(());
+    };
+    let id = pairs.remove(position);
+    let condition = may_move(run, table, &live, &id, &pairs).await?;
+    if table.entry.side.find(&mut run.server, &condition, 1).await?.is_empty() {
+        return Ok(());
+    }
+    if !rules.gives_new_ids {
+        run.report.tables_for_new_ids.push(table.name());
+        return Ok(());
+    }
+    Box::pin(NEW_IDS.create(&mut run.server.session)).await.map_err(failed)?;
+
+    let statement = insert_statement(table, &pairs, Some(&id.live));
+    for_each_batch(
+        run,
+        table,
+        &condition,
+        &mut InsertWithoutId { statement, old_id: id.in_side() },
+    )
+    .await?;
+    let saved = NEW_IDS.quoted(&run.server.session);
+    run.report.say(format!(
+        "NOTE: rows of {} have new ids, which {saved} lists. References without a foreign key \
+         still have the old ones",
+        table.name()
+    ));
+    Ok(())
+}
+
+/// The condition that another row has the id of an old one, and that no child refers to that id.
+async fn may_move(
+    run: &mut Run<'_>,
+    table: &TableUndo,
+    live: &Table,
+    id: &ColumnPair,
+    others: &[ColumnPair],
+) -> Result<String, Error> {
+    let name = &table.lineage.table;
+    let has_row =
+        |condition: String| format!("EXISTS (SELECT 1 FROM {} l WHERE {condition})", quoted(name));
+    // An identical row may be a copy that somebody has put back.
+    let is_same: Vec<String> = others.iter().chain([id]).map(ColumnPair::is_same).collect();
+    let mut conditions = vec![
+        RowState::Conflict.sql(),
+        has_row(format!("{} AND NOT ({})", id.is_equal(), is_same.join(" AND "))),
+    ];
+    for index in live.indexes.iter().filter(|index| index.unique) {
+        let is_equal = |offset| {
+            others.iter().find(|pair| pair.live.offset == offset).map(ColumnPair::is_equal)
+        };
+        let parts: Option<Vec<String>> =
+            index.columns.iter().map(|part| is_equal(part.offset)).collect();
+        conditions.extend(parts.map(|parts| format!("NOT {}", has_row(parts.join(" AND ")))));
+    }
+    for key in run.server.read(definitions::foreign_keys_to, name).await? {
+        let child = mysql_table(&key.child.database, &key.child.table);
+        for column in key.columns.iter().filter(|column| column.parent.is_same_name(&id.live.name))
+        {
+            conditions.push(format!(
+                "NOT EXISTS (SELECT 1 FROM {child} c WHERE c.{} = {})",
+                backtick(&column.child),
+                id.in_side()
+            ));
+        }
+    }
+    Ok(conditions.join(" AND "))
+}
+
+impl BatchWork for InsertWithoutId {
+    /// One row at a time, because the ids of one statement need not be consecutive.
+    async fn apply(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        rows: Vec<u64>,
+    ) -> Result<(), Error> {
+        let save = format!(
+            "INSERT INTO {} SELECT {}, {}, {}, LAST_INSERT_ID() FROM {} s",
+            NEW_IDS.quoted(&run.server.session),
+            run.ddl.commit_ts,
+            literal::text(&table.name()),
+            self.old_id,
+            table.entry.side.quoted()
+        );
+        for row in &rows {
+            let condition = among(&[*row]);
+            zone::write(run, table, &format!("{} WHERE {condition}", self.statement)).await?;
+            run.server.execute(&format!("{save} WHERE {condition}")).await?;
+        }
+        table.entry.returned_rows += table.entry.side.delete(&mut run.server, &rows).await?;
+        Ok(())
+    }
+}
