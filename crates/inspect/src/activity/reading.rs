@@ -37,6 +37,8 @@ enum Method {
 struct Pass {
     activity: Activity,
     detector: Detector,
+    /// How many transactions the pumps have counted instead of sending them.
+    counted: u64,
 }
 
 struct Reading<'a> {
@@ -81,11 +83,11 @@ impl Reading<'_> {
     async fn count(&mut self, has_partial_counts: bool) -> Result<Pass, Error> {
         let mut pass = self.pass(Method::Count { except: Vec::new() }).await?;
         let Activity { bytes, summary, has_grouped, .. } = &pass.activity;
-        if bytes.skipped == 0 {
+        if pass.counted == 0 {
             return Ok(pass);
         }
         let lacks_groups = *has_grouped && summary.counts.rows.updated > 0;
-        let unread = bytes.skipped.min(summary.counts.transactions.saturating_mul(BLOCK_BYTES));
+        let unread = bytes.skipped.min(pass.counted.saturating_mul(BLOCK_BYTES));
         if (lacks_groups || has_partial_counts) && unread <= self.context.activity.max_read_bytes {
             return self.pass(Method::Read).await;
         }
@@ -128,6 +130,7 @@ impl Reading<'_> {
             }
         };
         let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;
+        let mut counted = 0;
         let mut detector = Detector::default();
         let mut own_undos = OwnUndos::new(activity.filter.clone());
         let mut grouping = Grouping::new(context.masks.clone());
@@ -144,8 +147,9 @@ impl Reading<'_> {
                     _ => {}
                 }
             }
-            for (start_millis, counted) in intervals {
-                activity.add_counted(start_millis, counted);
+            for (start_millis, interval) in intervals {
+                counted += interval.transactions;
+                activity.add_counted(start_millis, interval);
             }
             Ok(activity.bars <= max_bars)
         })
@@ -156,7 +160,7 @@ impl Reading<'_> {
         activity.ungrouped_updates = grouping.ungrouped_updates;
         activity.groups = grouping.finish();
         detector.end_transaction();
-        Ok(Pass { activity, detector })
+        Ok(Pass { activity, detector, counted })
     }
 }
 
