@@ -114,6 +114,8 @@ pub struct UndoReport {
     pub(super) overwritten_rows: u64,
     /// Those of `unchanged_rows` that have later changes.
     pub(super) rows_reset_by_others: u64,
+    /// Some conflicts need a unique value, which `-overwrite` does not free.
+    pub(super) lacks_unique_values: bool,
     /// `-txn` names a DDL.
     pub(super) leaves_named_ddl: bool,
     /// The undo has changed the database.

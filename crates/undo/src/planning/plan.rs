@@ -105,6 +105,8 @@ impl UndoPlan {
             let placement = match dependencies.place(row.number, &change) {
                 Ok(placement) => placement,
                 Err(hold) => {
+                    report.lacks_unique_values |=
+                        matches!(hold, SkipReason::ValueTaken | SkipReason::ValueWantedTwice);
                     let conflict = Conflict::from_change(&change, hold.reason(), &report.masks);
                     report.add_conflict(conflict, change.copies);
                     return Ok(());
@@ -157,6 +159,20 @@ impl UndoPlan {
             None => "comes back only with -app-zone server or -app-zone utc",
         };
         for TableRef { schema, table } in self.schedule.tables() {
+            for index in self
+                .rows
+                .facts
+                .tables
+                .unchecked_indexes(table)
+                .filter(|_| self.rules.checks_unique_values)
+            {
+                notes.push(format!(
+                    "{schema}.{}: the binlogs do not tell whether other rows have taken values \
+                     of the unique index {}. Then the script fails, unless it has \
+                     -leave-conflicts",
+                    table.name, index.name
+                ));
+            }
             for column in zoned_columns(table) {
                 let what = if column.hidden {
                     format!("the index on {}", column.generated_expr)

@@ -20,7 +20,9 @@ use binlog_catalog::internals::{
     DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, SqlName as _, UndoMark, undone_job,
 };
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
-use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef, Transaction};
+use binlog_catalog::{
+    Ddl, Index, Row, RowChange, SchemaChange, Table, TableFilter, TableRef, Transaction,
+};
 use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::loss::{LOST_COLUMNS, Loss};
@@ -322,6 +324,19 @@ impl FollowedTables {
         let existing = self.tables.values().filter(|followed| followed.loss_reason.is_none());
         report.notes.extend(existing.flat_map(FollowedTable::notes));
         report.notes.sort();
+    }
+
+    /// The unique indexes of a table in which the binlogs may not show a taken value.
+    pub(crate) fn unchecked_indexes<'a>(
+        &self,
+        table: &'a Table,
+    ) -> impl Iterator<Item = &'a Index> {
+        let first = self.tables.get(&table.id).map(|followed| &followed.first_version.table.table);
+        table.indexes.iter().filter(move |index| {
+            let is_old =
+                first.is_none_or(|first| first.indexes.iter().any(|old| old.id == index.id));
+            index.unique && (!is_old || super::unique_values::is_generated(table, index))
+        })
     }
 
     fn present_id(&self, mut id: TableId) -> TableId {

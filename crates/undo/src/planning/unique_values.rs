@@ -55,7 +55,7 @@ fn changes_by(change: &GuardedChange, equality_of: EqualityOf) -> Vec<UniqueValu
     changes
 }
 
-fn is_generated(table: &Table, index: &Index) -> bool {
+pub(super) fn is_generated(table: &Table, index: &Index) -> bool {
     let mut columns = index.columns.iter().filter_map(|part| table.columns.get(part.offset));
     columns.any(Column::is_generated)
 }

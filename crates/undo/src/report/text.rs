@@ -149,14 +149,14 @@ impl fmt::Display for UndoReport {
         }
         match self.conflict_count {
             0 if self.overwritten_rows > 0 => {
-                write!(f, "no other conflicts, up to {}", local_time(self.conflicts_through.ts()))
+                write!(f, "no conflicts remain, up to {}", local_time(self.conflicts_through.ts()))
             }
             0 => write!(
                 f,
                 "no conflicts with later changes, up to {}",
                 local_time(self.conflicts_through.ts())
             ),
-            count if self.is_committed || self.overwrites => {
+            count if self.is_committed || self.overwrites || self.lacks_unique_values => {
                 write!(f, "{count} conflict(s): these rows are not undone")
             }
             count => write!(

@@ -28,7 +28,7 @@ pub(super) enum DdlSupport {
 pub(super) struct FollowedTable {
     reach: DdlSupport,
     /// The table's version at the first selected change.
-    first_version: TableVersion,
+    pub(super) first_version: TableVersion,
     /// The generation of its keys at that time.
     first_generation: u32,
     pub(super) present_version: TableRef,
