@@ -124,7 +124,7 @@ impl Sample {
 
 /// Copies a value, or returns `None` if it is too long. A plain clone would keep the whole buffer
 /// of its transaction in memory.
-fn copy_if_short(value: &Value) -> Option<Value> {
+pub(crate) fn copy_if_short(value: &Value) -> Option<Value> {
     let mut copy = value.clone();
     if let Value::Text(bytes)
     | Value::Bytes(bytes)

@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{Chunk, ColumnType, RowChange, TableBuilder, Value};
-use binlog_types::{SchemaVersion, StartTs};
+use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA};
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,
+};
+use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
 
 use super::*;
 

@@ -1,0 +1,346 @@
+//! Ranks the transactions of each table, and remembers the DDLs that delete data.
+
+use std::collections::{HashMap, VecDeque};
+
+use binlog_catalog::internals::{
+    QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, undone_job,
+};
+use binlog_catalog::{
+    ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction,
+};
+use binlog_types::{CommitTs, RecordId, TableId};
+
+use crate::accident::{Accident, AccidentKind, Undone};
+use crate::sample::Sample;
+use crate::statements::{self, Loss};
+
+/// An accident deletes or updates at least this many rows.
+pub const MIN_ROWS: u64 = 50;
+/// An accident has at least this many times the usual rows.
+pub const MIN_FACTOR: u64 = 5;
+/// The usual size for a table is that of its n-th largest transaction, with this n.
+pub const USUAL_RANK: usize = 5;
+/// The maximum number of DDLs that the detector remembers.
+const MAX_STATEMENTS: usize = 2000;
+
+/// The deletes or the updates of one transaction in one table.
+#[derive(Debug)]
+struct Candidate {
+    record: RecordId,
+    rows: u64,
+    sample: Sample,
+}
+
+/// The largest deletes or updates of a table.
+#[derive(Debug, Default)]
+struct Ranking {
+    /// Up to [`USUAL_RANK`] transactions, the largest first.
+    largest: Vec<Candidate>,
+    /// The usual row count in the previous period.
+    usual_before: u64,
+}
+
+impl Ranking {
+    fn usual_in_period(&self) -> u64 {
+        self.largest.get(USUAL_RANK - 1).map_or(0, |candidate| candidate.rows)
+    }
+
+    fn usual(&self) -> u64 {
+        self.usual_in_period().max(self.usual_before)
+    }
+
+    /// How many transactions at the start of `largest` are accidents.
+    fn accident_count(&self) -> usize {
+        self.largest
+            .partition_point(|candidate| candidate.rows >= MIN_ROWS.max(self.usual() * MIN_FACTOR))
+    }
+}
+
+/// The transaction whose chunks are arriving.
+#[derive(Debug, Default)]
+struct OpenTransaction {
+    record: RecordId,
+    candidates: HashMap<(TableId, AccidentKind), Candidate>,
+    is_from_reparo: bool,
+    /// The sum of [`Detector::follow`] over the chunks. If it is positive, the transaction counts
+    /// as an undo.
+    restored_rows: i64,
+}
+
+/// Finds the accidents in a stream. Pass it all DDLs, and the transactions for which
+/// [`Detector::needs`] is true. Leave the marks of undos in them.
+#[derive(Debug, Default)]
+pub struct Detector {
+    rankings: HashMap<(TableId, AccidentKind), Ranking>,
+    /// The DDLs that deleted data, each with the tables that a RECOVER or a FLASHBACK could still
+    /// bring back.
+    statements: VecDeque<(Accident, Vec<TableId>)>,
+    forgotten_statements: u64,
+    /// The last transaction that has brought rows back.
+    pub(crate) last_undo: Option<RecordId>,
+    open: OpenTransaction,
+}
+
+impl Detector {
+    /// Whether a transaction that deletes or updates `rows` rows is large enough to enter the
+    /// table's ranking.
+    pub fn needs(&self, table: TableId, kind: AccidentKind, rows: u64) -> bool {
+        rows >= MIN_ROWS / MIN_FACTOR
+            && self
+                .rankings
+                .get(&(table, kind))
+                .is_none_or(|ranking| rows > ranking.usual_in_period())
+    }
+
+    /// Sets the table's usual row count from the time before the stream began.
+    pub fn set_usual(&mut self, table: TableId, kind: AccidentKind, rows: u64) {
+        self.rankings.entry((table, kind)).or_default().usual_before = rows;
+    }
+
+    /// Starts a new period, and forgets the transactions before `start`. Each table's current usual
+    /// row count remains as a lower bound until the next call.
+    pub fn begin_period(&mut self, start: CommitTs) {
+        self.rankings.retain(|_, ranking| {
+            ranking.usual_before = ranking.usual_in_period();
+            ranking.largest.retain(|candidate| candidate.record.commit_ts >= start);
+            ranking.usual_before > 0 || !ranking.largest.is_empty()
+        });
+    }
+
+    /// Adds the next event.
+    pub fn add_event(&mut self, event: &Event) {
+        match event {
+            Event::Transaction(txn) => self.add_transaction(txn),
+            Event::Ddl(ddl) => self.add_ddl(ddl),
+        }
+    }
+
+    fn add_ddl(&mut self, ddl: &Ddl) {
+        let mut lost = Vec::new();
+        let mut names = Vec::new();
+        for change in &ddl.changes {
+            match change {
+                SchemaChange::RecoverTable(recovered) => {
+                    for (accident, tables) in self
+                        .statements
+                        .iter_mut()
+                        .filter(|(_, tables)| tables.contains(&recovered.table.id))
+                    {
+                        tables.retain(|id| *id != recovered.table.id);
+                        accident.undone =
+                            if tables.is_empty() { Undone::Yes } else { Undone::Partly };
+                    }
+                }
+                SchemaChange::DropTable(table)
+                | SchemaChange::TruncateTable { before: table, .. } => {
+                    lost.push(table.table.id);
+                    names.push(QualifiedName::of(table));
+                }
+                SchemaChange::DropDatabase { tables, .. } => {
+                    lost.extend(tables.iter().map(|table| table.table.id))
+                }
+                _ => {}
+            }
+        }
+        let record = RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts };
+        if undone_job(ddl).is_none() {
+            self.add_losses(
+                record,
+                &ddl.query,
+                statements::losses_of_job(&ddl.schema, &ddl.query, &names),
+                &lost,
+            );
+        }
+    }
+
+    /// Adds a DDL by its text and its default database. `tables` has the names of its job's table,
+    /// if they are known.
+    pub fn add_statement(
+        &mut self,
+        record: RecordId,
+        database: &str,
+        query: &str,
+        tables: &[QualifiedName],
+    ) {
+        self.add_losses(record, query, statements::losses_of_job(database, query, tables), &[]);
+    }
+
+    /// How many of the oldest DDLs [`Detector::accidents`] lacks.
+    pub fn forgotten_statements(&self) -> u64 {
+        self.forgotten_statements
+    }
+
+    fn add_losses(&mut self, record: RecordId, query: &str, losses: Vec<Loss>, lost: &[TableId]) {
+        for Loss { kind, database, table } in losses {
+            if is_internal(&database, &table) {
+                continue;
+            }
+            let statement = query
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ")
+                .trim_end_matches(';')
+                .to_owned();
+            let table = format!("{database}.{table}");
+            if self.statements.len() == MAX_STATEMENTS {
+                self.statements.pop_front();
+                self.forgotten_statements += 1;
+            }
+            self.statements.push_back((
+                Accident {
+                    record,
+                    kind,
+                    table,
+                    rows: 0,
+                    usual_rows: 0,
+                    statement,
+                    undone: Undone::No,
+                },
+                lost.to_vec(),
+            ));
+        }
+    }
+
+    /// Adds a transaction, or its next chunk.
+    pub fn add_transaction(&mut self, txn: &Transaction) {
+        let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+        if record != self.open.record {
+            self.end_transaction();
+            self.open.record = record;
+        }
+        for commit_ts in UndoMark::of(txn).filter_map(UndoMark::undone_ddl) {
+            self.set_statement_undone(commit_ts);
+        }
+        self.open.restored_rows += self.follow(txn);
+        for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
+            let table = &changes[0].table;
+            self.open.is_from_reparo |= *table.schema == *REPARO_SCHEMA;
+            let is_small = txn.chunk == binlog_catalog::Chunk::WHOLE
+                && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
+            if is_small || is_internal(&table.schema, &table.table.name) {
+                continue;
+            }
+            for change in changes {
+                let kind = match change.kind {
+                    ChangeKind::Insert(_) => continue,
+                    ChangeKind::Delete(_) => AccidentKind::Delete,
+                    ChangeKind::Update { .. } => AccidentKind::Update,
+                };
+                let candidate = self.open.candidates.entry((table.table.id, kind));
+                let candidate = candidate.or_insert_with(|| Candidate {
+                    record,
+                    rows: 0,
+                    sample: Sample::new(table),
+                });
+                candidate.sample.add(candidate.rows, &change.kind);
+                candidate.rows += 1;
+            }
+        }
+        if txn.chunk.through.is_none() {
+            self.end_transaction();
+        }
+    }
+
+    fn set_statement_undone(&mut self, commit_ts: CommitTs) {
+        for (accident, _) in &mut self.statements {
+            if accident.record.commit_ts == commit_ts {
+                accident.undone = Undone::Yes;
+            }
+        }
+    }
+
+    /// Whether a DDL above `after` is not undone. The detector then needs every mark of an undo.
+    pub fn needs_marks(&self, after: CommitTs) -> bool {
+        let newest_first = self.statements.iter().rev().map(|(accident, _)| accident);
+        let mut recent = newest_first.take_while(|accident| accident.record.commit_ts > after);
+        recent.any(|accident| accident.undone != Undone::Yes)
+    }
+
+    /// Ranks the last transaction. Call this at the end of the stream, because a filter may have
+    /// removed its last chunk.
+    pub fn end_transaction(&mut self) {
+        let OpenTransaction { record, candidates, is_from_reparo, restored_rows } =
+            std::mem::take(&mut self.open);
+        // An undo is as large as its accident, and must not be reported as another accident.
+        if is_from_reparo || restored_rows > 0 {
+            self.last_undo = Some(record);
+            return;
+        }
+        for ((table, kind), candidate) in candidates {
+            if self.needs(table, kind, candidate.rows) {
+                let largest = &mut self.rankings.entry((table, kind)).or_default().largest;
+                largest.insert(
+                    largest.partition_point(|other| other.rows >= candidate.rows),
+                    candidate,
+                );
+                largest.truncate(USUAL_RANK);
+            }
+        }
+    }
+
+    /// Checks whether a transaction restores sampled rows of earlier accidents, without ranking it.
+    /// Returns the number of restored rows, minus the number of sampled rows that got other values.
+    pub fn follow(&mut self, txn: &Transaction) -> i64 {
+        let mut restored = 0;
+        for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
+            for kind in [AccidentKind::Delete, AccidentKind::Update] {
+                let Some(ranking) = self.rankings.get_mut(&(changes[0].table.table.id, kind))
+                else {
+                    continue;
+                };
+                let count = ranking.accident_count();
+                for earlier in ranking.largest[..count]
+                    .iter_mut()
+                    .filter(|earlier| earlier.record.commit_ts < txn.commit_ts)
+                {
+                    restored += earlier.sample.follow(changes);
+                }
+            }
+        }
+        restored
+    }
+
+    /// Lists each accident's sampled rows that are not restored yet, with their values from before
+    /// the accident. Omits accidents without such rows.
+    pub fn lost_rows(&self) -> impl Iterator<Item = (CommitTs, &TableRef, Vec<&Row>)> {
+        let accidents =
+            self.rankings.values().flat_map(|ranking| &ranking.largest[..ranking.accident_count()]);
+        let lost = accidents.map(|accident| {
+            (accident.record.commit_ts, &accident.sample.table, accident.sample.lost_rows())
+        });
+        lost.filter(|(.., rows)| !rows.is_empty())
+    }
+
+    /// The accidents so far, in commit order.
+    pub fn accidents(&self) -> Vec<Accident> {
+        let mut accidents: Vec<Accident> =
+            self.statements.iter().map(|(accident, _)| accident.clone()).collect();
+        for ((_, kind), ranking) in &self.rankings {
+            accidents.extend(ranking.largest[..ranking.accident_count()].iter().map(
+                |Candidate { record, rows, sample }| Accident {
+                    record: *record,
+                    kind: *kind,
+                    table: format!("{}.{}", sample.table.schema, sample.table.table.name),
+                    rows: *rows,
+                    usual_rows: ranking.usual(),
+                    statement: String::new(),
+                    undone: sample.undone(),
+                },
+            ));
+        }
+        accidents.sort_by(|a, b| (a.record, a.kind, &a.table).cmp(&(b.record, b.kind, &b.table)));
+        accidents
+    }
+}
+
+/// Whether a DDL with this text would be an accident.
+pub fn deletes_data(query: &str) -> bool {
+    !statements::losses("", query).is_empty()
+}
+
+/// Whether the table belongs to TiDB or to one of our programs.
+pub(crate) fn is_internal(database: &str, table: &str) -> bool {
+    database.starts_with(SCRATCH_PREFIX)
+        || table.starts_with(SCRATCH_PREFIX)
+        || SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(database))
+}

@@ -1,0 +1,115 @@
+//! Describes an incident.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{Ddl, RowChange, TableRef};
+use binlog_types::{CommitTs, Range, RecordId};
+
+use super::outline::Effect;
+use crate::accident::Undone;
+
+/// Similar transactions that follow each other closely.
+#[derive(Clone, Debug, Default)]
+pub struct Run {
+    /// In commit order.
+    pub records: Vec<RecordId>,
+    /// How many later ones found no room in `records`.
+    pub unlisted: u64,
+    /// The changed rows.
+    pub rows: BTreeMap<Effect, u64>,
+    /// Some changes of the first transaction.
+    pub samples: Vec<RowChange>,
+    /// Whether the application wrote smaller transactions of the same kind meanwhile. The last one
+    /// of a loop may hide among them.
+    pub has_lookalikes: bool,
+}
+
+/// What a [`LostPart`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum PartKind {
+    Index,
+    ForeignKey,
+    Check,
+}
+
+/// An index or a constraint that a table had.
+#[derive(Clone, Debug)]
+pub struct LostPart {
+    /// The table while it had the part.
+    pub table: TableRef,
+    /// Its kind.
+    pub kind: PartKind,
+    /// Its name.
+    pub name: String,
+}
+
+/// A DDL of an incident.
+#[derive(Clone, Debug)]
+pub struct HarmfulDdl {
+    /// The statement.
+    pub ddl: Ddl,
+    /// The tables that it has harmed, as they were before.
+    pub tables: Vec<TableRef>,
+    /// Whether it has removed rows, columns or parts of values.
+    pub loses_data: bool,
+    /// Whether it has turned a TTL on, or changed one.
+    pub sets_ttl: bool,
+    /// What the tables still lacked at the end of the incident.
+    pub lost_parts: Vec<LostPart>,
+    /// The rows that were loaded in the place of the lost ones.
+    pub load: Run,
+}
+
+/// All that one action of a person has done: a run, or some DDLs.
+#[derive(Clone, Debug)]
+pub struct Incident {
+    /// The deletes and updates.
+    pub run: Run,
+    /// In commit order.
+    pub ddls: Vec<HarmfulDdl>,
+    /// How much of it is undone.
+    pub undone: Undone,
+}
+
+impl Incident {
+    pub(super) fn of_run(run: Run) -> Self {
+        Incident { run, ddls: Vec::new(), undone: Undone::No }
+    }
+
+    /// Its DDLs and transactions. The first one is the oldest.
+    pub fn members(&self) -> impl Iterator<Item = RecordId> {
+        let of_ddls = self.ddls.iter().flat_map(|harmful| {
+            let Ddl { commit_ts, start_ts, .. } = harmful.ddl;
+            [RecordId { commit_ts, start_ts }]
+                .into_iter()
+                .chain(harmful.load.records.iter().copied())
+        });
+        of_ddls.chain(self.run.records.iter().copied())
+    }
+
+    /// When its first member committed.
+    pub fn first(&self) -> CommitTs {
+        self.members().next().unwrap_or_default().commit_ts
+    }
+
+    /// The smallest range with all members.
+    pub fn range(&self) -> Range {
+        Range {
+            after: self.first().ts().prev().into(),
+            through: self.members().max().unwrap_or_default().commit_ts,
+        }
+    }
+
+    /// The commit_ts of its first member, and the number of members. So an id names what was shown.
+    pub fn id(&self) -> String {
+        format!("{}x{}", self.first(), self.members().count())
+    }
+
+    /// The tables that it has harmed.
+    pub fn tables(&self) -> BTreeSet<QualifiedName> {
+        let of_ddls = self.ddls.iter().flat_map(|harmful| &harmful.tables).map(QualifiedName::of);
+        of_ddls.chain(self.run.rows.keys().map(|effect| effect.table.clone())).collect()
+    }
+}

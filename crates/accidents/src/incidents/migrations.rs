@@ -1,0 +1,224 @@
+//! Groups the DDLs that follow each other closely, and keeps those that do harm.
+
+use std::collections::{HashMap, HashSet};
+
+use binlog_catalog::internals::{QualifiedName, SqlName as _, has_ttl, new_column_ids, undone_job};
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Column, Ddl, Index, SchemaChange, Table, TableRef};
+
+use super::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
+use super::outline::{Outline, Verb, is_scratch};
+use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS};
+use crate::accident::Undone;
+use crate::narrowing::narrowed_columns;
+
+/// A load's last INSERT may be small, but follows the one before it within this time.
+const SMALL_LOAD_MILLIS: u64 = 2000;
+
+#[derive(Debug, Default)]
+pub(super) struct Migrations {
+    ended: Vec<Vec<HarmfulDdl>>,
+    open: Migration,
+}
+
+#[derive(Debug, Default)]
+struct Migration {
+    harmful: Vec<HarmfulDdl>,
+    /// The time of its last DDL or load.
+    last_millis: u64,
+    /// The tables that it has created, and that have got no row yet.
+    empty: HashSet<QualifiedName>,
+    /// The tables whose rows it has removed.
+    emptied: HashMap<QualifiedName, Emptied>,
+}
+
+#[derive(Debug)]
+struct Emptied {
+    /// The position of the DDL in `harmful`.
+    position: usize,
+    is_created_again: bool,
+}
+
+impl Migrations {
+    pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
+        if undone_job(ddl).is_some() {
+            // What follows an undo is another action.
+            return self.end_migration();
+        }
+        let mut tables = ddl.changes.iter().flat_map(SchemaChange::tables);
+        if tables.all(|table| is_scratch(&QualifiedName::of(table))) {
+            return;
+        }
+        let now = ddl.commit_ts.ts().physical();
+        if now > self.open.last_millis + MAX_PAUSE_MILLIS {
+            self.end_migration();
+        }
+        self.open.last_millis = now;
+        self.open.add_ddl(ddl);
+    }
+
+    fn end_migration(&mut self) {
+        let harmful = std::mem::take(&mut self.open).harmful;
+        self.ended.extend(Some(harmful).filter(|harmful| !harmful.is_empty()));
+    }
+
+    pub(super) fn add_transaction(&mut self, outline: &Outline) {
+        let migration = &mut self.open;
+        for effect in &outline.shape {
+            migration.empty.remove(&effect.table);
+        }
+        let ([effect], [rows]) = (&outline.shape[..], &outline.rows[..]) else { return };
+        let Some(emptied) = migration.emptied.get(&effect.table) else { return };
+        let now = outline.record.commit_ts.ts().physical();
+        let pause = now.saturating_sub(migration.last_millis);
+        // After a TRUNCATE, the application fills its table on, and may do so in large steps.
+        let is_load = emptied.is_created_again
+            && effect.verb == Verb::Insert
+            && (*rows >= BULK_ROWS && pause <= MAX_PAUSE_MILLIS
+                || *rows > 1 && pause <= SMALL_LOAD_MILLIS);
+        if is_load {
+            migration.last_millis = now;
+            let load = &mut migration.harmful[emptied.position].load;
+            load.records.push(outline.record);
+            *load.rows.entry(effect.clone()).or_default() += rows;
+        }
+    }
+
+    pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {
+        self.ended.iter().chain([&self.open.harmful]).filter_map(|all| {
+            let ddls: Vec<HarmfulDdl> = all.iter().filter(|one| does_harm(one)).cloned().collect();
+            (!ddls.is_empty()).then(|| Incident { run: Run::default(), ddls, undone: Undone::No })
+        })
+    }
+}
+
+fn does_harm(ddl: &HarmfulDdl) -> bool {
+    ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.is_empty()
+}
+
+impl Migration {
+    fn add_ddl(&mut self, ddl: &Ddl) {
+        let mut harmful = HarmfulDdl {
+            ddl: ddl.clone(),
+            tables: Vec::new(),
+            loses_data: false,
+            sets_ttl: false,
+            lost_parts: Vec::new(),
+            load: Run::default(),
+        };
+        for change in &ddl.changes {
+            match change {
+                SchemaChange::CreateTable(table) => self.add_creation(table),
+                SchemaChange::DropTable(table) => self.add_drop(&mut harmful, table),
+                SchemaChange::DropDatabase { tables, .. } => {
+                    tables.iter().for_each(|table| self.add_drop(&mut harmful, table))
+                }
+                SchemaChange::TruncateTable { before, .. }
+                | SchemaChange::DropPartitions { before, .. }
+                    if self.matters(before) =>
+                {
+                    harmful.loses_data = true;
+                    harmful.tables.push(before.clone());
+                }
+                SchemaChange::AlterTable { before, after } => {
+                    self.forget_parts_of(after);
+                    self.add_alter(&mut harmful, before, after);
+                }
+                _ => {}
+            }
+        }
+        if does_harm(&harmful) {
+            self.harmful.push(harmful);
+        }
+    }
+
+    fn matters(&self, table: &TableRef) -> bool {
+        let name = QualifiedName::of(table);
+        !is_scratch(&name) && !self.empty.contains(&name)
+    }
+
+    fn add_creation(&mut self, table: &TableRef) {
+        let name = QualifiedName::of(table);
+        if let Some(emptied) = self.emptied.get_mut(&name) {
+            emptied.is_created_again = true;
+        }
+        self.empty.insert(name);
+        self.forget_parts_of(table);
+    }
+
+    fn add_drop(&mut self, harmful: &mut HarmfulDdl, table: &TableRef) {
+        if self.matters(table) {
+            harmful.loses_data = true;
+            harmful.tables.push(table.clone());
+            harmful.lost_parts.extend(parts_of(table));
+            self.emptied.insert(
+                QualifiedName::of(table),
+                Emptied { position: self.harmful.len(), is_created_again: false },
+            );
+        }
+    }
+
+    fn add_alter(&self, harmful: &mut HarmfulDdl, before: &TableRef, after: &TableRef) {
+        // Replayed migrations build a table that was made again step by step.
+        if !self.matters(before) || self.emptied.contains_key(&QualifiedName::of(before)) {
+            return;
+        }
+        let ddl = &harmful.ddl;
+        harmful.loses_data |= drops_columns(&before.table, &after.table, ddl)
+            || !narrowed_columns(&before.table, &after.table, ddl).is_empty();
+        harmful.sets_ttl |= ddl.job_type == job_type::ALTER_TTL_INFO && has_ttl(&after.table.json);
+        harmful.lost_parts.extend(parts_of(before).filter(|part| !has_part(&after.table, part)));
+        harmful.tables.push(before.clone());
+    }
+
+    /// A migration often drops an index or a constraint only to add it again.
+    fn forget_parts_of(&mut self, table: &TableRef) {
+        let is_back = |part: &LostPart| {
+            part.table.schema == table.schema
+                && part.table.table.name == table.table.name
+                && has_part(&table.table, part)
+        };
+        self.harmful
+            .iter_mut()
+            .for_each(|harmful| harmful.lost_parts.retain(|part| !is_back(part)));
+    }
+}
+
+fn drops_columns(before: &Table, after: &Table, ddl: &Ddl) -> bool {
+    let new_ids = new_column_ids(before, after, Some(ddl));
+    let is_kept = |old: &Column| {
+        new_ids.contains_key(&old.id)
+            || after.columns.iter().any(|new| new.id == old.id && new.is_visible())
+    };
+    before.columns.iter().any(|old| old.is_visible() && !is_kept(old))
+}
+
+fn parts_of(table: &TableRef) -> impl Iterator<Item = LostPart> {
+    let part =
+        |kind| move |name: &String| LostPart { table: table.clone(), kind, name: name.clone() };
+    let indexes = table.table.indexes.iter().filter(|index| index.public).map(|index| &index.name);
+    indexes
+        .map(part(PartKind::Index))
+        .chain(table.table.foreign_keys.iter().map(part(PartKind::ForeignKey)))
+        .chain(table.table.checks.iter().map(part(PartKind::Check)))
+}
+
+fn has_part(table: &Table, part: &LostPart) -> bool {
+    let has_name = |name: &String| name.is_same_name(&part.name);
+    match part.kind {
+        PartKind::ForeignKey => table.foreign_keys.iter().any(has_name),
+        PartKind::Check => table.checks.iter().any(has_name),
+        PartKind::Index => {
+            let old = part.table.table.indexes.iter().find(|old| has_name(&old.name));
+            table.indexes.iter().any(|new| old.is_some_and(|old| replaces(new, old)))
+        }
+    }
+}
+
+fn replaces(new: &Index, old: &Index) -> bool {
+    let has_same_columns =
+        new.columns.iter().map(|part| &part.name).eq(old.columns.iter().map(|part| &part.name));
+    new.public
+        && (new.unique || !old.unique)
+        && (has_same_columns || new.name.is_same_name(&old.name))
+}

@@ -1,0 +1,159 @@
+//! Finds *incidents*: all that one action of a person has done. `docs/design/rescue.md` has the
+//! rules.
+//!
+//! `outline` sums each transaction up. `runs` groups similar ones, and decides which groups stand
+//! out. `migrations` groups DDLs. If pumps have only counted a part of the range, `peaks` tells
+//! which minutes must be read.
+
+mod incident;
+mod migrations;
+mod outline;
+mod peaks;
+mod runs;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+
+use binlog_catalog::internals::{
+    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX, UndoMark,
+};
+use binlog_catalog::{Event, Transaction};
+use binlog_types::{CommitTs, Range, RecordId};
+
+pub use self::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
+use self::migrations::Migrations;
+use self::outline::OpenOutline;
+pub use self::outline::{Effect, Verb};
+use self::peaks::Minutes;
+use self::runs::Runs;
+use crate::accident::{Accident, Undone};
+use crate::detector::Detector;
+
+/// Takes the events of a range, with the marks of undos.
+#[derive(Debug, Default)]
+pub struct Finder {
+    /// It gets the same events.
+    pub detector: Detector,
+    open: OpenOutline,
+    runs: Runs,
+    migrations: Migrations,
+    minutes: Minutes,
+    /// The last state of each mark of a rescue, or of the undo of a DDL.
+    marks: HashMap<String, String>,
+}
+
+impl Finder {
+    /// Adds the next event.
+    pub fn add_event(&mut self, event: &Event) {
+        self.runs.observe(event.commit_ts());
+        match event {
+            Event::Transaction(txn) => self.add_transaction(txn),
+            Event::Ddl(ddl) => {
+                self.end_transaction();
+                self.detector.add_event(event);
+                self.migrations.add_ddl(ddl);
+            }
+        }
+    }
+
+    fn add_transaction(&mut self, txn: &Transaction) {
+        let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+        if record != self.open.record {
+            self.end_transaction();
+            self.open.record = record;
+        }
+        for mark in UndoMark::of(txn) {
+            self.marks.insert(mark.id.to_owned(), mark.state.to_owned());
+        }
+        self.detector.add_transaction(txn);
+        txn.changes.iter().for_each(|change| self.open.add(change));
+    }
+
+    /// Call this after the last event, too.
+    pub fn end_transaction(&mut self) {
+        self.detector.end_transaction();
+        let outline = std::mem::take(&mut self.open).finish();
+        if self.detector.last_undo == Some(outline.record) {
+            return;
+        }
+        for (effect, rows) in outline.shape.iter().zip(&outline.rows) {
+            self.minutes.add(
+                outline.record.commit_ts.ts().physical(),
+                &effect.table,
+                effect.verb,
+                *rows,
+            );
+        }
+        self.migrations.add_transaction(&outline);
+        self.runs.add(outline);
+    }
+
+    /// Adds rows that a pump has counted in the minute that begins at `millis`.
+    pub fn add_counted(&mut self, millis: u64, table: &QualifiedName, verb: Verb, rows: u64) {
+        self.minutes.has_counts = true;
+        self.minutes.add(millis, table, verb, rows);
+    }
+
+    /// Whether the pumps have left out transactions.
+    pub fn has_counts(&self) -> bool {
+        self.minutes.has_counts
+    }
+
+    /// The times whose transactions must all be read, sorted and joined.
+    pub fn times_to_read(&self, range: Range) -> Vec<Range> {
+        let accidents = self.detector.accidents();
+        let mut times: Vec<Range> =
+            self.minutes.peaks().into_iter().map(|peak| peak.range).collect();
+        for incident in self.find(range, &accidents) {
+            times.push(incident.range());
+            times.extend(self.minutes.loads_of(&incident));
+        }
+        let mut times = times.into_iter().map(peaks::with_margin).collect();
+        Range::join(&mut times);
+        times
+    }
+
+    /// The incidents, newest first. `range` is what was searched.
+    pub fn incidents(&self, range: Range) -> Vec<Incident> {
+        let accidents = self.detector.accidents();
+        self.with_states(self.find(range, &accidents), &accidents)
+    }
+
+    /// The runs that are too small to stand out, newest first.
+    pub fn small_changes(&self) -> Vec<Incident> {
+        self.with_states(self.runs.small().map(Incident::of_run).collect(), &[])
+    }
+
+    fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {
+        let peaks = self.minutes.has_counts.then(|| self.minutes.peaks());
+        let runs = self.runs.standing_out(range, accidents, peaks.as_deref());
+        runs.into_iter().map(Incident::of_run).chain(self.migrations.incidents()).collect()
+    }
+
+    fn with_states(&self, mut incidents: Vec<Incident>, accidents: &[Accident]) -> Vec<Incident> {
+        for incident in &mut incidents {
+            incident.undone = self.state_of(incident, accidents);
+        }
+        incidents.sort_by_key(|incident| std::cmp::Reverse(incident.first()));
+        incidents
+    }
+
+    fn state_of(&self, incident: &Incident, accidents: &[Accident]) -> Undone {
+        if let Some(state) = self.marks.get(&format!("{RESCUE_PREFIX}{}", incident.id())) {
+            return if state == RESCUE_FINISHED { Undone::Yes } else { Undone::Partly };
+        }
+        let is_undone = |commit_ts: CommitTs| {
+            let mark = self.marks.get(&format!("{DDL_UNDO_PREFIX}{commit_ts}"));
+            let mut own =
+                accidents.iter().filter(|one| one.record.commit_ts == commit_ts).peekable();
+            mark.is_some_and(|state| state == DDL_UNDO_FINISHED)
+                || own.peek().is_some() && own.all(|one| one.undone == Undone::Yes)
+        };
+        match incident.members().filter(|member| is_undone(member.commit_ts)).count() {
+            0 => Undone::No,
+            count if count == incident.members().count() => Undone::Yes,
+            _ => Undone::Partly,
+        }
+    }
+}

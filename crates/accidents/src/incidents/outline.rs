@@ -1,0 +1,125 @@
+//! Sums up what a transaction does to each table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{ChangeKind, Row, RowChange};
+use binlog_types::{RecordId, TableId};
+
+use crate::detector::is_internal;
+use crate::sample::copy_if_short;
+
+/// What happens to a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[allow(missing_docs, reason = "the names say it")]
+pub enum Verb {
+    Delete,
+    Update,
+    Insert,
+}
+
+/// One kind of change in one table.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Effect {
+    /// The kind.
+    pub verb: Verb,
+    /// The table.
+    pub table: QualifiedName,
+    /// The columns that the updates change, without those that the server sets.
+    pub columns: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Outline {
+    pub(super) record: RecordId,
+    /// In order.
+    pub(super) shape: Vec<Effect>,
+    /// For each effect.
+    pub(super) rows: Vec<u64>,
+    first_changes: Vec<RowChange>,
+}
+
+impl Outline {
+    /// The deleted and updated rows.
+    pub(super) fn lost_rows(&self) -> u64 {
+        let effects = self.shape.iter().zip(&self.rows);
+        effects.filter(|(effect, _)| effect.verb != Verb::Insert).map(|(_, rows)| rows).sum()
+    }
+
+    /// One change for each effect, without long values.
+    pub(super) fn samples(&self) -> Vec<RowChange> {
+        let copy =
+            |row: &Row| row.iter().map(|value| value.as_ref().and_then(copy_if_short)).collect();
+        let sample = |change: &RowChange| {
+            let kind = match &change.kind {
+                ChangeKind::Insert(row) => ChangeKind::Insert(copy(row)),
+                ChangeKind::Delete(row) => ChangeKind::Delete(copy(row)),
+                ChangeKind::Update { before, after } => {
+                    ChangeKind::Update { before: copy(before), after: copy(after) }
+                }
+            };
+            RowChange { table: change.table.clone(), kind }
+        };
+        self.first_changes.iter().map(sample).collect()
+    }
+}
+
+/// The transaction whose chunks are arriving.
+#[derive(Debug, Default)]
+pub(super) struct OpenOutline {
+    pub(super) record: RecordId,
+    effects: BTreeMap<(Verb, TableId), OpenEffect>,
+}
+
+#[derive(Debug)]
+struct OpenEffect {
+    first: RowChange,
+    rows: u64,
+    changed: BTreeSet<usize>,
+}
+
+impl OpenOutline {
+    pub(super) fn add(&mut self, change: &RowChange) {
+        let verb = match change.kind {
+            ChangeKind::Insert(_) => Verb::Insert,
+            ChangeKind::Delete(_) => Verb::Delete,
+            ChangeKind::Update { .. } => Verb::Update,
+        };
+        let effect = self.effects.entry((verb, change.table.table.id));
+        let effect = effect.or_insert_with(|| OpenEffect {
+            first: change.clone(),
+            rows: 0,
+            changed: BTreeSet::new(),
+        });
+        effect.rows += 1;
+        if let ChangeKind::Update { before, after } = &change.kind {
+            effect.changed.extend((0..before.len()).filter(|at| before.get(*at) != after.get(*at)));
+        }
+    }
+
+    pub(super) fn finish(self) -> Outline {
+        let mut effects = BTreeMap::new();
+        for ((verb, _), open) in self.effects {
+            let table = QualifiedName::of(&open.first.table);
+            let changed =
+                open.changed.iter().filter_map(|at| open.first.table.table.columns.get(*at));
+            let written = changed.filter(|column| column.is_writable() && !column.updates_itself());
+            let columns = written.map(|column| column.name.clone()).collect();
+            if !is_scratch(&table) {
+                effects.insert(Effect { verb, table, columns }, open);
+            }
+        }
+        let rows = effects.values().map(|open| open.rows).collect();
+        let (shape, first_changes) =
+            effects.into_iter().map(|(effect, open)| (effect, open.first)).unzip();
+        Outline { record: self.record, shape, rows, first_changes }
+    }
+}
+
+/// Whether a table belongs to TiDB, to our programs, to gh-ost or to pt-online-schema-change.
+pub(super) fn is_scratch(name: &QualifiedName) -> bool {
+    const SUFFIXES: [&str; 5] = ["_gho", "_ghc", "_del", "_new", "_old"];
+    let is_of_a_tool =
+        name.table.starts_with('_') && SUFFIXES.iter().any(|suffix| name.table.ends_with(suffix));
+    is_of_a_tool || is_internal(&name.database, &name.table)
+}

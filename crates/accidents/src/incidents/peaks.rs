@@ -1,0 +1,128 @@
+//! Finds the minutes in which a table has lost far more rows than in the half hour before.
+
+use std::collections::{BTreeMap, HashMap};
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_types::{CommitTs, Range, Ts};
+
+use super::incident::Incident;
+use super::outline::{Effect, Verb};
+use crate::detector::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+
+const MINUTE_MILLIS: u64 = 60_000;
+const BASELINE_MINUTES: u32 = 30;
+
+/// The changed rows by table, kind and minute since 1970.
+#[derive(Debug, Default)]
+pub(super) struct Minutes {
+    rows: HashMap<(QualifiedName, Verb), BTreeMap<u32, u32>>,
+    pub(super) has_counts: bool,
+}
+
+pub(super) struct Peak {
+    table: QualifiedName,
+    verb: Verb,
+    pub(super) range: Range,
+}
+
+impl Peak {
+    pub(super) fn has(&self, shape: &[Effect], first: CommitTs, last: CommitTs) -> bool {
+        first <= self.range.through
+            && last >= self.range.after
+            && shape.iter().any(|effect| effect.verb == self.verb && effect.table == self.table)
+    }
+}
+
+/// Minutes in a row with unusually many rows.
+struct Rise {
+    first: u32,
+    last: u32,
+    baseline: u64,
+    excess: u64,
+}
+
+impl Rise {
+    fn range(&self) -> Range {
+        Range { after: start_of(self.first.into()), through: start_of(u64::from(self.last) + 1) }
+    }
+}
+
+fn start_of(minute: u64) -> CommitTs {
+    Ts::compose(minute * MINUTE_MILLIS, 0).into()
+}
+
+/// Adds the time in which a run could go on, up to full minutes.
+pub(super) fn with_margin(range: Range) -> Range {
+    let after = range.after.ts().physical().saturating_sub(MINUTE_MILLIS / 2);
+    let through = range.through.ts().physical() + MINUTE_MILLIS / 2;
+    Range {
+        after: start_of(after / MINUTE_MILLIS),
+        through: start_of(through.div_ceil(MINUTE_MILLIS)),
+    }
+}
+
+impl Minutes {
+    pub(super) fn add(&mut self, millis: u64, table: &QualifiedName, verb: Verb, rows: u64) {
+        if rows > 0 {
+            let minutes = self.rows.entry((table.clone(), verb)).or_default();
+            let sum = minutes.entry((millis / MINUTE_MILLIS) as u32).or_default();
+            *sum = sum.saturating_add(rows.try_into().unwrap_or(u32::MAX));
+        }
+    }
+
+    fn rises(&self, table: &QualifiedName, verb: Verb, start: u32) -> Vec<Rise> {
+        let Some(minutes) = self.rows.get(&(table.clone(), verb)) else { return Vec::new() };
+        let mut rises: Vec<Rise> = Vec::new();
+        for (&minute, &rows) in minutes {
+            let rows = u64::from(rows);
+            let goes_on =
+                |rise: &&mut Rise| rise.last + 1 == minute && 2 * rows > 3 * rise.baseline;
+            if let Some(rise) = rises.last_mut().filter(goes_on) {
+                rise.last = minute;
+                rise.excess += rows - rise.baseline;
+                continue;
+            }
+            // The first minutes of a range have only the later ones to compare with.
+            let from = minute.saturating_sub(BASELINE_MINUTES).max(start);
+            let mut usual: Vec<u32> =
+                minutes.range(from..from + BASELINE_MINUTES).map(|(_, rows)| *rows).collect();
+            usual.resize(BASELINE_MINUTES as usize, 0);
+            let baseline = u64::from(*usual.select_nth_unstable(BASELINE_MINUTES as usize / 2).1);
+            if rows >= 2 * baseline + MIN_ROWS / 2 {
+                rises.push(Rise { first: minute, last: minute, baseline, excess: rows - baseline });
+            }
+        }
+        rises
+    }
+
+    /// The rises of deletes and updates, without those that a table has again and again.
+    pub(super) fn peaks(&self) -> Vec<Peak> {
+        let start = self
+            .rows
+            .values()
+            .filter_map(|minutes| minutes.keys().next())
+            .min()
+            .map_or(0, |minute| *minute);
+        let mut peaks = Vec::new();
+        for (table, verb) in self.rows.keys().filter(|(_, verb)| *verb != Verb::Insert) {
+            let mut rises = self.rises(table, *verb, start);
+            rises.sort_by_key(|rise| std::cmp::Reverse(rise.excess));
+            let usual = rises.get(USUAL_RANK - 1).map_or(0, |rise| rise.excess);
+            let high = rises.iter().filter(|rise| rise.excess >= MIN_FACTOR * usual);
+            peaks.extend(high.map(|rise| Peak {
+                table: table.clone(),
+                verb: *verb,
+                range: rise.range(),
+            }));
+        }
+        peaks
+    }
+
+    /// The times in which rows may have been loaded into the tables of an incident's DDLs.
+    pub(super) fn loads_of(&self, incident: &Incident) -> Vec<Range> {
+        let near = with_margin(incident.range());
+        let loaded = incident.ddls.iter().flat_map(|harmful| harmful.load.rows.keys());
+        let rises = loaded.flat_map(|effect| self.rises(&effect.table, Verb::Insert, 0));
+        rises.map(|rise| rise.range()).filter(|range| near.contains(range.after)).collect()
+    }
+}

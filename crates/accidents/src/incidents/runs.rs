@@ -1,0 +1,299 @@
+//! Groups transactions into *bursts*, and joins those that stand out into runs.
+//!
+//! The transactions of a burst have the same shape and similar sizes, and no long pause lies
+//! between them. So each statement of a busy application makes one endless burst.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use binlog_catalog::RowChange;
+use binlog_catalog::internals::QualifiedName;
+use binlog_types::{CommitTs, Range, RecordId};
+
+use super::incident::Run;
+use super::outline::{Effect, Outline, Verb};
+use super::peaks::Peak;
+use crate::accident::Accident;
+use crate::detector::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+
+/// A longer pause ends a burst.
+pub(super) const MAX_PAUSE_MILLIS: u64 = 30_000;
+/// Sizes are similar within this factor.
+const SIZE_FACTOR: f64 = 4.0;
+/// A *bulk* transaction deletes or updates at least so many rows.
+pub(super) const BULK_ROWS: u64 = MIN_ROWS / MIN_FACTOR;
+/// A burst is new if so many of its transactions are missing before its first one. Among random
+/// arrivals, that has a chance of e^-16.
+const MISSING_TRANSACTIONS: u64 = 16;
+/// How long before or after a loop its odd batches may come, besides its own pauses.
+const SLACK_MILLIS: u64 = 2000;
+/// Beyond these limits, only bulk transactions are remembered, up to twice the limits.
+const MAX_BURSTS: usize = 25_000;
+const MAX_RECORDS: usize = 1 << 20;
+/// So that the application's bursts do not take all room.
+const MAX_RECORDS_OF_A_BURST: usize = 100_000;
+
+#[derive(Debug)]
+struct Burst {
+    /// The first ones.
+    records: Vec<RecordId>,
+    last: CommitTs,
+    transactions: u64,
+    longest_pause: u64,
+    /// For each effect of the shape.
+    rows: Vec<u64>,
+    lost_rows: u64,
+    /// How many rows its tables had lost in the same ways before it.
+    earlier_rows: u64,
+    samples: Vec<RowChange>,
+}
+
+fn millis(ts: CommitTs) -> u64 {
+    ts.ts().physical()
+}
+
+fn are_similar(one: f64, other: f64) -> bool {
+    one.max(other) < SIZE_FACTOR * one.min(other)
+}
+
+impl Burst {
+    fn first(&self) -> CommitTs {
+        self.records[0].commit_ts
+    }
+
+    fn duration(&self) -> u64 {
+        millis(self.last) - millis(self.first())
+    }
+
+    fn mean_pause(&self) -> u64 {
+        self.duration() / (self.transactions - 1).max(1)
+    }
+
+    fn size(&self) -> f64 {
+        self.lost_rows as f64 / self.transactions as f64
+    }
+
+    fn is_bulk(&self) -> bool {
+        self.lost_rows >= BULK_ROWS * self.transactions
+    }
+
+    fn is_new_since(&self, start: u64) -> bool {
+        millis(self.first()).saturating_sub(start) >= MISSING_TRANSACTIONS * self.mean_pause()
+    }
+}
+
+#[derive(Debug, Default)]
+struct Bursts {
+    all: Vec<Burst>,
+    /// The positions of those that may go on.
+    open: Vec<usize>,
+}
+
+/// A burst, with the others of its shape.
+#[derive(Clone, Copy)]
+struct Member<'a> {
+    shape: &'a [Effect],
+    burst: &'a Burst,
+    siblings: &'a [Burst],
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Runs {
+    shapes: BTreeMap<Vec<Effect>, Bursts>,
+    lost_rows: HashMap<(QualifiedName, Verb), u64>,
+    first_event: Option<CommitTs>,
+    first_loss: Option<CommitTs>,
+    bursts: usize,
+    records: usize,
+}
+
+impl Runs {
+    pub(super) fn observe(&mut self, commit_ts: CommitTs) {
+        self.first_event.get_or_insert(commit_ts);
+    }
+
+    pub(super) fn add(&mut self, outline: Outline) {
+        let lost_rows = outline.lost_rows();
+        let room = if lost_rows >= BULK_ROWS { 2 } else { 1 };
+        let is_full = self.bursts >= room * MAX_BURSTS;
+        if lost_rows == 0 || is_full && !self.shapes.contains_key(&outline.shape) {
+            return;
+        }
+        let now = outline.record.commit_ts;
+        self.first_loss.get_or_insert(now);
+        let earlier_rows = self.count(&outline);
+        let Bursts { all, open } = self.shapes.entry(outline.shape.clone()).or_default();
+        open.retain(|at| millis(now).saturating_sub(millis(all[*at].last)) <= MAX_PAUSE_MILLIS);
+        // The oldest one goes first. A transaction in doubt so stays with the application.
+        if let Some(at) = open.iter().find(|at| are_similar(all[**at].size(), lost_rows as f64)) {
+            let burst = &mut all[*at];
+            burst.longest_pause =
+                burst.longest_pause.max(millis(now).saturating_sub(millis(burst.last)));
+            burst.last = burst.last.max(now);
+            burst.transactions += 1;
+            burst.lost_rows += lost_rows;
+            burst.rows.iter_mut().zip(&outline.rows).for_each(|(sum, rows)| *sum += rows);
+            if self.records < room * MAX_RECORDS && burst.records.len() < MAX_RECORDS_OF_A_BURST {
+                self.records += 1;
+                burst.records.push(outline.record);
+            }
+        } else if !is_full {
+            self.bursts += 1;
+            open.push(all.len());
+            all.push(Burst {
+                records: vec![outline.record],
+                last: now,
+                transactions: 1,
+                longest_pause: 0,
+                samples: outline.samples(),
+                rows: outline.rows,
+                lost_rows,
+                earlier_rows,
+            });
+        }
+    }
+
+    /// Returns the sums before this transaction.
+    fn count(&mut self, outline: &Outline) -> u64 {
+        let mut earlier = 0;
+        for (effect, rows) in outline.shape.iter().zip(&outline.rows) {
+            let sum = self.lost_rows.entry((effect.table.clone(), effect.verb)).or_default();
+            earlier += *sum;
+            // One large transaction says nothing about the pace of the application.
+            *sum += rows.min(&BULK_ROWS);
+        }
+        earlier
+    }
+
+    fn members(&self) -> impl Iterator<Item = Member<'_>> {
+        self.shapes.iter().flat_map(|(shape, bursts)| {
+            bursts.all.iter().map(|burst| Member { shape, burst, siblings: &bursts.all })
+        })
+    }
+
+    pub(super) fn small(&self) -> impl Iterator<Item = Run> {
+        self.members()
+            .filter(|one| {
+                one.burst.lost_rows < MIN_ROWS && one.burst.transactions < USUAL_RANK as u64
+            })
+            .map(|one| run_of(&[one]))
+    }
+
+    /// With `peaks`, transactions are missing outside of them, so a burst may only seem to be new.
+    pub(super) fn standing_out(
+        &self,
+        range: Range,
+        accidents: &[Accident],
+        peaks: Option<&[Peak]>,
+    ) -> Vec<Run> {
+        let is_in_a_peak = |one: Member<'_>| {
+            peaks.is_none_or(|peaks| {
+                peaks.iter().any(|peak| peak.has(one.shape, one.burst.first(), one.burst.last))
+            })
+        };
+        let is_accident = |one: Member<'_>| {
+            accidents
+                .iter()
+                .any(|accident| one.burst.records.binary_search(&accident.record).is_ok())
+        };
+        let mut seeds: Vec<_> =
+            self.members().filter(|one| one.burst.lost_rows >= MIN_ROWS).collect();
+        seeds.retain(|one| self.stands_out(*one, range) && is_in_a_peak(*one) || is_accident(*one));
+        seeds.sort_by_key(|one| std::cmp::Reverse(one.burst.lost_rows));
+        let mut taken = BTreeSet::new();
+        let mut runs = Vec::new();
+        for seed in seeds {
+            if taken.insert(seed.burst.records[0]) {
+                runs.push(self.grow(seed, &mut taken));
+            }
+        }
+        runs
+    }
+
+    fn stands_out(&self, member: Member<'_>, range: Range) -> bool {
+        let Member { shape, burst, siblings } = member;
+        let factor = MIN_FACTOR as f64;
+        let mut comparable = siblings.iter().filter(|other| {
+            other.lost_rows * MIN_FACTOR > burst.lost_rows && other.size() * factor > burst.size()
+        });
+        if comparable.nth(USUAL_RANK - 1).is_some() {
+            return false;
+        }
+        let first = member.similar().next().unwrap_or(burst);
+        if burst.is_bulk() {
+            let start = millis(
+                self.first_event.filter(|event| *event < first.first()).unwrap_or(range.after),
+            );
+            let busy: u64 = member.similar().map(|one| one.duration() + one.mean_pause()).sum();
+            let is_a_steady_job = !first.is_new_since(start)
+                && 2 * busy >= millis(range.through).saturating_sub(start);
+            return !is_a_steady_job;
+        }
+        // Single rows are the application's daily work, so a loop over them must be new, and fast.
+        let start = millis(self.first_loss.filter(|_| self.bursts > 1).unwrap_or(range.after));
+        let earlier_pace =
+            burst.earlier_rows as f64 / millis(burst.first()).saturating_sub(start).max(1) as f64;
+        let is_fast = burst.lost_rows as f64 >= factor * earlier_pace * burst.duration() as f64;
+        let inserts = shape.iter().any(|effect| effect.verb == Verb::Insert);
+        first.first() == burst.first() && burst.is_new_since(start) && is_fast && !inserts
+    }
+
+    /// Adds the odd batches of a loop: its last one, and those that met no children.
+    fn grow(&self, seed: Member<'_>, taken: &mut BTreeSet<RecordId>) -> Run {
+        let slack = 3 * seed.burst.longest_pause + SLACK_MILLIS;
+        let mut from = millis(seed.burst.first()).saturating_sub(slack);
+        let mut until = millis(seed.burst.last) + slack;
+        let mut related: Vec<_> = self
+            .members()
+            .filter(|one| {
+                is_part_of(one.shape, seed.shape)
+                    || is_part_of(seed.shape, one.shape) && one.burst.is_bulk()
+            })
+            .collect();
+        related.sort_by_key(|one| one.burst.first().raw().abs_diff(seed.burst.first().raw()));
+        let mut members = vec![seed];
+        let mut has_lookalikes = false;
+        for one in related {
+            let is_inside =
+                |burst: &Burst| from <= millis(burst.first()) && millis(burst.last) <= until;
+            if !one.similar().all(is_inside) {
+                let overlaps = millis(one.burst.first()) <= until && from <= millis(one.burst.last);
+                has_lookalikes |= overlaps && one.burst.size() < seed.burst.size();
+            } else if taken.insert(one.burst.records[0]) {
+                from = from.min(millis(one.burst.first()).saturating_sub(slack));
+                until = until.max(millis(one.burst.last) + slack);
+                members.push(one);
+            }
+        }
+        Run { has_lookalikes: has_lookalikes && seed.burst.transactions > 1, ..run_of(&members) }
+    }
+}
+
+impl<'a> Member<'a> {
+    /// The bursts with this shape and about this size, in order. They include this one.
+    fn similar(self) -> impl Iterator<Item = &'a Burst> {
+        self.siblings.iter().filter(move |other| are_similar(other.size(), self.burst.size()))
+    }
+}
+
+fn is_part_of(shape: &[Effect], whole: &[Effect]) -> bool {
+    shape.iter().all(|part| {
+        whole.iter().any(|other| {
+            part.table == other.table
+                && part.verb == other.verb
+                && part.columns.is_subset(&other.columns)
+        })
+    })
+}
+
+fn run_of(members: &[Member<'_>]) -> Run {
+    let mut run = Run { samples: members[0].burst.samples.clone(), ..Run::default() };
+    for Member { shape, burst, .. } in members {
+        run.records.extend(&burst.records);
+        run.unlisted += burst.transactions - burst.records.len() as u64;
+        for (effect, rows) in shape.iter().zip(&burst.rows) {
+            *run.rows.entry(effect.clone()).or_default() += rows;
+        }
+    }
+    run.records.sort_unstable();
+    run
+}

@@ -1,0 +1,158 @@
+//! An application writes for an hour, and accidents happen beside it.
+
+use std::sync::Arc;
+
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, Ddl, RowChange, SchemaChange, TableBuilder, TableRef, Value,
+};
+use binlog_types::{JobId, SchemaVersion, TableId, Ts};
+
+use super::*;
+
+const HOUR: u64 = 3_600_000;
+
+fn ts(millis: u64) -> Ts {
+    Ts::compose(1000 * HOUR + millis, 0)
+}
+
+fn table(name: &str) -> TableRef {
+    let builder = TableBuilder::new(TableId(name.len() as i64), name, SchemaVersion(1))
+        .column("id", ColumnType::int());
+    TableRef { schema: "d".into(), table: Arc::new(builder.primary_key(&["id"]).build()) }
+}
+
+fn transaction(
+    millis: u64,
+    kind: fn(binlog_catalog::Row) -> ChangeKind,
+    parts: &[(&str, u64)],
+) -> Event {
+    let changes = parts.iter().flat_map(|(name, rows)| {
+        let table = table(name);
+        (0..*rows).map(move |row| RowChange {
+            table: table.clone(),
+            kind: kind(vec![Some(Value::UInt(millis * 1000 + row))]),
+        })
+    });
+    Event::Transaction(Transaction {
+        start_ts: ts(millis).prev().into(),
+        commit_ts: ts(millis).into(),
+        schema_version: SchemaVersion(1),
+        chunk: Chunk::WHOLE,
+        changes: changes.collect(),
+    })
+}
+
+fn delete(millis: u64, parts: &[(&str, u64)]) -> Event {
+    transaction(millis, ChangeKind::Delete, parts)
+}
+
+fn ddl(millis: u64, change: SchemaChange) -> Event {
+    Event::Ddl(Ddl {
+        start_ts: ts(millis).prev().into(),
+        commit_ts: ts(millis).into(),
+        job_id: JobId(1),
+        job_type: 0,
+        schema: "d".into(),
+        schema_version: SchemaVersion(1),
+        query: String::new(),
+        user_query: String::new(),
+        zone: None,
+        changes: vec![change],
+        early_index_drop: false,
+    })
+}
+
+/// Single deletes, a steady job, and one that runs every ten minutes.
+fn with_application(accident: impl IntoIterator<Item = Event>) -> Vec<Event> {
+    let mut events: Vec<Event> = accident.into_iter().collect();
+    events.extend((0..HOUR).step_by(1000).map(|at| delete(at + 1, &[("orders", 1)])));
+    events.extend((0..HOUR).step_by(20_000).map(|at| delete(at + 2, &[("sessions", 60)])));
+    for start in (300_003..HOUR).step_by(600_000) {
+        events.extend((0..3).map(|batch| delete(start + batch * 10, &[("log", 200)])));
+    }
+    events.sort_by_key(Event::commit_ts);
+    events
+}
+
+fn range() -> Range {
+    Range { after: ts(0).into(), through: ts(HOUR).into() }
+}
+
+/// Counts the transactions outside of `read`, as a pump does.
+fn finder(events: &[Event], read: &[Range]) -> Finder {
+    let mut finder = Finder::default();
+    for event in events {
+        match event {
+            Event::Transaction(txn) if !read.iter().any(|range| range.contains(txn.commit_ts)) => {
+                for change in &txn.changes {
+                    finder.add_counted(
+                        txn.commit_ts.ts().physical(),
+                        &QualifiedName::of(&change.table),
+                        Verb::Delete,
+                        1,
+                    );
+                }
+            }
+            _ => finder.add_event(event),
+        }
+    }
+    finder.end_transaction();
+    finder
+}
+
+fn sizes(events: &[Event], read: &[Range]) -> Vec<usize> {
+    finder(events, read).incidents(range()).iter().map(|one| one.members().count()).collect()
+}
+
+#[test]
+fn an_hour_without_accidents_has_no_incident_and_needs_no_reading() {
+    let events = with_application([]);
+    assert_eq!(sizes(&events, &[range()]), [0; 0]);
+    assert_eq!(finder(&events, &[]).times_to_read(range()), []);
+}
+
+#[test]
+fn a_loop_is_one_incident_with_its_odd_batches() {
+    let batches = (0..30).map(|batch| {
+        delete(HOUR / 2 + batch * 3000, &[("orders", 100), ("items", batch % 7 * 40)])
+    });
+    let events = with_application(
+        batches.chain([delete(HOUR / 2 + 90_000, &[("orders", 2), ("items", 3)])]),
+    );
+    assert_eq!(sizes(&events, &[range()]), [31]);
+
+    let times = finder(&events, &[]).times_to_read(range());
+    assert_eq!(times, [Range { after: ts(29 * 60_000).into(), through: ts(33 * 60_000).into() }]);
+    assert_eq!(sizes(&events, &times), [31]);
+}
+
+#[test]
+fn a_new_loop_over_single_rows_stands_out_and_a_job_stays_apart_from_an_accident() {
+    let single_rows = (0..80).map(|row| delete(HOUR / 2 + row * 10, &[("customers", 1)]));
+    let events = with_application(single_rows.chain([delete(HOUR / 4, &[("sessions", 900)])]));
+    assert_eq!(sizes(&events, &[range()]), [80, 1]);
+}
+
+#[test]
+fn a_dump_is_one_incident_with_its_loads_but_without_new_rows() {
+    let mut events = vec![ddl(5, SchemaChange::DropTable(table("_orders_del")))];
+    for (start, name) in [(60_000, "items"), (100_000, "customers")] {
+        events.push(ddl(start, SchemaChange::DropTable(table(name))));
+        events.push(ddl(start + 10, SchemaChange::CreateTable(table(name))));
+        events.push(transaction(start + 20, ChangeKind::Insert, &[(name, 1)]));
+        events.push(transaction(start + 20_000, ChangeKind::Insert, &[(name, 500)]));
+    }
+    assert_eq!(sizes(&with_application(events), &[range()]), [4]);
+}
+
+#[test]
+fn an_index_that_the_migration_adds_again_is_not_lost() {
+    let with_key = table("items");
+    let mut keyless = with_key.clone();
+    Arc::make_mut(&mut keyless.table).indexes.clear();
+    let drop =
+        ddl(10, SchemaChange::AlterTable { before: with_key.clone(), after: keyless.clone() });
+    let add = ddl(20, SchemaChange::AlterTable { before: keyless, after: with_key });
+    assert_eq!(sizes(std::slice::from_ref(&drop), &[]), [1]);
+    assert_eq!(sizes(&[drop, add], &[]), [0; 0]);
+}
