@@ -143,7 +143,7 @@ async fn run_task(
         Task::Activity(settings) => {
             let mut output = ReportOutput::open(&log.format, &log.out)?;
             let activity = binlog_inspect::activity(settings, context).await?;
-            output.write(&activity, || activity_json(&activity))?;
+            output.write(&activity, || activity_json(&activity, &context.masks))?;
             writeln!(std::io::stderr(), "done{}", bytes_text(activity.bytes))?;
         }
         Task::Diff(settings) => {

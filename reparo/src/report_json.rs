@@ -4,17 +4,19 @@
 use std::collections::BTreeMap;
 
 use binlog_accidents::{Accident, Undone};
+use binlog_inspect::incidents::incident_json;
 use binlog_inspect::{
     Activity, Authorship, DdlSummary, LoggedStatement, TransactionSummary, UpdateGroup,
 };
 use binlog_restore::{ProveReport, TableComparison, TableDigest};
+use binlog_task::output::masks::Masks;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::summary::Summary;
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
 
 /// Returns what `reparo activity` has counted.
-pub(crate) fn activity_json(activity: &Activity) -> Value {
+pub(crate) fn activity_json(activity: &Activity, masks: &Masks) -> Value {
     let tables = activity.tables.iter().map(|(name, intervals)| {
         let intervals = intervals.iter().map(|(start, rows)| {
             let mut interval = rows_json(rows);
@@ -31,6 +33,7 @@ pub(crate) fn activity_json(activity: &Activity) -> Value {
     report["tables"] = tables.collect();
     report["accidents"] =
         activity.accidents.iter().map(|accident| accident_json(activity, accident)).collect();
+    report["incidents"] = activity.incidents.iter().map(|one| incident_json(one, masks)).collect();
     let groups = activity.update_groups().iter();
     report["update_groups"] = groups.map(|group| group_json(activity, group)).collect();
     report["ungrouped_updates"] = activity.ungrouped_updates().into();

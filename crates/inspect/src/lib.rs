@@ -10,8 +10,10 @@
 
 mod activity;
 mod diff;
+pub mod incidents;
 mod look;
 mod requests;
+mod statement_text;
 mod window;
 
 pub use activity::interval::{end_of_interval, parse_interval, start_of_interval};

@@ -10,7 +10,7 @@ use binlog_database::{Destination, MySqlDestination, Session, literal};
 use binlog_task::Context;
 use binlog_types::{RecordId, StartTs};
 
-use super::statement_text::{one_line, without_values};
+use crate::statement_text::{one_line, without_values};
 
 /// TiDB reads its log files for each query, which can take long.
 const TIMEOUT: Duration = Duration::from_secs(20);

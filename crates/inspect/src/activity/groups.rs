@@ -18,7 +18,7 @@ use binlog_task::output::row_text::{change_text, values_text};
 use binlog_task::selection::changed_columns::{ChangedColumns, changed_offsets};
 use binlog_types::{CommitTs, RecordId};
 
-use super::statement_text::one_line;
+use crate::statement_text::one_line;
 
 /// The memory for all groups. A table of n columns can have 2^n groups.
 const MAX_BYTES: usize = 16 << 20;

@@ -19,7 +19,7 @@ mod reading;
 mod remedies;
 mod report;
 mod settings;
-mod statement_text;
+
 #[cfg(test)]
 mod tests;
 

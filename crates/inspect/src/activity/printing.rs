@@ -6,6 +6,8 @@ use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 
+use binlog_accidents::Undone;
+use binlog_accidents::incidents::Incident;
 use binlog_render::csv_field;
 use binlog_task::Error;
 use binlog_task::advice::suggestions;
@@ -18,6 +20,7 @@ use super::chart::interval_time;
 use super::groups::UpdateGroup;
 use super::remedies::Remedy;
 use super::report::{Activity, DdlSummary, TransactionSummary};
+use crate::incidents::title;
 
 const MAX_BAR_CHARS: u64 = 40;
 /// The most intervals shown per table. The CSV file contains all intervals.
@@ -108,6 +111,13 @@ impl fmt::Display for Activity {
         }
         let remedies = self.remedies();
         self.write_authors(f, &remedies)?;
+        let open = self.incidents.iter().filter(|incident| incident.undone != Undone::Yes);
+        let open: Vec<&Incident> = open.filter(|_| !self.common_flags.is_files).collect();
+        self.write_incidents(f, &open)?;
+        if !open.is_empty() && (remedies.is_empty() || self.guessed_delete().is_some()) {
+            // The largest DELETE may be one batch of a loop, or an innocent one.
+            return write!(f, "An undo of one transaction would not bring everything back.");
+        }
         self.write_commands(f, &remedies)
     }
 }
@@ -140,6 +150,21 @@ impl Activity {
             )?;
         }
         Ok(())
+    }
+
+    fn write_incidents(&self, f: &mut fmt::Formatter<'_>, open: &[&Incident]) -> fmt::Result {
+        if open.is_empty() {
+            return Ok(());
+        }
+        writeln!(f, "incidents:")?;
+        for incident in open.iter().take(MAX_ACCIDENTS) {
+            writeln!(f, "  {}", title(incident))?;
+        }
+        if open.len() > MAX_ACCIDENTS {
+            writeln!(f, "  and {} earlier ones", open.len() - MAX_ACCIDENTS)?;
+        }
+        let server = self.common_flags.server.as_deref().unwrap_or("mysql://USER@HOST:PORT");
+        writeln!(f, "`reparo rescue -live {server}` takes each of them back as a whole.")
     }
 
     fn write_authors(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use binlog_accidents::Detector;
+use binlog_accidents::incidents::Finder;
 use binlog_catalog::Event;
 use binlog_range::{CheckedRange, Counting};
 use binlog_task::reading::read_events::read_and_count;
@@ -15,12 +15,15 @@ use super::groups::Grouping;
 use super::interval::counted_interval;
 use super::report::Activity;
 use super::settings::ActivitySettings;
+use crate::incidents::search;
 
 /// A pump reads about this much to send a single transaction.
 const BLOCK_BYTES: u64 = 1 << 20;
 const LONGER_INTERVALS: [Duration; 3] =
     [Duration::from_mins(15), Duration::from_hours(1), Duration::from_hours(24)];
 
+const NO_INCIDENTS: &str =
+    "note: in so large a range, only `reparo rescue` looks for loops and migrations";
 const NOT_GROUPED: &str = "note: the updates are too many to group them by their columns \
                            unasked. With -start, reparo reads and groups all from there on";
 const COUNTED_BY_PUMP: &str = "note: each pump has counted its own tables. The rows are exact, \
@@ -36,7 +39,7 @@ enum Method {
 
 struct Pass {
     activity: Activity,
-    detector: Detector,
+    finder: Finder,
     /// How many transactions the pumps have counted instead of sending them.
     counted: u64,
 }
@@ -65,8 +68,17 @@ pub(super) async fn read_range(
     } else {
         Box::pin(reading.count(has_partial_counts)).await?
     };
-    let mut activity = Activity { accidents: pass.detector.accidents(), ..pass.activity };
-    if let forgotten @ 1.. = activity.forgotten_ddls.max(pass.detector.forgotten_statements()) {
+    let mut activity = Activity { accidents: pass.finder.detector.accidents(), ..pass.activity };
+    if pass.counted == 0 {
+        activity.incidents = pass.finder.incidents(range.range);
+    } else if activity.bytes.skipped <= context.activity.max_read_bytes {
+        activity.incidents = Box::pin(search(range, context)).await?.finder.incidents(range.range);
+    } else {
+        activity.summary.notes.push(NO_INCIDENTS.to_owned());
+    }
+    if let forgotten @ 1.. =
+        activity.forgotten_ddls.max(pass.finder.detector.forgotten_statements())
+    {
         activity.summary.notes.push(format!(
             "note: the lists lack up to {forgotten} DDLs that removed data. Choose a shorter range"
         ));
@@ -101,7 +113,8 @@ impl Reading<'_> {
             pass.activity.ungrouped_updates = 0;
             pass.activity.summary.notes.push(NOT_GROUPED.to_owned());
         }
-        Box::pin(accidents::follow_samples(&mut pass.detector, self.range, self.context)).await?;
+        Box::pin(accidents::follow_samples(&mut pass.finder.detector, self.range, self.context))
+            .await?;
         Ok(pass)
     }
 
@@ -131,12 +144,12 @@ impl Reading<'_> {
         };
         let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;
         let mut counted = 0;
-        let mut detector = Detector::default();
+        let mut finder = Finder::default();
         let mut own_undos = OwnUndos::new(activity.filter.clone());
         let mut grouping = Grouping::new(context.masks.clone());
         read_and_count(range.range, &mut reader, "reading", context, |batch, intervals| {
             for event in &batch.events {
-                detector.add_event(event);
+                finder.add_event(event);
                 let Some(seen) = own_undos.classify(event) else { continue };
                 activity.add_event(&seen.event, seen.is_undo);
                 match &*seen.event {
@@ -159,8 +172,8 @@ impl Reading<'_> {
         activity.summary.gaps.extend_from_slice(reader.gaps());
         activity.ungrouped_updates = grouping.ungrouped_updates;
         activity.groups = grouping.finish();
-        detector.end_transaction();
-        Ok(Pass { activity, detector, counted })
+        finder.end_transaction();
+        Ok(Pass { activity, finder, counted })
     }
 }
 

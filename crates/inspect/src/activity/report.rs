@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use binlog_accidents::Accident;
+use binlog_accidents::incidents::Incident;
 use binlog_catalog::TableFilter;
 use binlog_range::ReadBytes;
 use binlog_task::advice::common_flags::CommonFlags;
@@ -67,6 +68,9 @@ pub struct Activity {
     /// The transactions and DDLs that look like mistakes, in commit order.
     #[doc(hidden)]
     pub accidents: Vec<Accident>,
+    /// The loops, migrations and single mistakes, newest first.
+    #[doc(hidden)]
+    pub incidents: Vec<Incident>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.
     /// It is never an undo.
     pub largest_delete: Option<TransactionSummary>,

@@ -262,7 +262,10 @@ impl Pumps {
             needed_tables = needed_tables.filter(|_| counting_replicas.is_none());
         } else if let Some(counting) = &mut selection.counting {
             match find_duplicates(&self.running, &self.stores, range).await? {
-                Some(duplicates) => counting.uncounted = duplicates,
+                Some(duplicates) => {
+                    counting.uncounted.extend(duplicates);
+                    Range::join(&mut counting.uncounted);
+                }
                 None => selection.counting = None,
             }
         }

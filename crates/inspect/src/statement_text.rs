@@ -8,7 +8,7 @@ const ARGUMENTS: &str = "[arguments:";
 
 /// Shortens `text`, and replaces its control characters. A statement must not be able to add a line
 /// that looks like one of our commands.
-pub(super) fn one_line(text: &str, max_chars: usize) -> String {
+pub(crate) fn one_line(text: &str, max_chars: usize) -> String {
     let mut chars = text.chars().map(|c| if c.is_control() { ' ' } else { c });
     let mut line: String = chars.by_ref().take(max_chars).collect();
     if chars.next().is_some() {
@@ -19,7 +19,7 @@ pub(super) fn one_line(text: &str, max_chars: usize) -> String {
 
 /// Hides all literals and comments of a statement from the slow log, because their columns are not
 /// known. Unlike an error message, it keeps the rest: that identifies the code that ran it.
-pub(super) fn without_values(statement: &str) -> String {
+pub(crate) fn without_values(statement: &str) -> String {
     // After a backslash, the end of a string depends on the session's unknown `sql_mode`.
     let cut = [statement.find(ARGUMENTS), statement.find('\\')].into_iter().flatten().min();
     let mut text = String::new();

@@ -1,0 +1,83 @@
+//! Searches a range for incidents, and describes them.
+
+mod text;
+
+use binlog_accidents::incidents::{Finder, Verb};
+use binlog_catalog::internals::QualifiedName;
+use binlog_range::{CheckedRange, Counting, ReadBytes};
+use binlog_task::reading::read_events::read_and_count;
+use binlog_task::{Context, Error};
+use binlog_types::{Range, SourceGap};
+
+pub use self::text::{details, incident_json, statement_of, title};
+
+/// So little is read whole, which also finds what no count of a minute shows.
+const SMALL_RANGE_BYTES: u64 = 256 << 20;
+
+/// The result of [`search`].
+#[derive(Debug)]
+pub struct Search {
+    /// It has seen all members of each incident.
+    pub finder: Finder,
+    /// The gaps that were found while reading.
+    pub gaps: Vec<SourceGap>,
+    /// What the last pass has read and skipped.
+    pub bytes: ReadBytes,
+}
+
+/// Lets the pumps count the range, and then reads the minutes that stand out. The filter of `range`
+/// must let the marks of undos through.
+///
+/// # Errors
+/// If the range cannot be read.
+pub async fn search(range: &CheckedRange, context: &Context) -> Result<Search, Error> {
+    let small_bytes = SMALL_RANGE_BYTES.min(context.activity.max_read_bytes);
+    let mut times = Vec::new();
+    let mut margin_millis = 0;
+    loop {
+        let search = Box::pin(read(range, &times, context)).await?;
+        if !search.finder.has_counts() {
+            return Ok(search);
+        }
+        let mut missing = if search.bytes.skipped <= small_bytes {
+            vec![range.range]
+        } else {
+            search.finder.times_to_read(range.range)
+        };
+        missing.retain(|wanted| !times.iter().any(|known: &Range| known.covers(*wanted)));
+        if missing.is_empty() {
+            return Ok(search);
+        }
+        times.extend(missing.iter().map(|part| widened(*part, margin_millis)));
+        Range::join(&mut times);
+        // A slow run shows a little more of itself in each pass.
+        margin_millis = 2 * margin_millis + 60_000;
+    }
+}
+
+fn widened(range: Range, millis: u64) -> Range {
+    let through = binlog_types::Ts::compose(range.through.ts().physical() + millis + 1, 0);
+    Range { after: range.after.ts().minus_millis(millis).into(), through: through.into() }
+}
+
+async fn read(range: &CheckedRange, times: &[Range], context: &Context) -> Result<Search, Error> {
+    let counting = Counting { interval_millis: 60_000, top: 1, uncounted: times.to_vec() };
+    let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await?;
+    let mut finder = Finder::default();
+    read_and_count(range.range, &mut reader, "searching", context, |batch, minutes| {
+        batch.events.iter().for_each(|event| finder.add_event(event));
+        for (millis, counted) in minutes {
+            for ((database, table), rows) in counted.tables {
+                let table = QualifiedName { database, table };
+                for (verb, rows) in [Verb::Insert, Verb::Update, Verb::Delete].into_iter().zip(rows)
+                {
+                    finder.add_counted(millis, &table, verb, rows);
+                }
+            }
+        }
+        Ok(true)
+    })
+    .await?;
+    finder.end_transaction();
+    Ok(Search { finder, gaps: reader.gaps().to_vec(), bytes: reader.read_bytes() })
+}

@@ -1,0 +1,104 @@
+//! Describes an incident in a few lines.
+
+use binlog_accidents::Undone;
+use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Verb};
+use binlog_task::output::masks::Masks;
+use binlog_task::output::row_text::{change_text, values_text};
+use binlog_types::{local_time, utc};
+use serde_json::{Value, json};
+
+use crate::statement_text::one_line;
+
+/// With the title, the author and the command, an incident takes at most ten lines.
+const MAX_DETAILS: usize = 7;
+const MAX_CHARS: usize = 200;
+const MAX_NAMED_TABLES: usize = 3;
+
+/// Says when the incident began, how many members it has, and which tables it concerns.
+pub fn title(incident: &Incident) -> String {
+    let what = match (incident.ddls.len(), incident.run.records.len()) {
+        (0, 1) => "a transaction".to_owned(),
+        (0, count) => format!("{count} similar transactions"),
+        (1, _) => "a DDL".to_owned(),
+        (count, _) => format!("{count} DDLs"),
+    };
+    let mut tables: Vec<String> = incident.tables().iter().map(ToString::to_string).collect();
+    shorten(&mut tables, MAX_NAMED_TABLES + 1);
+    let state = match incident.undone {
+        Undone::No => "",
+        Undone::Partly => " (partly undone)",
+        Undone::Yes => " (undone)",
+    };
+    one_line(
+        &format!("{}: {what} on {}{state}", local_time(incident.first().ts()), tables.join(", ")),
+        2 * MAX_CHARS,
+    )
+}
+
+/// Returns the text of a DDL on one line.
+pub fn statement_of(harmful: &HarmfulDdl) -> String {
+    one_line(harmful.ddl.query.trim_end_matches(';'), MAX_CHARS)
+}
+
+/// Lists the statements or the changed rows, with some of their values.
+pub fn details(incident: &Incident, masks: &Masks) -> Vec<String> {
+    let mut lines = Vec::new();
+    for harmful in &incident.ddls {
+        lines.push(statement_of(harmful));
+        lines.extend(
+            harmful
+                .load
+                .rows
+                .iter()
+                .map(|(effect, rows)| format!("then {}", rows_text(effect, *rows))),
+        );
+    }
+    lines.dedup();
+    lines.extend(incident.run.rows.iter().map(|(effect, rows)| rows_text(effect, *rows)));
+    let samples = incident.run.samples.iter().take(2);
+    shorten(&mut lines, MAX_DETAILS - samples.len());
+    lines.extend(samples.map(|change| {
+        format!("such as {} {}", change_text(change, masks), values_text(change, masks))
+    }));
+    lines.iter().map(|line| one_line(line, MAX_CHARS)).collect()
+}
+
+fn rows_text(effect: &Effect, rows: u64) -> String {
+    let Effect { table, columns, verb } = effect;
+    match verb {
+        Verb::Delete => format!("{rows} rows deleted from {table}"),
+        Verb::Insert => format!("{rows} rows inserted into {table}"),
+        Verb::Update => format!(
+            "{rows} rows updated in {table}: {}",
+            Vec::from_iter(columns.iter().cloned()).join(", ")
+        ),
+    }
+}
+
+fn shorten(items: &mut Vec<String>, max: usize) {
+    if items.len() > max {
+        let more = items.split_off(max - 1).len();
+        items.push(format!("and {more} more"));
+    }
+}
+
+/// Returns an element of `incidents` in a JSON report.
+pub fn incident_json(incident: &Incident, masks: &Masks) -> Value {
+    let undone = match incident.undone {
+        Undone::No => "no",
+        Undone::Partly => "partly",
+        Undone::Yes => "yes",
+    };
+    json!({
+        "id": incident.id(),
+        "time": utc(incident.first().ts()),
+        "first_commit_ts": incident.first().to_string(),
+        "last_commit_ts": incident.range().through.to_string(),
+        "tables": Vec::from_iter(incident.tables().iter().map(ToString::to_string)),
+        "transactions": incident.run.records.len(),
+        "ddls": incident.ddls.len(),
+        "rows": incident.run.rows.values().sum::<u64>(),
+        "details": details(incident, masks),
+        "undone": undone,
+    })
+}
