@@ -35,6 +35,8 @@ use reading::{SelectedChanges, read_changes};
 
 pub use planning::builder::UndoBuilder;
 
+pub use planning::history::ValueStep;
+pub use planning::open_rows::{Hindrance, OpenColumn, OpenRow};
 pub use planning::plan::UndoPlan;
 pub use planning::rows::changes_unique_key;
 pub use planning::selector::UndoScope;
@@ -53,6 +55,20 @@ pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<Und
     Ok(Box::pin(read_changes(settings, &settings.range, &EarlierRun::default(), context))
         .await?
         .plan)
+}
+
+/// Like [`plan_undo`], but leaves out the rows that an undo with one of the ids `runs` has brought
+/// back.
+///
+/// # Errors
+/// [`Error`] if the binlogs cannot be read.
+pub async fn plan_rest(
+    settings: &UndoSettings,
+    runs: Vec<String>,
+    context: &Context,
+) -> Result<UndoPlan, Error> {
+    let earlier = EarlierRun { restarted_runs: runs, ..EarlierRun::default() };
+    Ok(Box::pin(read_changes(settings, &settings.range, &earlier, context)).await?.plan)
 }
 
 /// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or

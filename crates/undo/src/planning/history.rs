@@ -2,7 +2,7 @@
 
 use binlog_catalog::{Column, Row, Table, Value};
 use binlog_changes::{HistoryEntry, Image, NetChange, TableVersions};
-use binlog_types::{RecordId, TableId};
+use binlog_types::{CommitTs, RecordId, TableId};
 
 use super::rules::Rules;
 use super::split_updates::LATER_MOVE;
@@ -83,6 +83,15 @@ impl LaterTransactions {
     }
 }
 
+/// The values of a column around one or more selected updates.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "the names say it")]
+pub struct ValueStep {
+    pub first_commit_ts: CommitTs,
+    pub before: Value,
+    pub after: Value,
+}
+
 /// A column that a selected update has changed.
 #[derive(Debug)]
 pub(crate) struct ColumnHistory {
@@ -90,6 +99,8 @@ pub(crate) struct ColumnHistory {
     pub(crate) offset: usize,
     /// Its value before the first such update.
     pub(crate) before: Value,
+    /// What the selected updates have made of which value. Others may have written in between.
+    pub(crate) steps: Vec<ValueStep>,
     pub(crate) later: LaterTransactions,
 }
 
@@ -106,6 +117,8 @@ pub(crate) struct RowHistory {
     pub(super) moved: Option<Image>,
     /// The row as an earlier run has removed it, to insert it again. That run did not get so far.
     pub(super) removed: Option<Image>,
+    /// The row after its last selected change, if other changes follow that one.
+    pub(super) damaged: Option<Image>,
     /// A selected change of the row is, or may be, one half of an update.
     pub(super) is_half: bool,
 }
@@ -142,6 +155,9 @@ impl RowHistory {
             self.removed = effect.before;
             self.net.after = None;
             return;
+        }
+        if effect.role == Role::Other && self.net.later_unselected.count == 0 {
+            self.damaged.clone_from(&self.net.after);
         }
         if effect.moves_away && effect.added_copies < 0 && self.moved.is_none() {
             self.moved = effect.before.as_ref().or(effect.after.as_ref()).cloned();
@@ -226,13 +242,37 @@ fn follow_columns(
                 let before = before.get(offset)?.clone()?;
                 columns.insert(
                     index,
-                    ColumnHistory { offset, before, later: LaterTransactions::default() },
+                    ColumnHistory {
+                        offset,
+                        before,
+                        steps: Vec::new(),
+                        later: LaterTransactions::default(),
+                    },
                 );
             }
             _ => {}
         }
+        if effect.role == Role::Selected
+            && let Some(column) = columns.iter_mut().find(|column| column.offset == offset)
+            && let (Some(Some(before)), Some(Some(after))) = (before.get(offset), after.get(offset))
+        {
+            column.add_step(effect.record.commit_ts, before, after);
+        }
     }
     Some(columns)
+}
+
+impl ColumnHistory {
+    fn add_step(&mut self, first_commit_ts: CommitTs, before: &Value, after: &Value) {
+        match self.steps.last_mut().filter(|last| last.after == *before) {
+            Some(last) => last.after = after.clone(),
+            None => self.steps.push(ValueStep {
+                first_commit_ts,
+                before: before.clone(),
+                after: after.clone(),
+            }),
+        }
+    }
 }
 
 /// The columns that an update changes, with their positions. Generated ones do not count.

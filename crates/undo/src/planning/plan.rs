@@ -12,6 +12,7 @@ use binlog_types::TableId;
 
 use super::changed_rows::{ChangedRows, DecidedRow};
 use super::digest::PlanDigest;
+use super::open_rows::OpenRow;
 use super::plan_size::PlanSize;
 use super::released::Exchanges;
 use super::rows::{Action, can_reinsert, halves};
@@ -197,6 +198,15 @@ impl UndoPlan {
 
     pub(crate) fn report_mut(&mut self) -> &mut UndoReport {
         &mut self.report
+    }
+
+    /// Calls `each` for every row that no run of the undo has brought back.
+    #[doc(hidden)]
+    pub fn for_each_open_row(
+        &mut self,
+        mut each: impl FnMut(OpenRow) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.rows.for_each(|row| OpenRow::of(&row).map_or(Ok(()), &mut each))
     }
 
     /// Returns a warning if the undo may be too large for one transaction.

@@ -289,7 +289,7 @@ impl ChangedRow<'_> {
         let mut wanted = present.clone();
         let mut names = Vec::new();
         let mut dependents = Vec::new();
-        for ColumnHistory { offset, before, later } in columns {
+        for ColumnHistory { offset, before, later, .. } in columns {
             let (Some(column), Some(value)) =
                 (self.table.table.columns.get(*offset), wanted.get_mut(*offset))
             else {
