@@ -36,6 +36,9 @@ pub enum Command {
     Plan,
 }
 
+/// This command is no [`Command`], because a new variant would break programs that use the library.
+pub(crate) const RESCUE: &str = "rescue";
+
 /// The names of all commands. Some have an older name, which still works.
 const COMMAND_NAMES: [(&str, Command); 12] = [
     ("restore", Command::RestoreWithBackup),
@@ -73,6 +76,8 @@ impl Command {
                 Err(EarlyExit::Usage(programs::PROGRAM.introduction()))
             }
             (Some("help"), None) => Err(EarlyExit::Help(programs::PROGRAM.introduction())),
+            (Some("help"), Some(RESCUE)) => Err(EarlyExit::Help(programs::RESCUE.help())),
+            (Some(RESCUE), _) => Ok(()),
             (Some("help"), Some(name)) => Err(match Command::from_name(name) {
                 Some(command) => EarlyExit::Help(command.program().help()),
                 None => unknown_command(name),
@@ -131,6 +136,13 @@ fn unknown_command(name: &str) -> EarlyExit {
     EarlyExit::Usage(format!("reparo: there is no command {name}. `reparo help` lists all"))
 }
 
+/// Returns the flags and the help of each command that the help lists.
+#[doc(hidden)]
+pub fn shown_programs() -> Vec<(&'static str, &'static Program)> {
+    let others = shown_commands().into_iter().map(|(name, command)| (name, command.program()));
+    others.chain([(RESCUE, &programs::RESCUE)]).collect()
+}
+
 /// Returns the commands that the help lists. Omits the older aliases.
 pub fn shown_commands() -> Vec<(&'static str, Command)> {
     let is_older = |name: &str| matches!(name, "prove" | "plan");
@@ -152,8 +164,8 @@ mod tests {
             place("Examples:") < place("Commands:") && !introduction.contains("-start-tso"),
             "{introduction}"
         );
-        assert_eq!(programs::PROGRAM.examples.len(), 5);
-        for (name, _) in shown_commands() {
+        assert_eq!(programs::PROGRAM.examples.len(), 6);
+        for (name, _) in shown_programs() {
             assert!(introduction.contains(&format!("\n  {name} ")), "{name}: {introduction}");
         }
         assert!(
@@ -182,7 +194,7 @@ mod tests {
     #[test]
     fn the_help_of_each_command_fits_a_terminal() {
         let programs = COMMAND_NAMES.map(|(_, command)| command.program());
-        for program in programs.into_iter().chain([&programs::PROGRAM]) {
+        for program in programs.into_iter().chain([&programs::PROGRAM, &programs::RESCUE]) {
             let help = program.help();
             assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
         }
@@ -190,9 +202,7 @@ mod tests {
 
     #[test]
     fn the_configuration_reference_is_current() {
-        let commands: Vec<_> =
-            shown_commands().into_iter().map(|(name, command)| (name, command.program())).collect();
-        let text = binlog_cli::markdown_reference(&commands);
+        let text = binlog_cli::markdown_reference(&shown_programs());
         binlog_testkit::docs::check_generated("reference/configuration.md", "reparo", &text);
     }
 

@@ -7,8 +7,8 @@ use binlog_types::TlsConfig;
 use serde::Deserialize;
 
 use crate::groups::{
-    CHANGES, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE,
-    RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES,
+    CHANGES, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, INCIDENT, MEMORY, OLDER_NAMES, PARTS,
+    RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES,
 };
 
 /// The flag value that makes reparo detect a setting from the backup's files.
@@ -58,6 +58,17 @@ binlog_cli::settings! {
             after_tso: i64 = integer("TSO").default("0"),
             /// Continue if binlogs in the range are purged or missing. The summary lists the gaps.
             allow_gaps: bool = switch(),
+        }
+        INCIDENT => {
+            /// Show the plan for this incident, and ask whether to run it.
+            incident: String = text("ID"),
+            /// Run the plan without asking.
+            yes: bool = switch(),
+            /// Your application only adds to these columns. If they have changed since the
+            /// incident, they get now + before - after.
+            counters: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),
+            /// Old rows of these tables get new ids if newer rows have taken theirs.
+            new_ids: Vec<String> = list("DB.TABLE,…").repeatable(),
         }
         DRILL => {
             /// How far back the drill starts, if neither a start nor a backup is given: 30m, 3h, or

@@ -28,6 +28,8 @@ pub(crate) const WINDOW: Group = Group::new(
     ],
 );
 
+pub(crate) const INCIDENT: Group = Group::new("Incident", &[]);
+
 pub(crate) const DRILL: Group = Group::new("Drill", &[]);
 
 pub(crate) const TABLES: Group = Group::new(

@@ -32,7 +32,9 @@ mod programs;
 mod refused_flags;
 mod report_json;
 mod report_output;
+mod rescue;
 mod settings;
+mod terminal;
 
 pub use binlog_changes::MemoryLimits;
 pub use binlog_inspect::{
@@ -62,7 +64,7 @@ pub use binlog_task::selection::transaction_id::TransactionId;
 pub use binlog_task::selection::undo_options::{AppZone, UndoOptions};
 pub use binlog_types::utc;
 pub use binlog_undo::{Conflict, UndoPlan, UndoReport, UndoScope, UndoSettings, write_undo_script};
-pub use command::{Command, shown_commands};
+pub use command::{Command, shown_commands, shown_programs};
 #[doc(hidden)]
 pub use flags::Flags;
 pub use library::{

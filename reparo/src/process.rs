@@ -18,10 +18,11 @@ use binlog_types::{CommitTs, Range, SystemClock, Ts};
 use binlog_undo::{UndoReport, UndoSettings};
 use binlog_undo_ddl::DdlUndoReport;
 
-use crate::command::Command;
+use crate::command::{Command, RESCUE};
 use crate::programs::PROGRAM;
 use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
+use crate::settings::rescue::RescueTask;
 use crate::settings::{LogSettings, RunOptions, Task};
 
 /// The tracing target for messages that belong only in the log file. The terminal filters this
@@ -51,15 +52,25 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     if let Err(exit) = Command::check_help(&args, has_environment) {
         return exit.report(LogTo::Stderr);
     }
-    let (command, args) = Command::split(args);
     let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
+    if args.first().is_some_and(|word| word == RESCUE) {
+        return match RescueTask::load(&args[1..], &|name| std::env::var(name).ok(), now) {
+            Ok(task) => exit_code(run_rescue(task)),
+            Err(exit) => exit.report(LogTo::Stderr),
+        };
+    }
+    let (command, args) = Command::split(args);
     let (task, log, options) =
         match Task::load_with_options(command, args, |name| std::env::var(name).ok(), now) {
             Ok(loaded) => loaded,
             Err(exit) => return exit.report(LogTo::Stderr),
         };
-    match run(command, task, &log, &options) {
-        Ok(()) => ExitCode::SUCCESS,
+    exit_code(run(command, task, &log, &options).map(|()| ExitCode::SUCCESS))
+}
+
+fn exit_code(result: anyhow::Result<ExitCode>) -> ExitCode {
+    match result {
+        Ok(code) => code,
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "reparo failed: {}", error_text(&error));
             ExitCode::FAILURE
@@ -90,6 +101,25 @@ fn run(
         }
         context.run_until(shutdown(), run_task(&task, log, options, &context)).await
     })
+}
+
+fn run_rescue(task: RescueTask) -> anyhow::Result<ExitCode> {
+    let log = &task.log;
+    log.install()?;
+    // The reports have what the user needs. The log would bury them.
+    let is_quiet = log.log_file.is_empty() && log.log_level == "info";
+    let level = if is_quiet { "error" } else { &log.log_level };
+    init_terminal_logging(&VERBOSE_CRATES, level, &log.log_file, LogTo::Stderr)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let context = task.options.context();
+    let succeeded = runtime.block_on(async {
+        // Each step survives a crash, so a signal may drop it at any point.
+        tokio::select! {
+            result = Box::pin(crate::rescue::run(task, &context)) => result,
+            () = shutdown() => anyhow::bail!("stopped by a signal. The same command does the rest"),
+        }
+    })?;
+    Ok(if succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Runs a task, and prints its report.

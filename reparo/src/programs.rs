@@ -6,13 +6,13 @@ use binlog_cli::shared_flags::LOG;
 
 use crate::flags::Flags;
 use crate::groups::{
-    CHANGES, COMPATIBILITY, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES,
-    PARTS, RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES, WINDOW,
+    CHANGES, COMPATIBILITY, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, INCIDENT, MEMORY,
+    OLDER_NAMES, PARTS, RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES, WINDOW,
 };
 use crate::refused_flags::{
     READS_ONLY, REFUSED_BY_ACTIONS, REFUSED_BY_ACTIVITY, REFUSED_BY_BACKUP, REFUSED_BY_CHECK,
-    REFUSED_BY_DIFF, REFUSED_BY_DRILL, REFUSED_BY_UNDO, REFUSED_BY_WINDOW, REFUSED_DRY_RUN,
-    REFUSED_LIVE, REFUSED_LOADING, REFUSED_RENAME, REFUSED_RESTART, RESTORE_ONLY,
+    REFUSED_BY_DIFF, REFUSED_BY_DRILL, REFUSED_BY_RESCUE, REFUSED_BY_UNDO, REFUSED_BY_WINDOW,
+    REFUSED_DRY_RUN, REFUSED_LIVE, REFUSED_LOADING, REFUSED_RENAME, REFUSED_RESTART, RESTORE_ONLY,
 };
 
 /// `reparo` without a command, which restores as the original does. Its help lists all commands.
@@ -22,6 +22,7 @@ pub const PROGRAM: Program = Program {
     about: "Shows what happened to the rows of a TiDB cluster, and brings them back. Reads the \
             binlogs from pumps.",
     examples: &[
+        ("After an accident, begin here:", "reparo rescue -live mysql://root@tidb:4000"),
         ("When did it happen?", "reparo activity -from pd://pd:2379"),
         ("Which rows?", "reparo look -from pd://pd:2379 -table shop.orders -key 4711"),
         (
@@ -40,6 +41,7 @@ pub const PROGRAM: Program = Program {
         ),
     ],
     commands: &[
+        ("rescue", "Find an accident, and bring the data back."),
         ("activity", "Show what changed when, to find the moment of a mistake."),
         ("look", "Show the changes of rows."),
         ("diff", "Show how rows differ between two moments."),
@@ -94,6 +96,40 @@ pub(crate) const RESTORE_PROGRAM: Program = Program {
         ),
     ],
     commands: &[],
+    ..PROGRAM
+};
+
+pub(crate) const RESCUE: Program = Program {
+    name: "reparo rescue",
+    usage: "reparo rescue -live mysql://USER@HOST:PORT [FLAGS]",
+    about: "Lists the incidents of the last day, each with the command that takes it back while \
+            your application runs. That command shows its plan, and asks.",
+    examples: &[
+        ("What has happened?", "reparo rescue -live mysql://root@tidb:4000"),
+        (
+            "Also the small changes of a table:",
+            "reparo rescue -live mysql://root@tidb:4000 -table shop.users",
+        ),
+    ],
+    commands: &[],
+    groups: &[
+        INCIDENT,
+        RESTORE,
+        RANGE,
+        TABLES,
+        CHANGES,
+        CONFLICTS,
+        PARTS,
+        SOURCE,
+        DESTINATION,
+        MEMORY,
+        SCHEMA,
+        TLS,
+        LOG,
+        OLDER_NAMES,
+        COMPATIBILITY,
+    ],
+    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RESTART, REFUSED_RENAME, REFUSED_BY_RESCUE],
     ..PROGRAM
 };
 

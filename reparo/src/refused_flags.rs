@@ -98,3 +98,20 @@ pub(crate) const REFUSED_BY_DRILL: RefusedFlags = &[
         "works only with the binlog files of a drainer, which drill does not read",
     ),
 ];
+
+pub(crate) const REFUSED_BY_RESCUE: RefusedFlags = &[
+    (
+        "txn, by-column, with-dependents, overwrite, leave-conflicts, seen-tso, of-undo, \
+         allow-gaps",
+        "works only for `reparo undo`: a rescue chooses what is safe",
+    ),
+    (
+        "into, out, dest-type, dest-path, sql-dialect",
+        "has no effect here: a rescue changes the database of -live",
+    ),
+    ("before, stop-datetime, stop-tso", "has no effect here: -stop ends the search"),
+    (
+        "archive-timezone, data-dir",
+        "works only with the binlog files of a drainer, which a rescue does not read",
+    ),
+];

@@ -49,8 +49,8 @@ pub struct Context {
 /// name of a dropped one, and lets a required column return as nullable.
 #[derive(Clone, Debug, Default)]
 pub struct RescueRules {
-    /// Old rows get new ids if newer rows have theirs.
-    pub gives_new_ids: bool,
+    /// The tables whose old rows get new ids if newer rows have theirs, as `DB.TABLE`.
+    pub new_ids: Vec<String>,
     /// Only these changes are selected. `None`: all.
     pub chosen: Option<Arc<ChosenChanges>>,
 }
@@ -76,7 +76,7 @@ impl Context {
         Context { masks, ..Context::default() }
     }
 
-    /// The context for one step of a rescue. It stops together with this one.
+    /// The context for one step of a rescue.
     pub fn for_rescue(&self, rules: RescueRules) -> Self {
         Context {
             rescue: Some(rules),
@@ -86,8 +86,7 @@ impl Context {
             old_collations: self.old_collations,
             full_backup: self.full_backup.clone(),
             inherited: self.inherited.clone(),
-            stop: self.stop.clone(),
-            ready_to_stop: self.ready_to_stop.clone(),
+
             ..Context::default()
         }
     }

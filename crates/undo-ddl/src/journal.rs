@@ -10,7 +10,7 @@ use binlog_database::{OwnTable, literal};
 use binlog_sink::BEGIN_SQL;
 use binlog_snapshot::SCHEMA;
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::UNDO;
+use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, TableId};
 
@@ -198,11 +198,12 @@ pub(super) async fn write_mark(
     ddl: CommitTs,
     state: &str,
 ) -> Result<(), Error> {
-    let sql = format!(
-        "INSERT INTO {} VALUES ('{DDL_UNDO_PREFIX}{ddl}', '{state}', USER(), UTC_TIMESTAMP(), 'DDL \
-         {ddl}', {ddl}, {ddl}, '', 1, 0, 0, '') ON DUPLICATE KEY UPDATE state = '{state}', \
-         total_changes = total_changes + 1",
-        UNDO.quoted(&server.session)
+    let sql = mark_statement(
+        &server.session,
+        &format!("{DDL_UNDO_PREFIX}{ddl}"),
+        state,
+        &format!("DDL {ddl}"),
+        ddl,
     );
     server.execute(&sql).await.map(drop)
 }

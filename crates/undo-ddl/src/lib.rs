@@ -40,6 +40,7 @@ use self::run::Run;
 use self::server::Server;
 
 pub use report::DdlUndoReport;
+pub use rows::is_orphan;
 
 /// Takes back the DDL that `settings.transactions` names. Adds an entry to `log` before it changes
 /// the database. The same call resumes an interrupted undo, or retries the rows that are left.
@@ -82,7 +83,7 @@ async fn check_and_undo(
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));
     for warning in of_ttls.chain(tables.iter().flat_map(columns::warnings)) {
         tracing::warn!("{warning}");
-        run.report.say(format!("NOTE: {warning}"));
+        run.report.warn(format!("NOTE: {warning}"));
     }
     zone::check_known(&mut run, &tables).await?;
     let old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;

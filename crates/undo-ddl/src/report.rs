@@ -16,6 +16,10 @@ pub struct DdlUndoReport {
     pub left_rows: u64,
     /// The tables in which `-new-ids` would bring more rows back.
     pub tables_for_new_ids: Vec<String>,
+    /// The lines that the user must read although nothing is left.
+    pub warnings: Vec<String>,
+    /// The problems, and where the left rows are.
+    pub differences: Vec<String>,
     lines: Vec<String>,
     problem_count: usize,
     is_dry_run: bool,
@@ -30,6 +34,8 @@ impl DdlUndoReport {
             range: Range { after: through.ts().prev().into(), through },
             returned_rows: 0,
             left_rows: 0,
+            warnings: Vec::new(),
+            differences: Vec::new(),
             tables_for_new_ids: Vec::new(),
             lines: vec![format!("the DDL at {through} ({time}): {}", words.join(" "))],
             problem_count: 0,
@@ -45,6 +51,18 @@ impl DdlUndoReport {
     pub(super) fn problem(&mut self, text: String) {
         self.problem_count += 1;
         self.lines.push(format!("NOT UNDONE: {text}"));
+        self.differences.push(text);
+    }
+
+    pub(super) fn warn(&mut self, line: String) {
+        self.warnings.push(line.clone());
+        self.lines.push(line);
+    }
+
+    /// Says where some rows wait, and why.
+    pub(super) fn leave(&mut self, text: String) {
+        self.lines.push(format!("LEFT: {text}"));
+        self.differences.push(text);
     }
 
     /// Whether all rows and definitions are back. For a dry run: whether no obstacle is known.

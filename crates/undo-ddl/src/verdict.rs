@@ -52,7 +52,7 @@ async fn account_for_rows(run: &mut Run<'_>, table: &mut TableUndo) -> Result<u6
             RowState::Waiting if table.is_blocked => "see below",
             state => state.reason(),
         };
-        run.report.say(format!("LEFT: {count} rows of {name} are in {side}: {reason}"));
+        run.report.leave(format!("{count} rows of {name} are in {side}: {reason}"));
     }
     let removed = entry.unsettled_rows().saturating_sub(waiting);
     if removed > 0 {

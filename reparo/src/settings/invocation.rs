@@ -78,6 +78,10 @@ impl Invocation {
         }
     }
 
+    pub(super) fn has_source(&self) -> bool {
+        !self.origin.is_empty()
+    }
+
     /// Like [`Invocation::range`], for a `command` that needs the keys of tables.
     pub(super) fn range_with_keys(&self, command: &str) -> Result<RangeSettings, Error> {
         let range = self.range()?;

@@ -15,6 +15,7 @@ mod log;
 mod origin;
 mod output;
 mod reports;
+pub(crate) mod rescue;
 mod restore;
 mod run_options;
 mod selection;

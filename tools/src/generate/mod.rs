@@ -30,17 +30,13 @@ const SHELLS: [(&str, Shell); 3] =
     [("bash", Shell::Bash), ("zsh", Shell::Zsh), ("fish", Shell::Fish)];
 
 fn all_programs() -> Vec<ProgramWithCommands> {
-    let reparo_commands = binlog_reparo::shown_commands();
     let with_commands = |program, commands| ProgramWithCommands { program, commands };
     vec![
         with_commands(&binlog_server::PROGRAM, Vec::new()),
         with_commands(&binlog_drainer::PROGRAM, Vec::new()),
         #[cfg(feature = "arbiter")]
         with_commands(&binlog_arbiter::PROGRAM, Vec::new()),
-        with_commands(
-            &binlog_reparo::PROGRAM,
-            reparo_commands.into_iter().map(|(name, command)| (name, command.program())).collect(),
-        ),
+        with_commands(&binlog_reparo::PROGRAM, binlog_reparo::shown_programs()),
         with_commands(&ctl::PROGRAM, Vec::new()),
         with_commands(&flags::PROGRAM, flags::COMMANDS.to_vec()),
     ]

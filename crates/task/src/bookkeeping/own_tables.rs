@@ -6,6 +6,7 @@
 
 use binlog_database::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_snapshot::SCHEMA;
+use binlog_types::CommitTs;
 
 use crate::error::Error;
 
@@ -56,7 +57,7 @@ pub const RESCUE_ROWS: OwnTable = OwnTable::new(
     "rescue_rows_1",
     "incident BIGINT UNSIGNED, row_hash CHAR(64), state VARCHAR(9) NOT NULL, table_name \
      VARCHAR(129) NOT NULL, copies BIGINT NOT NULL, reason TEXT NOT NULL, before_accident \
-     LONGTEXT, after_accident LONGTEXT, at_rescue LONGTEXT, PRIMARY KEY (incident, row_hash)",
+     LONGTEXT, after_accident LONGTEXT, at_rescue LONGTEXT, PRIMARY KEY (row_hash)",
 )
 .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
 
@@ -96,6 +97,23 @@ pub async fn lock_server(session: &mut Session, timeout_seconds: u32) -> Result<
     let is_locked =
         session.lock(SCHEMA, timeout_seconds, MAX_IDLE_SECONDS).await.map_err(Error::own_table)?;
     if is_locked { Ok(()) } else { Err(Error::RestoreInProgress) }
+}
+
+/// Returns the statement that changes a mark in [`UNDO`], for work that keeps its progress
+/// elsewhere. The texts must need no escaping.
+pub fn mark_statement(
+    session: &Session,
+    id: &str,
+    state: &str,
+    what: &str,
+    at: CommitTs,
+) -> String {
+    format!(
+        "INSERT INTO {} VALUES ('{id}', '{state}', USER(), UTC_TIMESTAMP(), '{what}', {at}, \
+         {at}, '', 1, 0, 0, '') ON DUPLICATE KEY UPDATE state = '{state}', total_changes = \
+         total_changes + 1",
+        UNDO.quoted(session)
+    )
 }
 
 /// Replaces backslashes by slashes, because only some servers read backslashes as escapes.

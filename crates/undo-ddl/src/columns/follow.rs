@@ -70,7 +70,7 @@ pub(super) async fn follow(
     writer.flush(&mut run.server).await?;
     table.entry.followed = through;
     if reader.columns.compares_contents && writer.moved_rows > 0 {
-        run.report.say(format!(
+        run.report.warn(format!(
             "ASSUMED: {} rows of {} have changed their keys in {}. A delete and an insert with the \
              same other values look the same: `reparo look` shows them",
             writer.moved_rows,

@@ -113,7 +113,7 @@ async fn add_default(run: &mut Run<'_>, table: &mut TableUndo, old: &Column) -> 
         Some(refusal) => {
             table.problems.push(format!("the column {} lacks its default: {refusal}", old.name))
         }
-        None => run.report.say(format!(
+        None => run.report.warn(format!(
             "NOTE: rows that {} got since the DDL have no value in {}, because TiDB cannot \
              compute its default for them",
             table.name(),

@@ -91,7 +91,7 @@ impl LastWrites {
         if self.read_tikv(run, table).await? {
             return Ok(());
         }
-        run.report.say(format!(
+        run.report.warn(format!(
             "ASSUMED: no transaction on {} was open during the DDL. This source may lack what such \
              a transaction wrote, and TiKV's changes of that time were not read",
             table.name()

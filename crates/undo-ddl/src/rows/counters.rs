@@ -108,7 +108,7 @@ pub(crate) async fn advance_sequences(run: &mut Run<'_>, all: &[TableUndo]) -> R
                 run.server.fetch(&sql).await?;
             }
         }
-        run.report.say(format!(
+        run.report.warn(format!(
             "{}: the position of this sequence is not known. It continues after the columns that \
              have it as their default. If anything else uses it, run SETVAL",
             sequence.name()

@@ -22,7 +22,8 @@ fn has_parent(key: &ForeignKey) -> String {
     refers_to(key, &mysql_table(&key.parent.database, &key.parent.table), &columns)
 }
 
-fn is_orphan(key: &ForeignKey) -> String {
+/// Returns the condition that the child row `c` refers to no row.
+pub fn is_orphan(key: &ForeignKey) -> String {
     let is_set = |column: &Reference| format!("c.{} IS NOT NULL AND ", backtick(&column.child));
     format!("{}NOT {}", key.columns.iter().map(is_set).collect::<String>(), has_parent(key))
 }
@@ -49,7 +50,7 @@ async fn report(key: &ForeignKey, run: &mut Run<'_>, condition: &str, target: &s
         Ok(count) => format!("{count} rows of {child_name} refer to {target}"),
         Err(error) => format!("rows of {child_name} may refer to {target} ({error})"),
     };
-    run.report.say(format!("FOREIGN KEY {name}: {finding}"));
+    run.report.warn(format!("FOREIGN KEY {name}: {finding}"));
 }
 
 /// Call this after the rows of all tables have returned.
@@ -72,7 +73,8 @@ pub(crate) async fn check_foreign_keys(
         return Ok(());
     }
     let live = &table.lineage.table;
-    if table.entry.returned_rows > 0 {
+    // A rescue looks for orphans after its last step.
+    if table.entry.returned_rows > 0 && run.context.rescue.is_none() {
         for key in run.server.read(definitions::foreign_keys_from, live).await? {
             report(&key, run, &is_orphan(&key), "rows that do not exist").await;
         }

@@ -19,6 +19,7 @@ use super::run::{Run, TableUndo};
 
 pub(super) use self::counters::advance_sequences;
 pub(super) use self::foreign_keys::check_foreign_keys;
+pub use self::foreign_keys::is_orphan;
 
 pub(super) use self::objects::{create_databases, sort_for_creation};
 

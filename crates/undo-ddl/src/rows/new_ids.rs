@@ -1,7 +1,7 @@
 //! Gives an old row a new id if the table's counter has given its own one to a newer row.
 
 use binlog_catalog::Table;
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{definitions, literal};
 use binlog_task::Error;
@@ -37,8 +37,9 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     if table.entry.side.find(&mut run.server, &condition, 1).await?.is_empty() {
         return Ok(());
     }
-    if !rules.gives_new_ids {
-        run.report.tables_for_new_ids.push(table.name());
+    let name = QualifiedName::of(&table.before).to_string();
+    if !rules.new_ids.iter().any(|given| given.is_same_name(&name)) {
+        run.report.tables_for_new_ids.push(name);
         return Ok(());
     }
     Box::pin(NEW_IDS.create(&mut run.server.session)).await.map_err(failed)?;
@@ -52,7 +53,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     )
     .await?;
     let saved = NEW_IDS.quoted(&run.server.session);
-    run.report.say(format!(
+    run.report.warn(format!(
         "NOTE: rows of {} have new ids, which {saved} lists. References without a foreign key \
          still have the old ones",
         table.name()

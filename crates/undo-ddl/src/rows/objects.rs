@@ -87,7 +87,7 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
         return table.entry.set_stage(&mut run.server, Stage::Copying).await;
     }
     for key in remove_dead_foreign_keys(&mut statement) {
-        run.report.say(dead_foreign_key_note(&table.name(), &key));
+        run.report.warn(dead_foreign_key_note(&table.name(), &key));
     }
     if let Some(counter) = counters::above_old_rows(run, table).await? {
         statement = Definition::parse(&statement)?.with_option(&counter.to_string());
@@ -103,7 +103,7 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     run.report.say(format!("{}: created", table.name()));
     if live.table.kind == TableKind::View && run.server.show_create(&live).await? != statement {
         run.report
-            .say(format!("{}: check its definer and text. It was: {statement}", table.name()));
+            .warn(format!("{}: check its definer and text. It was: {statement}", table.name()));
     }
     open_gate(run, table, false).await
 }
@@ -120,7 +120,7 @@ async fn open_gate(
     }
     let early_rows = run.server.number(&format!("SELECT COUNT(*) FROM {}", quoted(&live))).await?;
     if early_rows > 0 {
-        run.report.say(format!(
+        run.report.warn(format!(
             "NOTE: {early_rows} rows got into {} without strict mode, and may have old ids",
             table.name()
         ));

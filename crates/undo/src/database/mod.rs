@@ -198,7 +198,7 @@ impl UndoInDatabase {
         settings: &UndoSettings,
         context: &Context,
     ) -> Result<UndoReport, Error> {
-        foreign_keys::add_notes(&mut self.table.session, plan.report_mut()).await;
+        foreign_keys::add_notes(&mut self.table.session, plan.report_mut(), context).await;
         if let Some(warning) = plan.size_warning().filter(|_| settings.batch_rows.is_none()) {
             tracing::warn!("{warning}");
         }

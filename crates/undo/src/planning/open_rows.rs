@@ -42,7 +42,7 @@ pub struct OpenRow {
     pub now: Option<Row>,
     /// More than 1 only without a key.
     pub copies: u64,
-    /// Empty unless the row was only updated.
+    /// Empty unless the row was only updated. ON UPDATE columns do not count.
     pub columns: Vec<OpenColumn>,
     /// Why it is not back.
     pub hindrance: Hindrance,
@@ -75,14 +75,22 @@ impl OpenRow {
                 None => (image.version == any.version).then(|| image.row.clone()),
             }
         };
-        let columns = history.columns.iter().flatten().filter(|column| !column.steps.is_empty());
+        let table = present.unwrap_or(&version.table);
+        let is_written = |offset: usize| {
+            table.table.columns.get(offset).is_some_and(|column| !column.updates_itself())
+        };
+        let columns = history
+            .columns
+            .iter()
+            .flatten()
+            .filter(|column| !column.steps.is_empty() && is_written(column.offset));
         let columns = columns.map(|column| OpenColumn {
             offset: column.offset,
             steps: column.steps.clone(),
             is_written_later: !column.later.0.is_empty(),
         });
         let mut open = OpenRow {
-            table: present.unwrap_or(&version.table).clone(),
+            table: table.clone(),
             before: values(&net.before),
             after: values(if is_changed_later { &history.damaged } else { &net.after }),
             now: values(&net.after),

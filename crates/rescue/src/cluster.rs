@@ -1,0 +1,110 @@
+//! The connection to TiDB, and what it tells about its cluster.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use binlog_database::error_class::server_code;
+use binlog_database::{Destination, Session, definitions};
+use binlog_range::{Bounds, RangeFeed, RangeSettings, RunningPumps, Source};
+use binlog_snapshot::SnapshotReader;
+use binlog_types::{CommitTs, Ts, local_time};
+
+use crate::settings::RescueSettings;
+
+const GC_SERVICE: &str = "reparo-rescue";
+const HOLD_HOURS: u64 = 3;
+const ACCESS_DENIED: u32 = 1045;
+
+/// What all steps of a rescue share.
+#[derive(Debug)]
+pub struct Cluster {
+    pub(crate) settings: RescueSettings,
+    pub(crate) session: Session,
+}
+
+/// Whether [`Cluster::connect`] has failed for its account or password.
+pub fn is_wrong_password(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<binlog_database::Error>()
+        .is_some_and(|error| server_code(error.cause()) == Some(ACCESS_DENIED))
+}
+
+impl Cluster {
+    /// Connects to TiDB, and asks it for PD.
+    ///
+    /// # Errors
+    /// If the server is no TiDB, or hides PD from the account.
+    pub async fn connect(mut settings: RescueSettings) -> Result<Self> {
+        let live = &settings.live;
+        let mut session = Session::open(&Destination::MySql(live.clone())).await?;
+        ensure!(session.is_tidb(), "-live {live} is no TiDB. For a replica, use `reparo undo`");
+        let access = &mut settings.range.cluster;
+        if access.pd_urls.is_empty() {
+            let hosts = session.read(definitions::pd_addresses()).await.unwrap_or_default();
+            let scheme = access.tls.scheme();
+            access.pd_urls = hosts.iter().map(|host| format!("{scheme}://{host}")).collect();
+        }
+        ensure!(
+            !access.pd_urls.is_empty(),
+            "TiDB does not name its PD to this account. Grant it PROCESS, or add -from \
+             pd://HOST:PORT"
+        );
+        Ok(Cluster { settings, session })
+    }
+
+    /// Keeps TiKV's GC from deleting old versions. Returns a sentence for the user.
+    ///
+    /// # Errors
+    /// If PD does not answer.
+    pub async fn hold_gc(&self) -> Result<String> {
+        let pd = self.settings.range.cluster.pd().await.context(
+            "cannot reach PD. Name it with -from pd://HOST:PORT, and give -ssl-ca if it needs TLS",
+        )?;
+        let since = match pd.keep_old_versions(GC_SERVICE, Duration::from_hours(HOLD_HOURS)).await?
+        {
+            Ts::ZERO => String::new(),
+            oldest => format!(" since {}", local_time(oldest)),
+        };
+        Ok(format!("For the next {HOLD_HOURS} hours, TiKV keeps all old versions of rows{since}."))
+    }
+
+    /// Takes the pumps of the cluster, or TiKV if there are none.
+    pub(crate) async fn choose_source(&mut self) -> Result<()> {
+        if self.settings.has_source {
+            return Ok(());
+        }
+        let range = &mut self.settings.range;
+        range.source = Source::Pumps { running: RunningPumps::Registered, stores: Vec::new() };
+        match Box::pin(RangeFeed::open(range)).await {
+            Ok(_) => {}
+            Err(binlog_range::Error::NoPump) => range.source = Source::Tikv,
+            Err(error) => bail!(error),
+        }
+        Ok(())
+    }
+
+    /// A timestamp above all commits so far.
+    pub(crate) async fn now(&self) -> Result<CommitTs> {
+        let mut reader = Box::pin(SnapshotReader::connect(&self.settings.live)).await?;
+        reader.read_now().await?;
+        let now = reader.position().context("TiDB gives no timestamp");
+        reader.close().await;
+        now
+    }
+
+    /// The settings that read a range of these tables.
+    pub(crate) fn range(
+        &self,
+        range: binlog_types::Range,
+        tables: binlog_catalog::TableFilter,
+    ) -> RangeSettings {
+        let bounds =
+            Bounds { after: range.after, through: Some(range.through), ..Bounds::default() };
+        RangeSettings {
+            bounds,
+            tables,
+            required_names: Default::default(),
+            ..self.settings.range.clone()
+        }
+    }
+}

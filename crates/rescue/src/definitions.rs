@@ -1,0 +1,161 @@
+//! Stops a wrong TTL, adds lost indexes and constraints, and compares the tables with those before
+//! the incident.
+
+use anyhow::{Context as _, Result};
+use binlog_accidents::incidents::{HarmfulDdl, LostPart, PartKind};
+use binlog_accidents::narrows;
+use binlog_catalog::TableRef;
+use binlog_catalog::internals::{QualifiedName, marker};
+use binlog_database::definitions;
+use binlog_database::names::mysql_table;
+use binlog_database::shown_table::{Kind, ShownTable};
+use binlog_types::server_message_without_values;
+
+use crate::cluster::Cluster;
+use crate::parts;
+use crate::verdict::Verdict;
+
+/// A table as the database has it now.
+struct Present {
+    name: QualifiedName,
+    shown: ShownTable,
+}
+
+/// Finds the table by its name, or else by its id.
+async fn present(cluster: &mut Cluster, table: &TableRef) -> Result<Option<Present>> {
+    let session = &mut cluster.session;
+    let mut name = QualifiedName::of(table);
+    if !session.has_table(&name.database, &name.table).await? {
+        let mut all = session.read(definitions::table_ids()).await?.into_iter();
+        let Some((renamed, _)) = all.find(|(_, id)| *id == table.table.id) else { return Ok(None) };
+        name = renamed;
+    }
+    let text = session.read(definitions::create_table(&name.database, &name.table)).await?;
+    Ok(text.and_then(|text| ShownTable::parse(&text)).map(|shown| Present { name, shown }))
+}
+
+async fn alter(
+    cluster: &mut Cluster,
+    harmful: &HarmfulDdl,
+    name: &QualifiedName,
+    clause: &str,
+) -> Result<(), String> {
+    let table = mysql_table(&name.database, &name.table);
+    let sql = format!("ALTER TABLE {table} {} {clause}", marker(harmful.ddl.job_id));
+    let result = Box::pin(cluster.session.execute_ddl(Some(&name.database), &sql, false)).await;
+    result.map(drop).map_err(|error| {
+        format!(
+            "{}. Once that is mended, run ALTER TABLE {table} {clause}",
+            server_message_without_values(&error.cause().to_string())
+        )
+    })
+}
+
+/// Turns the TTL off, but keeps its text, because the table may have had another one before.
+pub(crate) async fn stop_ttl(
+    cluster: &mut Cluster,
+    harmful: &HarmfulDdl,
+    verdict: &mut Verdict,
+) -> Result<()> {
+    for table in &harmful.tables {
+        let Some(Present { name, shown }) = present(cluster, table).await? else { continue };
+        if shown.option("TTL_ENABLE") == Some("'ON'") {
+            alter(cluster, harmful, &name, "TTL_ENABLE = 'OFF'")
+                .await
+                .map_err(anyhow::Error::msg)
+                .context("cannot turn the TTL off")?;
+        }
+        verdict.differences.push(format!(
+            "the TTL of {name} is off now, but the rows that it has deleted are not back. With \
+             capture, they are an incident of their own. Binlogs lack them: `reparo restore \
+             -live` with -before {} copies the table as it was",
+            harmful.ddl.commit_ts
+        ));
+    }
+    Ok(())
+}
+
+/// Call this after the rows are back. Indexes go first, because foreign keys need them.
+pub(crate) async fn add_lost_parts(
+    cluster: &mut Cluster,
+    ddls: &[HarmfulDdl],
+    verdict: &mut Verdict,
+) -> Result<()> {
+    let mut lost: Vec<_> = ddls
+        .iter()
+        .flat_map(|harmful| harmful.lost_parts.iter().map(move |part| (harmful, part)))
+        .collect();
+    lost.sort_by_key(|(_, part)| part.kind);
+    // Otherwise TiDB adds a foreign key without looking at the rows.
+    cluster.session.execute("SET SESSION foreign_key_checks = 1").await?;
+    for (harmful, part) in lost {
+        if let Some(why) = add_part(cluster, harmful, part).await? {
+            verdict.differences.push(format!(
+                "{} lacks {}: {why}",
+                QualifiedName::of(&part.table),
+                part.name
+            ));
+        }
+    }
+    cluster.session.execute("SET SESSION foreign_key_checks = 0").await?;
+    Ok(())
+}
+
+/// Returns why the table still lacks the part.
+async fn add_part(
+    cluster: &mut Cluster,
+    harmful: &HarmfulDdl,
+    part: &LostPart,
+) -> Result<Option<String>> {
+    let Some(table) = present(cluster, &part.table).await? else {
+        return Ok(Some("the table is missing".to_owned()));
+    };
+    if has_part(&table.shown, part) {
+        return Ok(None);
+    }
+    let Some(definition) = parts::definition(part) else {
+        return Ok(Some("add it by hand, if you need it".to_owned()));
+    };
+    if let Err(refusal) = alter(cluster, harmful, &table.name, &format!("ADD {definition}")).await {
+        return Ok(Some(refusal));
+    }
+    let is_back =
+        present(cluster, &part.table).await?.is_some_and(|table| has_part(&table.shown, part));
+    Ok((!is_back).then(|| format!("TiDB has not added {definition}")))
+}
+
+fn has_part(table: &ShownTable, part: &LostPart) -> bool {
+    let kind = match part.kind {
+        PartKind::Index => Kind::Index,
+        PartKind::ForeignKey => Kind::ForeignKey,
+        PartKind::Check => Kind::Check,
+    };
+    let was_unique = kind == Kind::Index
+        && part
+            .table
+            .table
+            .indexes
+            .iter()
+            .any(|index| index.name == part.name && index.unique && !index.primary);
+    table.find(kind, &part.name).is_some_and(|found| !was_unique || found.has_word("unique"))
+}
+
+/// Names the columns that are narrower than before a DDL.
+pub(crate) async fn compare_columns(
+    cluster: &mut Cluster,
+    harmful: &HarmfulDdl,
+    verdict: &mut Verdict,
+) -> Result<()> {
+    for before in &harmful.tables {
+        let Some(Present { name, .. }) = present(cluster, before).await? else { continue };
+        let now = cluster.session.describe(&name.database, &name.table).await?.unwrap_or_default();
+        for old in &before.table.columns {
+            if now.column(&old.name).is_some_and(|new| narrows(&old.ty, &new.ty)) {
+                verdict
+                    .differences
+                    .push(format!("the column {name}.{} is narrower than before", old.name));
+            }
+        }
+    }
+    Ok(())
+}

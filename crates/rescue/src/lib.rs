@@ -1,0 +1,33 @@
+//! `reparo rescue`: finds the incidents of a cluster, and takes one of them back as a whole.
+//! `docs/design/rescue.md` has the reasons.
+//!
+//! This crate is internal: its items may change in any release.
+//!
+//! 1. `cluster` connects, holds TiKV's GC, and finds the source of the changes.
+//! 2. `listing` searches for incidents.
+//! 3. `plan` orders the steps for one of them, and `narrowing` applies `-table` and `-where`.
+//! 4. `steps` runs the undos of rows and of DDLs. `left_rows` saves what they leave, with the help
+//!    of `counters`. `definitions` and `parts` bring indexes and constraints back.
+//! 5. `orphans` checks the foreign keys, and `verdict` says what still differs.
+
+mod cluster;
+mod counters;
+mod definitions;
+mod left_rows;
+mod listing;
+mod narrowing;
+mod orphans;
+mod parts;
+mod plan;
+mod preview;
+mod settings;
+mod steps;
+mod verdict;
+
+pub use cluster::{Cluster, is_wrong_password};
+pub use listing::Listing;
+pub use plan::Plan;
+pub use preview::preview;
+pub use settings::RescueSettings;
+pub use steps::run;
+pub use verdict::Verdict;

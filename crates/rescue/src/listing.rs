@@ -1,0 +1,204 @@
+//! Lists the incidents of a range.
+
+use std::fmt;
+
+use anyhow::{Result, bail, ensure};
+use binlog_accidents::Undone;
+use binlog_accidents::incidents::Incident;
+use binlog_catalog::TableFilter;
+use binlog_inspect::incidents::{details, incident_json, search, title};
+use binlog_inspect::{Authorship, who_ran};
+use binlog_range::{CheckedRange, RangeSettings};
+use binlog_task::Context;
+use binlog_task::output::masks::Masks;
+use binlog_task::source_cluster::is_source;
+use binlog_types::{CommitTs, Range, local_time};
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+
+const DAY_MILLIS: u64 = 86_400_000;
+/// The text shows so many incidents, and so many small changes.
+const MAX_SHOWN: usize = 20;
+
+/// The incidents, newest first. With `-table`, the table's small changes follow them.
+#[derive(Debug)]
+pub struct Listing {
+    entries: Vec<Entry>,
+    range: Range,
+    notes: Vec<String>,
+    command: String,
+    masks: Masks,
+}
+
+#[derive(Debug)]
+struct Entry {
+    incident: Incident,
+    author: Option<String>,
+}
+
+impl Listing {
+    /// Searches the last day, or the range of the settings.
+    ///
+    /// # Errors
+    /// If the changes cannot be read, or come from another cluster.
+    pub async fn search(cluster: &mut Cluster, context: &Context) -> Result<Self> {
+        cluster.choose_source().await?;
+        let mut source = Box::pin(open_range(cluster)).await?;
+        let settings = &cluster.settings;
+        let is_own =
+            is_source(&mut cluster.session, source.feed.cluster(), &settings.range.cluster.tls)
+                .await;
+        ensure!(is_own != Some(false), "-from and -live name different clusters");
+        ensure!(!source.range.is_empty(), "there are no changes in this range: check -start");
+        source.allow_partial_counts();
+        let found = Box::pin(search(&source, context)).await?;
+
+        let gaps = source.gaps.iter().chain(&found.gaps).map(|gap| format!("Not searched: {gap}"));
+        let mut notes: Vec<String> =
+            gaps.chain(source.feed.notes_on_tables(source.range)).collect();
+        let is_selected = |incident: &Incident| {
+            incident
+                .tables()
+                .iter()
+                .any(|name| settings.range.tables.allows(&name.database, &name.table))
+        };
+        let mut incidents = found.finder.incidents(source.range);
+        incidents.retain(is_selected);
+        if !settings.range.required_names.tables.is_empty() {
+            let mut small = found.finder.small_changes();
+            let is_listed = |one: &Incident| {
+                incidents
+                    .iter()
+                    .any(|large| large.run.records.binary_search(&one.run.records[0]).is_ok())
+            };
+            small.retain(|one| is_selected(one) && !is_listed(one));
+            incidents.extend(small);
+            notes.push(
+                "Small changes that look like the application's are not listed. `reparo look` \
+                 shows them all."
+                    .to_owned(),
+            );
+            if found.finder.has_counts() {
+                notes.push(
+                    "So large a range may lack other small changes, too: give a later -start."
+                        .to_owned(),
+                );
+            }
+        }
+        let entries =
+            incidents.into_iter().map(|incident| Entry { incident, author: None }).collect();
+        let command = format!("{} -stop {}", settings.command, source.requested_range.through);
+        Ok(Listing { entries, range: source.range, notes, command, masks: context.masks.clone() })
+    }
+
+    /// Asks TiDB's slow log who ran the open incidents.
+    pub async fn find_authors(&mut self, context: &Context) {
+        for entry in self.entries.iter_mut().take(MAX_SHOWN).filter(|entry| entry.is_open()) {
+            let first = entry.incident.members().next().unwrap_or_default();
+            if let Authorship::Logged(statements) = Box::pin(who_ran(first, context)).await {
+                entry.author = statements
+                    .first()
+                    .map(|one| format!("{}@{}: {}", one.user, one.host, one.statement));
+            }
+        }
+    }
+
+    pub(crate) fn find(&self, id: &str) -> Result<&Incident> {
+        match self.entries.iter().find(|entry| entry.incident.id() == id) {
+            Some(entry) => Ok(&entry.incident),
+            None => bail!(
+                "there is no incident {id} {}, or it has other members now. Nothing was \
+                 changed. Run the command without -incident and -stop, and take the line that \
+                 it prints",
+                self.range_text()
+            ),
+        }
+    }
+
+    pub(crate) fn command_for(&self, incident: &Incident) -> String {
+        format!("{} -incident {}", self.command, incident.id())
+    }
+
+    fn range_text(&self) -> String {
+        format!(
+            "from {} to {}",
+            local_time(self.range.after.ts().next()),
+            local_time(self.range.through.ts())
+        )
+    }
+
+    /// The report for scripts. It has all incidents.
+    pub fn to_json(&self) -> Value {
+        let incidents = self.entries.iter().map(|entry| {
+            let mut object = incident_json(&entry.incident, &self.masks);
+            object["author"] = json!(entry.author);
+            object["rescue"] = json!(entry.is_open().then(|| self.command_for(&entry.incident)));
+            object
+        });
+        json!({
+            "after": self.range.after.to_string(),
+            "through": self.range.through.to_string(),
+            "notes": self.notes,
+            "incidents": Vec::from_iter(incidents),
+        })
+    }
+}
+
+impl Entry {
+    fn is_open(&self) -> bool {
+        self.incident.undone != Undone::Yes
+    }
+}
+
+/// Opens the range with all tables, because a cascade may leave the selected ones.
+async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
+    let asked = &cluster.settings.range;
+    let now = cluster.now().await?;
+    let through = asked.bounds.through.map_or(now, |stop| stop.min(now));
+    let after = match asked.bounds.after {
+        CommitTs::ZERO => through.ts().minus_millis(DAY_MILLIS).into(),
+        after => after,
+    };
+    let all = TableFilter::user_tables(&[], &[], &[], &[])?.with_undo_marks();
+    let settings = RangeSettings {
+        required_names: asked.required_names.clone(),
+        ..cluster.range(Range { after, through }, all)
+    };
+    Ok(CheckedRange::open_with_gaps(&settings).await?)
+}
+
+impl fmt::Display for Listing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for entry in self.entries.iter().take(MAX_SHOWN) {
+            writeln!(f, "{}", title(&entry.incident))?;
+            if entry.is_open() {
+                for line in details(&entry.incident, &self.masks) {
+                    writeln!(f, "  {line}")?;
+                }
+                if let Some(author) = &entry.author {
+                    writeln!(f, "  run by {author}")?;
+                }
+                writeln!(f, "    {}", self.command_for(&entry.incident))?;
+            }
+            writeln!(f)?;
+        }
+        if let more @ 1.. = self.entries.len().saturating_sub(MAX_SHOWN) {
+            writeln!(f, "{more} more are not shown. Give -stop, -table or -format json.")?;
+        }
+        self.notes.iter().try_for_each(|note| writeln!(f, "{note}"))?;
+        let range = self.range_text();
+        match self.entries.iter().filter(|entry| entry.is_open()).count() {
+            0 => write!(
+                f,
+                "No open incident {range}. -start searches further back, and -table DB.TABLE \
+                 lists small changes, too."
+            ),
+            open => write!(
+                f,
+                "{open} open {range}. Each command shows its plan, and asks. Begin with the \
+                 newest mistake."
+            ),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Writes an index or a constraint from TiDB's own description of its table, which outlives GC. See
+//! `TableInfo` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/model/table.go>.
+
+use binlog_accidents::incidents::{LostPart, PartKind};
+use binlog_catalog::{IndexColumn, Table};
+use binlog_database::literal;
+use binlog_database::names::backtick;
+use serde_json::Value;
+
+/// By the numbers of `ReferOptionType`. 0 is no clause.
+const ACTIONS: [&str; 5] = ["RESTRICT", "CASCADE", "SET NULL", "NO ACTION", "SET DEFAULT"];
+
+/// Returns what follows ADD in an ALTER TABLE. `None`: TiDB has not enforced this foreign key, or
+/// the index is of a kind that needs more than its columns.
+pub(crate) fn definition(part: &LostPart) -> Option<String> {
+    let table = &part.table.table;
+    let json: Value = serde_json::from_slice(&table.json).ok()?;
+    let find = |list: &str, field: &str| {
+        json[list].as_array()?.iter().find(|one| one[field]["O"] == part.name)
+    };
+    let name = backtick(&part.name);
+    match part.kind {
+        PartKind::Index => index(table, &part.name, find("index_info", "idx_name")?),
+        PartKind::ForeignKey => {
+            Some(format!("CONSTRAINT {name} {}", foreign_key(find("fk_info", "fk_name")?)?))
+        }
+        PartKind::Check => {
+            let check = find("constraint_info", "constraint_name")?;
+            let state = if check["enforced"] == true { "" } else { " NOT ENFORCED" };
+            Some(format!("CONSTRAINT {name} CHECK ({}){state}", check["expr_string"].as_str()?))
+        }
+    }
+}
+
+fn index(table: &Table, name: &str, json: &Value) -> Option<String> {
+    let is_columnar = ["vector_index", "inverted_index", "full_text_index"]
+        .iter()
+        .any(|kind| json[kind].is_object());
+    let index = table.indexes.iter().find(|index| index.name == name && !is_columnar)?;
+    let column = |part: &IndexColumn| match (&table.columns[part.offset], part.prefix) {
+        (column, _) if column.hidden => format!("({})", column.generated_expr),
+        (column, Some(length)) => format!("{}({length})", backtick(&column.name)),
+        (column, None) => backtick(&column.name),
+    };
+    let columns = Vec::from_iter(index.columns.iter().map(column)).join(",");
+    let unique = if json["is_unique"] == true { "UNIQUE " } else { "" };
+    let mut text = if index.primary {
+        format!("PRIMARY KEY ({columns})")
+    } else {
+        format!("{unique}KEY {} ({columns})", backtick(name))
+    };
+    let condition =
+        json["condition_expr_string"].as_str().or(json["partial_condition_expr_string"].as_str());
+    if let Some(condition) = condition.filter(|text| !text.is_empty()) {
+        text += &format!(" WHERE {condition}");
+    }
+    if json["is_global"] == true {
+        text += " /*T![global_index] GLOBAL */";
+    }
+    if !index.comment.is_empty() {
+        text += &format!(" COMMENT {}", literal::text(&index.comment));
+    }
+    if index.invisible {
+        text += " INVISIBLE";
+    }
+    Some(text)
+}
+
+fn foreign_key(json: &Value) -> Option<String> {
+    json["version"].as_u64().filter(|version| *version > 0)?;
+    let name = |json: &Value| json["O"].as_str().map(backtick);
+    let names = |list: &Value| {
+        Some(list.as_array()?.iter().map(name).collect::<Option<Vec<_>>>()?.join(","))
+    };
+    let mut text = format!(
+        "FOREIGN KEY ({}) REFERENCES {}.{} ({})",
+        names(&json["cols"])?,
+        name(&json["ref_schema"])?,
+        name(&json["ref_table"])?,
+        names(&json["ref_cols"])?
+    );
+    for (field, event) in [("on_delete", "DELETE"), ("on_update", "UPDATE")] {
+        if let Some(position) = json[field].as_u64()?.checked_sub(1) {
+            text += &format!(" ON {event} {}", ACTIONS.get(position as usize)?);
+        }
+    }
+    Some(text)
+}

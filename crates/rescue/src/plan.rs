@@ -1,0 +1,225 @@
+//! What a rescue does about one incident, and the settings of its undos.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use binlog_accidents::incidents::{HarmfulDdl, Incident, Run};
+use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SqlName as _};
+use binlog_catalog::{TableFilter, TableRef};
+use binlog_database::{Destination, Grants};
+use binlog_task::selection::change_filter::ChosenChanges;
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_task::{Context, RescueRules};
+use binlog_types::{Range, RecordId};
+use binlog_undo::UndoSettings;
+
+use crate::cluster::Cluster;
+use crate::listing::Listing;
+use crate::narrowing;
+
+/// The selected part of an incident.
+#[derive(Debug)]
+pub struct Plan {
+    pub(crate) incident: Incident,
+    /// That of the whole incident.
+    pub(crate) id: String,
+    /// The command that runs this plan, without `-yes`.
+    pub command: String,
+    /// Describes what `-table` and `-where` select. `None`: the whole incident.
+    pub(crate) part: Option<String>,
+    chosen: Option<Arc<ChosenChanges>>,
+}
+
+/// One call of an undo.
+pub(crate) struct Undo {
+    pub(crate) settings: UndoSettings,
+    pub(crate) context: Context,
+}
+
+impl Plan {
+    /// Selects an incident, and checks the user's flags and privileges. Changes nothing.
+    ///
+    /// # Errors
+    /// If `listing` lacks the incident, or if flags or privileges do not fit it.
+    pub async fn new(
+        cluster: &mut Cluster,
+        listing: &Listing,
+        id: &str,
+        context: &Context,
+    ) -> Result<Self> {
+        let incident = listing.find(id)?.clone();
+        let mut plan = Plan {
+            id: incident.id(),
+            command: listing.command_for(&incident),
+            incident,
+            part: None,
+            chosen: None,
+        };
+        plan.check_answers(cluster)?;
+        Box::pin(plan.narrow(cluster, context)).await?;
+        plan.check_grants(cluster).await?;
+        Ok(plan)
+    }
+
+    /// The smallest range with all selected members.
+    pub fn range(&self) -> Range {
+        self.incident.range()
+    }
+
+    fn check_answers(&self, cluster: &Cluster) -> Result<()> {
+        let effects = self.incident.run.rows.keys();
+        let columns = effects.flat_map(|effect| {
+            effect.columns.iter().map(|column| format!("{}.{column}", effect.table))
+        });
+        for name in &cluster.settings.counters {
+            ensure!(
+                columns.clone().any(|column| column.is_same_name(name)),
+                "-counters {name}: the incident has updated no such DB.TABLE.COLUMN"
+            );
+        }
+        let emptied = self
+            .incident
+            .ddls
+            .iter()
+            .filter(|harmful| harmful.load.records.is_empty())
+            .flat_map(|harmful| &harmful.tables);
+        for name in &cluster.settings.new_ids {
+            ensure!(
+                emptied.clone().any(|table| has_name(table, name)),
+                "-new-ids {name}: no DDL of the incident has emptied such a DB.TABLE, or rows \
+                 were loaded into it"
+            );
+        }
+        Ok(())
+    }
+
+    async fn narrow(&mut self, cluster: &mut Cluster, context: &Context) -> Result<()> {
+        let selected = cluster.settings.range.tables.clone();
+        let is_selected = |name: &QualifiedName| selected.allows(&name.database, &name.table);
+        let tables = self.incident.tables();
+        let condition =
+            cluster.settings.condition.as_ref().map(|one| format!(" where {}", one.text()));
+        if condition.is_none() && tables.iter().all(is_selected) {
+            return Ok(());
+        }
+        ensure!(
+            condition.is_none() || self.incident.ddls.is_empty(),
+            "-where cannot choose among the rows of a DDL. `reparo restore -live` copies the \
+             old table"
+        );
+        let names =
+            Vec::from_iter(tables.iter().filter(|name| is_selected(name)).map(ToString::to_string));
+        self.part = Some(names.join(",") + &condition.unwrap_or_default());
+        if self.incident.ddls.is_empty() {
+            let range = cluster.range(self.incident.range(), filter_of(tables)?);
+            let chosen = narrowing::choose(cluster, &self.incident.run, &range, context).await?;
+            self.chosen = Some(Arc::new(chosen));
+        }
+        for harmful in &mut self.incident.ddls {
+            harmful.tables.retain(|table| is_selected(&QualifiedName::of(table)));
+            harmful.lost_parts.retain(|part| is_selected(&QualifiedName::of(&part.table)));
+            ensure!(
+                harmful.tables.is_empty()
+                    || harmful.load.rows.keys().all(|effect| is_selected(&effect.table)),
+                "-table cannot divide a database that was dropped and loaded again"
+            );
+        }
+        self.incident.ddls.retain(|harmful| !harmful.tables.is_empty());
+        Ok(())
+    }
+
+    async fn check_grants(&self, cluster: &mut Cluster) -> Result<()> {
+        const ROWS: [&str; 4] = ["SELECT", "INSERT", "UPDATE", "DELETE"];
+        let mut grants = Grants::of(&mut cluster.session).await?;
+        grants.require(&[&ROWS[..], &["CREATE", "DROP"]].concat(), REPARO_SCHEMA, None);
+        for name in self.incident.tables() {
+            if self.incident.ddls.is_empty() {
+                grants.require(&ROWS, &name.database, Some(&name.table));
+                continue;
+            }
+            grants.require(
+                &[&ROWS[..], &["CREATE", "DROP", "ALTER", "INDEX", "REFERENCES"]].concat(),
+                &name.database,
+                None,
+            );
+            grants.require(&["SELECT"], "mysql", Some("tidb_ddl_job"));
+        }
+        let missing = grants.missing();
+        ensure!(
+            missing.is_empty(),
+            "the account lacks privileges, so nothing was changed. Run:\n{}",
+            missing.join("\n")
+        );
+        Ok(())
+    }
+
+    /// The undo of the incident's own run, or of a load. It sees all that has committed so far.
+    pub(crate) async fn undo_of_run(
+        &self,
+        cluster: &Cluster,
+        run: &Run,
+        context: &Context,
+    ) -> Result<Undo> {
+        let tables = run.rows.keys().map(|effect| effect.table.clone());
+        let mut settings = undo_settings(cluster, &run.records, filter_of(tables)?);
+        settings.conflicts_through = Some(cluster.now().await?);
+        if let Some(part) = self.part.as_ref().filter(|_| self.chosen.is_some()) {
+            settings.selection_text += &format!(", only {part}");
+        }
+        let rules = RescueRules { chosen: self.chosen.clone(), ..RescueRules::default() };
+        Ok(Undo { settings, context: context.for_rescue(rules) })
+    }
+}
+
+pub(crate) fn undo_of_ddl(
+    cluster: &Cluster,
+    harmful: &HarmfulDdl,
+    context: &Context,
+) -> Result<Undo> {
+    let record = RecordId { commit_ts: harmful.ddl.commit_ts, start_ts: harmful.ddl.start_ts };
+    let mut settings =
+        undo_settings(cluster, &[record], filter_of(harmful.tables.iter().map(QualifiedName::of))?);
+    settings.transactions = vec![TransactionId::Either(record.commit_ts.raw())];
+    let rules = RescueRules { new_ids: cluster.settings.new_ids.clone(), ..RescueRules::default() };
+    Ok(Undo { settings, context: context.for_rescue(rules) })
+}
+
+fn has_name(table: &TableRef, name: &str) -> bool {
+    QualifiedName::of(table).to_string().is_same_name(name)
+}
+
+fn filter_of(tables: impl IntoIterator<Item = QualifiedName>) -> Result<TableFilter> {
+    let patterns: Vec<_> = tables.into_iter().flat_map(|name| name.lists().do_tables).collect();
+    Ok(TableFilter::new(&[], &patterns, &[], &[])?)
+}
+
+/// `records` must be in order, and not empty.
+fn undo_settings(cluster: &Cluster, records: &[RecordId], tables: TableFilter) -> UndoSettings {
+    let range = Range {
+        after: records[0].commit_ts.ts().prev().into(),
+        through: records[records.len() - 1].commit_ts,
+    };
+    UndoSettings {
+        range: cluster.range(range, tables),
+        transactions: records.iter().copied().map(TransactionId::Both).collect(),
+        condition: None,
+        database: Some(Destination::MySql(cluster.settings.live.clone())),
+        script_path: PathBuf::new(),
+        dry_run: false,
+        overwrite_conflicts: false,
+        skip_conflicts: true,
+        conflicts_through: None,
+        batch_rows: Some(cluster.settings.batch_rows),
+        restart: false,
+        undo_id: None,
+        // The database stores this text to recognise the undo, so its format must not change.
+        selection_text: format!(
+            "after {}, through {}, a rescue of {} transactions",
+            range.after,
+            range.through,
+            records.len()
+        ),
+        memory: cluster.settings.memory.clone(),
+    }
+}

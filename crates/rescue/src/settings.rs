@@ -1,0 +1,29 @@
+//! The settings of `reparo rescue`.
+
+use binlog_changes::MemoryLimits;
+use binlog_database::MySqlDestination;
+use binlog_range::RangeSettings;
+use binlog_task::selection::condition::Condition;
+
+/// Where to search, and the user's answers.
+#[derive(Clone, Debug)]
+pub struct RescueSettings {
+    /// The TiDB.
+    pub live: MySqlDestination,
+    /// The range to search, and the selected tables.
+    pub range: RangeSettings,
+    /// Whether the user has named the source of `range`.
+    pub has_source: bool,
+    /// Bring back only these rows of the selected tables, and their children.
+    pub condition: Option<Condition>,
+    /// The columns to which the application only adds, as `DB.TABLE.COLUMN`.
+    pub counters: Vec<String>,
+    /// The tables whose old rows may get new ids, as `DB.TABLE`.
+    pub new_ids: Vec<String>,
+    /// The rows of one transaction.
+    pub batch_rows: usize,
+    /// Memory for rows.
+    pub memory: MemoryLimits,
+    /// The user's command line, without the flags that choose and confirm an incident.
+    pub command: String,
+}

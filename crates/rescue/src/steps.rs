@@ -1,0 +1,218 @@
+//! Runs the undos of an incident, from its newest member back. Each undo saves its own progress, so
+//! the same command does the rest after a kill.
+
+use anyhow::{Context as _, Result, ensure};
+use binlog_accidents::incidents::{HarmfulDdl, Run};
+use binlog_catalog::internals::{RESCUE_FINISHED, RESCUE_PREFIX};
+use binlog_database::MAX_IDLE_SECONDS;
+use binlog_inspect::incidents::statement_of;
+use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, RESCUE_ROWS, UNDO};
+use binlog_task::error::undo::UndoError;
+use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::{Context, Error};
+use binlog_undo::UndoReport;
+use binlog_undo_ddl::undo_ddl;
+
+use crate::cluster::Cluster;
+use crate::left_rows::{Saver, rest_of, write_mark};
+use crate::plan::{Plan, undo_of_ddl};
+use crate::preview::try_ddl;
+use crate::verdict::Verdict;
+use crate::{definitions, orphans};
+
+const LOCK: &str = "tidb_binlog_reparo_rescue";
+
+struct Rescue<'a> {
+    cluster: &'a mut Cluster,
+    plan: &'a Plan,
+    context: &'a Context,
+    verdict: Verdict,
+}
+
+/// Takes the incident back. `announce` gets a line before each step.
+///
+/// # Errors
+/// If a step has stopped. The same call resumes it.
+pub async fn run(
+    cluster: &mut Cluster,
+    plan: &Plan,
+    context: &Context,
+    log: &mut ActionLog,
+    announce: &dyn Fn(&str),
+) -> Result<Verdict> {
+    let session = &mut cluster.session;
+    ensure!(
+        session.lock(LOCK, LOCK_TIMEOUT_SECONDS, MAX_IDLE_SECONDS).await?,
+        "another rescue is running in this database: wait until it has ended"
+    );
+    log.begin(plan.incident.range()).await;
+    UNDO.create(session).await?;
+    let mut verdict = Verdict { is_partial: plan.part.is_some(), ..Verdict::default() };
+    verdict.questions.command.clone_from(&plan.command);
+    let states = UNDO
+        .select_column(session, "state", &format!("WHERE id = '{RESCUE_PREFIX}{}'", plan.id))
+        .await?;
+    if states == [RESCUE_FINISHED] {
+        verdict.notes.push("An earlier run has brought everything back.".to_owned());
+        return Ok(verdict);
+    }
+    write_mark(cluster, plan, "rescuing").await?;
+    let mut rescue = Rescue { cluster, plan, context, verdict };
+    Box::pin(rescue.all_steps(announce))
+        .await
+        .context("the rescue has stopped, and the incident is NOT fully undone")?;
+    Box::pin(orphans::check(rescue.cluster, &plan.incident, &mut rescue.verdict)).await?;
+    if rescue.verdict.is_complete() && plan.part.is_none() {
+        write_mark(rescue.cluster, plan, RESCUE_FINISHED).await?;
+    }
+    Ok(rescue.verdict)
+}
+
+impl Rescue<'_> {
+    async fn all_steps(&mut self, announce: &dyn Fn(&str)) -> Result<()> {
+        let incident = &self.plan.incident;
+        if incident.ddls.is_empty() {
+            announce("Bringing the rows back");
+            self.verdict.returned_rows = Box::pin(self.undo_run(&incident.run)).await?;
+            return Ok(());
+        }
+        for harmful in incident.ddls.iter().filter(|harmful| harmful.sets_ttl) {
+            definitions::stop_ttl(self.cluster, harmful, &mut self.verdict).await?;
+        }
+        for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.loses_data) {
+            let statement = statement_of(harmful);
+            announce(&format!("Taking back {statement}"));
+            match Box::pin(self.undo_ddl(harmful)).await {
+                // The other DDLs may still have their old rows.
+                Err(error)
+                    if matches!(
+                        error.downcast_ref(),
+                        Some(Error::UndoDdl(DdlUndoError::NoOldRows { .. }))
+                    ) =>
+                {
+                    self.verdict.differences.push(format!("{statement}: {error}"))
+                }
+                result => result?,
+            }
+        }
+        announce("Checking indexes, constraints and columns");
+        Box::pin(definitions::add_lost_parts(self.cluster, &incident.ddls, &mut self.verdict))
+            .await?;
+        for harmful in incident.ddls.iter().filter(|harmful| harmful.loses_data) {
+            definitions::compare_columns(self.cluster, harmful, &mut self.verdict).await?;
+        }
+        Ok(())
+    }
+
+    async fn undo_ddl(&mut self, harmful: &HarmfulDdl) -> Result<()> {
+        let has_load = !harmful.load.records.is_empty();
+        // The loaded rows are better than none.
+        if has_load && try_ddl(self.cluster, harmful, self.context).await?.is_complete() {
+            Box::pin(self.undo_run(&harmful.load)).await?;
+        } else if has_load {
+            self.verdict
+                .differences
+                .push("the loaded rows stay, because the old ones cannot return".to_owned());
+        }
+        let undo = undo_of_ddl(self.cluster, harmful, self.context)?;
+        let report =
+            Box::pin(undo_ddl(&undo.settings, &undo.context, &mut ActionLog::new(None))).await?;
+        let verdict = &mut self.verdict;
+        verdict.returned_rows += report.returned_rows;
+        verdict.left_rows += report.left_rows;
+        verdict.notes.extend_from_slice(&report.warnings);
+        verdict.differences.extend_from_slice(&report.differences);
+        verdict
+            .questions
+            .new_ids
+            .extend(report.tables_for_new_ids.into_iter().filter(|_| !has_load));
+        Ok(())
+    }
+
+    /// Returns the number of changed rows.
+    async fn undo_run(&mut self, run: &Run) -> Result<u64> {
+        let Rescue { cluster, plan, context, verdict } = self;
+        let undo = plan.undo_of_run(cluster, run, context).await?;
+        let report = match Box::pin(binlog_undo::undo(
+            &undo.settings,
+            &undo.context,
+            &mut ActionLog::new(None),
+        ))
+        .await
+        {
+            Err(error) if has_already_run(&error) => None,
+            result => Some(result?),
+        };
+        let changed = report
+            .as_ref()
+            .map_or(0, |report| report.changed_rows().saturating_sub(report.skipped_before));
+        if run.unlisted > 0 {
+            verdict.differences.push(format!(
+                "the last {} transactions are too many for one rescue. Search again with -start {}",
+                run.unlisted,
+                plan.incident.range().through.ts().next()
+            ));
+        }
+        if run.has_lookalikes {
+            verdict.notes.push(
+                "NOTE: smaller transactions of the same kind were taken for the application's. \
+                 If the loop ended with a few rows, `reparo look` shows them"
+                    .to_owned(),
+            );
+        }
+        if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
+            verdict.notes.push(format!("To take this step back: {command}"));
+        }
+        let first = run.records[0].commit_ts;
+        if let Some(report) =
+            report.filter(|report| report.is_complete() && report.unchanged_rows == 0)
+        {
+            add_remarks(verdict, &report);
+            Saver { cluster, plan, first }.clear().await?;
+            return Ok(changed);
+        }
+
+        // Only the binlogs tell which rows the undo has reached before the application did.
+        let undo = plan.undo_of_run(cluster, run, context).await?;
+        let rest = rest_of(cluster, &undo).await?;
+        add_remarks(verdict, rest.report());
+        let tally = Saver { cluster, plan, first }.save(rest).await?;
+        verdict.left_rows += tally.left;
+        verdict.questions.counters.extend(tally.candidates);
+        if tally.reset_by_others > 0 {
+            verdict
+                .notes
+                .push(format!("Others have put {} rows back already.", tally.reset_by_others));
+        }
+        if tally.left > 0 {
+            verdict.differences.push(format!(
+                "{} rows, whose values are saved: SELECT * FROM {} WHERE incident = {first} AND \
+                 state = 'left'",
+                tally.left,
+                RESCUE_ROWS.quoted(&cluster.session)
+            ));
+        }
+        Ok(changed + tally.counted)
+    }
+}
+
+fn add_remarks(verdict: &mut Verdict, report: &UndoReport) {
+    verdict.notes.extend(report.notes.iter().map(|note| format!("NOTE: {note}")));
+    verdict.differences.extend(
+        report
+            .losses
+            .iter()
+            .map(|loss| format!("{loss}. Rescue that incident, and then this one again")),
+    );
+    verdict.differences.extend(report.gaps.iter().map(|gap| format!("binlogs are missing: {gap}")));
+}
+
+fn has_already_run(error: &Error) -> bool {
+    match error {
+        Error::Undo(UndoError::NothingChanged { source }) => {
+            source.downcast_ref().is_some_and(has_already_run)
+        }
+        error => matches!(error, Error::Undo(UndoError::AlreadyRun { .. })),
+    }
+}

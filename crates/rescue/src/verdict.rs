@@ -1,0 +1,111 @@
+//! What a rescue has brought back, and what still differs.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use binlog_cli::shell_word;
+use serde_json::{Value, json};
+
+/// The result for a whole incident, or for its selected part.
+#[derive(Debug, Default)]
+pub struct Verdict {
+    /// The rows that this run has brought back.
+    pub returned_rows: u64,
+    pub(crate) left_rows: u64,
+    pub(crate) notes: Vec<String>,
+    pub(crate) differences: Vec<String>,
+    pub(crate) questions: Questions,
+    pub(crate) is_partial: bool,
+}
+
+/// What only the user knows.
+#[derive(Debug, Default)]
+pub(crate) struct Questions {
+    pub(crate) command: String,
+    pub(crate) counters: BTreeSet<String>,
+    pub(crate) new_ids: BTreeSet<String>,
+}
+
+impl Questions {
+    fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
+        format!(
+            "    {} {flag} {}",
+            self.command,
+            shell_word(&Vec::from_iter(names.iter().cloned()).join(","))
+        )
+    }
+
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.counters.is_empty() {
+            lines.push(
+                "Does your application only add to and subtract from these columns, and has \
+                 nobody repaired them by hand? Then this gives each one now + before - after:"
+                    .to_owned(),
+            );
+            lines.push(self.command_with("-counters", &self.counters));
+        }
+        if !self.new_ids.is_empty() {
+            lines.push(
+                "May old rows get new ids where newer rows have taken theirs? References \
+                 without a foreign key would keep the old ids. Then run:"
+                    .to_owned(),
+            );
+            lines.push(self.command_with("-new-ids", &self.new_ids));
+        }
+        lines
+    }
+}
+
+impl Verdict {
+    /// Whether rows and definitions are as before the incident, besides later changes.
+    pub fn is_complete(&self) -> bool {
+        self.left_rows == 0 && self.differences.is_empty()
+    }
+
+    fn last_line(&self) -> String {
+        let Verdict { returned_rows, left_rows, .. } = self;
+        let what =
+            if self.is_partial { "The selected part of the incident" } else { "The incident" };
+        match left_rows {
+            _ if self.is_complete() => {
+                format!("{what} is undone: {returned_rows} rows came back in this run.")
+            }
+            0 => format!(
+                "{what} is NOT fully undone: {returned_rows} rows came back in this run, but \
+                 see NOT UNDONE."
+            ),
+            _ => format!(
+                "{what} is NOT fully undone: {returned_rows} rows came back in this run, and \
+                 {left_rows} are left."
+            ),
+        }
+    }
+
+    /// The report for scripts.
+    pub fn to_json(&self) -> Value {
+        json!({
+            "complete": self.is_complete(),
+            "returned_rows": self.returned_rows,
+            "left_rows": self.left_rows,
+            "notes": self.notes,
+            "differences": self.differences,
+            "counters": self.questions.counters,
+            "new_ids": self.questions.new_ids,
+            "verdict": self.last_line(),
+        })
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let differences = self.differences.iter().map(|text| format!("NOT UNDONE: {text}"));
+        let mut seen = BTreeSet::new();
+        for line in self.notes.iter().cloned().chain(differences).chain(self.questions.lines()) {
+            if seen.insert(line.clone()) {
+                writeln!(f, "{line}")?;
+            }
+        }
+        f.write_str(&self.last_line())
+    }
+}

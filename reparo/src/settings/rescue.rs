@@ -1,0 +1,143 @@
+//! The settings of `reparo rescue`.
+
+use std::ffi::OsString;
+
+use binlog_cli::{EarlyExit, shell_word};
+use binlog_rescue::RescueSettings;
+use binlog_task::Error;
+use binlog_task::request::settings::require_keys;
+use binlog_types::Ts;
+use toml::Value;
+
+use super::inheritance::inherited_flags;
+use super::invocation::{Invocation, positive};
+use super::log::LogSettings;
+use super::output::Env;
+use super::run_options::RunOptions;
+use super::values::{invalid, read};
+use crate::command::Command;
+use crate::flags::Flags;
+use crate::programs::RESCUE;
+use crate::report_output::is_json;
+
+const DEFAULT_BATCH_ROWS: i64 = 2000;
+
+/// Whether to run the plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Consent {
+    Ask,
+    Given,
+    Withheld,
+}
+
+pub(crate) struct RescueTask {
+    pub(crate) settings: RescueSettings,
+    pub(crate) incident: Option<String>,
+    pub(crate) consent: Consent,
+    pub(crate) log: LogSettings,
+    pub(crate) options: RunOptions,
+}
+
+impl RescueTask {
+    pub(crate) fn load(args: &[OsString], env: Env, now: Ts) -> Result<Self, EarlyExit> {
+        let mut task = None;
+        RESCUE.load_checked(args.to_vec(), env, |values: &Value| {
+            task =
+                Some(Self::from_values(args, values, env, now).map_err(|error| error.to_string())?);
+            Ok(())
+        })?;
+        Ok(task.expect("`load_checked` has called the check"))
+    }
+
+    fn from_values(args: &[OsString], values: &Value, env: Env, now: Ts) -> Result<Self, Error> {
+        let mut flags: Flags = read(values)?;
+        let Some(live) = flags.live_server(env)? else {
+            return invalid("name your TiDB: reparo rescue -live mysql://USER@HOST:PORT");
+        };
+        is_json(&std::mem::take(&mut flags.format))?;
+        if flags.incident.is_empty()
+            && (flags.yes || !flags.counters.is_empty() || !flags.new_ids.is_empty())
+        {
+            return invalid(
+                "-yes, -counters and -new-ids need -incident. Without them, the command lists \
+                 the incidents",
+            );
+        }
+        if !flags.condition.is_empty() && flags.table.is_empty() {
+            return invalid("-where needs -table, because an incident can have several tables");
+        }
+        if flags.batch == 0 {
+            flags.batch = DEFAULT_BATCH_ROWS;
+        }
+        let Some(batch_rows) = positive(flags.batch) else {
+            return invalid("-batch must not be negative");
+        };
+        let mut options = RunOptions::new(Command::Undo, &flags, env)?;
+        options.inherited = inherited_flags(&RESCUE, args, values, env);
+        // The backup has old rows. It does not set the start of the search.
+        flags.full_backup.clear();
+        flags.allow_gaps = false;
+
+        let invocation = Invocation::new(flags, now)?;
+        let flags = &invocation.flags;
+        let range = invocation.range_with_optional_source()?;
+        require_keys(&range, "rescue")?;
+        let settings = RescueSettings {
+            live,
+            range,
+            has_source: invocation.has_source(),
+            condition: invocation.request()?.condition,
+            counters: flags.counters.clone(),
+            new_ids: flags.new_ids.clone(),
+            batch_rows,
+            memory: invocation.memory()?,
+            command: repeated_command(args),
+        };
+        let consent = match (flags.dry_run, flags.yes) {
+            (true, _) => Consent::Withheld,
+            (false, true) => Consent::Given,
+            (false, false) => Consent::Ask,
+        };
+        let incident = Some(flags.incident.clone()).filter(|id| !id.is_empty());
+        Ok(RescueTask { settings, incident, consent, log: read(values)?, options })
+    }
+}
+
+/// The command line without the flags that a printed command sets itself.
+fn repeated_command(args: &[OsString]) -> String {
+    let mut words = vec!["reparo rescue".to_owned()];
+    let mut args = args.iter().map(|word| word.to_string_lossy());
+    while let Some(word) = args.next() {
+        let flag = word.strip_prefix('-').unwrap_or_default().trim_start_matches('-');
+        match flag.split('=').next() {
+            Some("incident" | "stop") if !flag.contains('=') => drop(args.next()),
+            Some("incident" | "stop" | "yes" | "dry-run") => {}
+            _ => words.push(shell_word(&word)),
+        }
+    }
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_printed_command_keeps_the_selection_but_not_the_consent() {
+        let args = [
+            "-live",
+            "mysql://u@h:1",
+            "--stop",
+            "5",
+            "-where",
+            "id = 'yes'",
+            "-incident=7x1",
+            "-yes",
+        ];
+        let condition = shell_word("id = 'yes'");
+        assert_eq!(
+            repeated_command(&args.map(Into::into)),
+            format!("reparo rescue -live mysql://u@h:1 -where {condition}")
+        );
+    }
+}
