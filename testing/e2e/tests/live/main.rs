@@ -33,6 +33,7 @@ mod replicate;
 mod scenario;
 mod sessions;
 mod shared_capture;
+mod shop;
 mod site;
 mod staged;
 mod two_servers;
@@ -113,7 +114,7 @@ fn main() -> anyhow::Result<ExitCode> {
         for (name, test) in mysql_clients::TESTS {
             trials.push(live.trial(mode, name, Needs::default(), test));
         }
-        for (name, test) in undo_ddl::TESTS {
+        for (name, test) in undo_ddl::TESTS.into_iter().chain(shop::TESTS) {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
         }
         for (name, test) in whole_accident::tests(mode) {

@@ -1,0 +1,237 @@
+//! Single accidents in a quiet database.
+
+use anyhow::{Context as _, Result, ensure};
+use binlog_testkit::fixtures::testdata_dir;
+use binlog_testkit::{SqlClient, TidbPart};
+
+use super::user::User;
+use crate::site::Site;
+
+const NUMBERS: &str =
+    "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100)";
+
+struct Case {
+    client: SqlClient,
+    user: User,
+}
+
+impl Case {
+    /// In `tables`, `$ROWS` selects from the numbers `i` up to 100.
+    fn new(site: &Site, tables: &str, accident: &str) -> Result<Self> {
+        let client = site.source.client();
+        client.sql(&format!(
+            "CREATE DATABASE shop; USE shop; {}",
+            tables.replace("$ROWS", &format!("{NUMBERS} SELECT"))
+        ))?;
+        let case = Case { client, user: User::new(site, site.source.now()?)? };
+        case.sql(accident)?;
+        Ok(case)
+    }
+
+    fn sql(&self, sql: &str) -> Result<String> {
+        Ok(self.client.sql(&format!("USE shop; {sql}"))?.trim_end().replace(['\t', '\n'], " "))
+    }
+
+    fn expect(&self, query: &str, expected: &str) -> Result<()> {
+        let found = self.sql(query)?;
+        ensure!(found == expected, "{}{query} gives {found}, not {expected}", self.user.transcript);
+        Ok(())
+    }
+
+    fn newest(&mut self, flags: &str) -> Result<String> {
+        self.user.list(flags)?.into_iter().next().with_context(|| self.user.transcript.clone())
+    }
+
+    fn run(&mut self, command: &str, code: i32, part: &str) -> Result<()> {
+        let answer = self.user.run(command)?;
+        ensure!(
+            answer.code == Some(code) && answer.text.contains(part),
+            "{}expected {code} and {part}",
+            self.user.transcript
+        );
+        Ok(())
+    }
+
+    /// The undo of the first member of the newest incident.
+    fn undo_command(&mut self, site: &Site) -> Result<String> {
+        let command = self.newest("")?;
+        let commit_ts = command.rsplit([' ', 'x']).nth(1).context("an id")?;
+        Ok(format!(
+            "reparo undo -from pd://{} -txn {commit_ts} -into {}",
+            site.source.pd_address(),
+            self.client.url()
+        ))
+    }
+}
+
+pub(super) fn one_customer(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE a (id INT PRIMARY KEY);
+        CREATE TABLE b (id INT PRIMARY KEY, a INT,
+            FOREIGN KEY (a) REFERENCES a (id) ON DELETE CASCADE);
+        CREATE TABLE c (b INT, FOREIGN KEY (b) REFERENCES b (id) ON DELETE CASCADE);
+        INSERT a $ROWS i FROM n; INSERT b $ROWS i, i % 50 + 1 FROM n; INSERT c $ROWS i FROM n";
+    let mut case = Case::new(site, tables, "DELETE FROM a")?;
+    let one = case.newest("-table shop.a -where 'id = 42'")?;
+    case.run(&one, 1, "Nothing was changed")?;
+    case.run(&format!("{one} -yes"), 0, "The selected part of the incident is undone: 5 rows")?;
+    case.expect("SELECT id FROM a; SELECT b FROM c ORDER BY 1", "42 41 91")?;
+    let all = case.newest("")?;
+    case.run(&format!("{all} -yes"), 0, "The incident is undone: 295 rows")?;
+
+    case.sql("UPDATE b SET a = 7 WHERE id = 1")?;
+    ensure!(case.user.list("")?.is_empty(), case.user.transcript);
+    let small = case.newest("-table shop.b -format text")?;
+    case.run(&format!("{small} -yes -format json"), 0, r#""returned_rows":1"#)?;
+    case.expect("SELECT COUNT(*) FROM c; SELECT a FROM b WHERE id = 1", "100 2")
+}
+
+pub(super) fn required_column(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL); INSERT t VALUES (1, 5)";
+    let mut case = Case::new(site, tables, "ALTER TABLE t DROP v; INSERT t VALUES (2)")?;
+    let undo = case.undo_command(site)?;
+    case.run(&format!("{undo} -with-ddl -dry-run"), 0, "inserts that leave it out will fail")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "run ALTER TABLE `shop`.`t` MODIFY COLUMN `v` int")?;
+    case.expect("INSERT t (id) VALUES (3); SELECT v FROM t", "5 NULL NULL")?;
+    case.sql("UPDATE t SET v = 0 WHERE v IS NULL")?;
+    case.run(&command, 0, "The incident is undone")?;
+    ensure!(!case.sql("SHOW CREATE TABLE t")?.contains("DEFAULT NULL"), "the column allows NULL");
+    Ok(())
+}
+
+pub(super) fn terminal(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n; DROP USER IF EXISTS night;
+        CREATE USER night IDENTIFIED BY 'secret'; GRANT PROCESS ON *.* TO night";
+    let mut case = Case::new(site, tables, "DELETE FROM t")?;
+    let command = case.newest("")?.replace("root@", "night@");
+    case.run(&command, 1, "Reparo_LIVE_DB_PASSWORD")?;
+    let refusal = case.user.run(&format!("Reparo_LIVE_DB_PASSWORD=secret {command} -yes"))?;
+    case.sql(&refusal.text.lines().filter(|line| line.starts_with("GRANT ")).collect::<String>())?;
+    let typing =
+        |answer: &str| format!("printf 'secret\\n{answer}\\n' | script -qec '{command}' /dev/null");
+    case.run(&typing("n"), 1, "Nothing was changed")?;
+    case.run(&typing("y"), 0, "The incident is undone: 100 rows")
+}
+
+/// The tables of format 1 are there already, and a rescue writes into them.
+pub(super) fn formats(site: &mut Site) -> Result<()> {
+    site.source
+        .client()
+        .run_script(&std::fs::read_to_string(testdata_dir().join("formats/rescue-1.sql"))?)?;
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, n INT UNSIGNED);
+        INSERT t $ROWS i, 500 FROM n";
+    let accident = "UPDATE t SET n = n + 100; UPDATE t SET n = n - ELT(id, 30, 100, 550) WHERE \
+                    id < 4; DO SLEEP(3); UPDATE t SET n = n + 1 WHERE id = 4";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "96 rows came back in this run, and 4 are left")?;
+    for returned in [3, 0] {
+        case.run(
+            &format!("{command} -counters shop.t.n"),
+            1,
+            &format!("{returned} rows came back in this run, and 1 are left"),
+        )?;
+    }
+    case.expect("SELECT n FROM t WHERE id < 6", "470 400 50 501 500")?;
+    let saved =
+        "FROM tidb_binlog_reparo.rescue_rows_1 WHERE table_name = 'shop.t' AND state = 'left'";
+    case.expect(
+        &format!("SELECT before_accident, after_accident, at_rescue {saved}"),
+        "`id` = 3, `n` = 500 `id` = 3, `n` = 600 `id` = 3, `n` = 50",
+    )?;
+    let id = "(SELECT tidb_table_id FROM information_schema.tables WHERE table_schema = 'shop')";
+    case.expect(
+        &format!("SELECT row_hash = SHA2(CONCAT(incident, ' ', {id}, ' `id` = 3'), 256) {saved}"),
+        "1",
+    )?;
+
+    case.sql("TRUNCATE t; INSERT t (n) VALUES (9)")?;
+    let command = case.newest("")? + " -yes -new-ids shop.t";
+    case.run(&command, 0, "100 rows")?;
+    case.expect(
+        "SELECT old_id, n FROM tidb_binlog_reparo.new_ids_1, t WHERE id = new_id AND table_name \
+         = 'shop.t'",
+        "1 470",
+    )
+}
+
+pub(super) fn special_definitions(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE PLACEMENT POLICY IF NOT EXISTS near FOLLOWERS = 1;
+        CREATE TABLE p (id INT PRIMARY KEY, at DATE) PLACEMENT POLICY = near;
+        CREATE TABLE u (id INT PRIMARY KEY, v VARCHAR(40) DEFAULT (UUID()), m VARCHAR(9),
+            UNIQUE KEY e (id, (LOWER(m))) COMMENT 'it''s', KEY s (m(3)) INVISIBLE);
+        INSERT p $ROWS i, '2100-01-01' FROM n; INSERT u VALUES (1, 'old', 'a')";
+    let mut case = Case::new(site, tables, "DO 0")?;
+    let all = "SHOW CREATE TABLE p; SHOW CREATE TABLE u; SELECT * FROM u";
+    let before = case.sql(all)?;
+    case.sql("DROP INDEX e ON u; DROP INDEX s ON u; DROP TABLE p; ALTER TABLE u DROP v")?;
+    let undo = case.undo_command(site)?;
+    case.run(&undo, 1, "not undone: the DDL that -txn names")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "101 rows")?;
+    case.expect(all, &before)?;
+
+    case.sql("ALTER TABLE p TTL = at + INTERVAL 1 DAY; DELETE FROM p")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "TTL_ENABLE='OFF'")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "the TTL of shop.p is off now")?;
+    ensure!(case.sql(all)?.contains("TTL_ENABLE='OFF'"), "the TTL is on");
+    Ok(())
+}
+
+/// The statements are those of <https://github.com/github/gh-ost/blob/master/doc/cut-over.md>.
+pub(super) fn swap(site: &mut Site) -> Result<()> {
+    let tables =
+        "CREATE TABLE t (id INT PRIMARY KEY, size ENUM('s', 'l')); INSERT t $ROWS i, 'l' FROM n";
+    let accident = "
+        DELETE FROM t WHERE id > 1; CREATE TABLE _t_gho LIKE t;
+        ALTER TABLE _t_gho MODIFY size VARCHAR(3); INSERT IGNORE _t_gho SELECT * FROM t;
+        RENAME TABLE t TO _t_del, _t_gho TO t; DROP TABLE _t_del";
+    let mut case = Case::new(site, tables, accident)?;
+    let undo = case.undo_command(site)?;
+    case.run(&format!("{undo} -table shop.t"), 0, "99 rows came back, 0 are left")?;
+    case.expect("SELECT COUNT(*) FROM t WHERE size = 'l'", "100")?;
+
+    case.sql(
+        "CREATE TABLE c (t INT, FOREIGN KEY (t) REFERENCES t (id)); SET foreign_key_checks = 0; \
+         DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY); RENAME TABLE t TO newer",
+    )?;
+    let undo = case.undo_command(site)?;
+    case.run(&format!("{undo} -with-ddl"), 1, "has moved to shop.newer with a RENAME")
+}
+
+pub(super) fn stale_schema(site: &mut Site) -> Result<()> {
+    let mut case =
+        Case::new(site, "CREATE TABLE t (id INT PRIMARY KEY, price INT NOT NULL)", "DO 0")?;
+    let early = site.source.now()?;
+    case.sql("ALTER TABLE t MODIFY price DECIMAL(12, 2); INSERT t VALUES (1, 1.49)")?;
+    let wanted = site.source.now()?;
+    case.sql("DO SLEEP(1); ALTER TABLE t MODIFY price INT")?;
+    let url = case.client.url();
+    let copy = |name: &str, before: &str| {
+        format!(
+            "reparo restore -live {url} -into {url} -table shop.t -rename shop:{name} -before \
+             {before}"
+        )
+    };
+    let command = case.newest("")?;
+    case.run(&copy("first", command.rsplit([' ', 'x']).nth(1).context("an id")?), 0, "")?;
+    case.expect("SELECT price FROM first.t", "1.49")?;
+
+    site.source.kill9(TidbPart::Tidb);
+    site.source.start(TidbPart::Tidb)?;
+    case.client.at(early).sql("SELECT * FROM shop.t")?;
+    let is_stale = case.client.at(wanted).sql("SELECT price FROM shop.t")?.trim() != "1.49";
+    eprintln!("this TiDB takes a stale schema: {is_stale}");
+    let second = copy("second", &wanted.to_string());
+    if is_stale {
+        return case.run(&second, 1, "with an older schema");
+    }
+    case.run(&second, 0, "")?;
+    case.expect("SELECT price FROM second.t", "1.49")
+}

@@ -1,0 +1,172 @@
+//! The oracle of `reparo rescue`: accidents happen beside an application that never stops writing,
+//! and its ledger judges the result. `cases` has what the seeds do not generate.
+
+mod accidents;
+mod application;
+mod cases;
+mod ledger;
+mod user;
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use binlog_testkit::SqlClient;
+use rand::rngs::SmallRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use self::accidents::KINDS;
+use self::application::Application;
+use self::ledger::Ledger;
+use self::user::User;
+use crate::generator::seeds;
+use crate::site::{Site, Target};
+
+type Test = fn(&mut Site) -> Result<()>;
+
+pub(crate) const TESTS: [(&str, Test); 8] = [
+    ("rescue_seeds", judge_seeds),
+    ("rescue_of_one_customer", cases::one_customer),
+    ("rescue_of_a_required_column", cases::required_column),
+    ("rescue_on_a_terminal", cases::terminal),
+    ("rescue_keeps_its_formats", cases::formats),
+    ("rescue_of_special_definitions", cases::special_definitions),
+    ("rescue_after_a_swap", cases::swap),
+    ("a_stale_schema_gives_no_copy", cases::stale_schema),
+];
+
+fn judge_seeds(site: &mut Site) -> Result<()> {
+    let seeds = seeds(0..KINDS.len() as u64)?;
+    let mut faults = Vec::new();
+    let mut not_right = 0;
+    for seed in seeds.clone() {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut kinds = vec![KINDS[seed as usize % KINDS.len()]];
+        if rng.random_bool(0.25) {
+            kinds.push(KINDS[rng.random_range(0..KINDS.len())]);
+        }
+        let (names, templates): (Vec<&str>, Vec<&str>) = kinds.into_iter().unzip();
+        let result = judge(site, &templates, &mut rng);
+        not_right += usize::from(!matches!(result, Ok(0)));
+        match result {
+            Ok(rows) => eprintln!("seed {seed}, {names:?}: {rows} rows differ"),
+            Err(error) => {
+                eprintln!("seed {seed}, {names:?}: FAULT: {error:#}");
+                faults.push(seed);
+            }
+        }
+        site.clear()?;
+    }
+    eprintln!("{not_right} of {} seeds do not end with the ledger's rows", seeds.count());
+    ensure!(faults.is_empty(), "these seeds have faults: {faults:?}");
+    Ok(())
+}
+
+/// What the user has ended with.
+#[derive(Default)]
+struct Ending {
+    commands: Vec<String>,
+    /// The verdicts with exit code 1.
+    complaints: String,
+}
+
+/// Returns how many rows differ from the ledger.
+fn judge(site: &mut Site, templates: &[&str], rng: &mut SmallRng) -> Result<usize> {
+    let client = site.source.client();
+    site.start_drainers(&[Target::Mysql], site.source.now()?)?;
+    let mut shop = Application::install(&client, rng.random())?;
+    let before = definitions(&client, &shop.ledger)?;
+    let scripts: Vec<String> =
+        templates.iter().map(|one| accidents::script(one, &client, rng)).collect::<Result<_>>()?;
+    let mut user = User::new(site, site.source.now()?)?;
+    let stops = AtomicBool::new(false);
+    let ending = std::thread::scope(|scope| {
+        let running = scope.spawn(|| shop.run(client, &stops));
+        let ending =
+            have_accidents(&client, &scripts, rng).and_then(|()| rescue_all(&mut user, rng));
+        stops.store(true, Ordering::Relaxed);
+        running.join().expect("the application does not panic").and(ending)
+    });
+    let result = ending.and_then(|ending| {
+        let rows = check_rows(&client, &shop.ledger, &ending.complaints)?;
+        for line in before.symmetric_difference(&definitions(&client, &shop.ledger)?) {
+            let name = line.split('`').nth(1).unwrap_or(line);
+            ensure!(ending.complaints.contains(name), "a definition differs in silence: {line}");
+        }
+        let first = shop.ledger.differences(&client)?;
+        for command in &ending.commands {
+            user.run(&format!("{command} -yes"))?;
+        }
+        ensure!(shop.ledger.differences(&client)? == first, "a second run changes rows");
+        site.expect_replicas()?;
+        Ok(rows)
+    });
+    result.with_context(|| format!("\n{}", user.transcript))
+}
+
+fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) -> Result<()> {
+    sleep(Duration::from_secs(2));
+    client.sql("ALTER TABLE shop.sessions ADD innocent INT")?;
+    for (position, script) in scripts.iter().enumerate() {
+        let result = client.run_script(&format!("USE shop;\n{script}"));
+        // A second accident may lack its table, and any may lose a deadlock.
+        if let Err(error) = result {
+            ensure!(position > 0 || format!("{error:#}").contains("Deadlock"), error);
+        }
+        sleep(Duration::from_millis(rng.random_range(200..2000)));
+    }
+    Ok(())
+}
+
+/// The second round is for an incident that had to wait for an older one.
+fn rescue_all(user: &mut User, rng: &mut SmallRng) -> Result<Ending> {
+    let mut ending = Ending { commands: user.list("")?, ..Ending::default() };
+    ensure!(!user.transcript.contains("sessions"), "an innocent job is listed");
+    for _ in 0..ending.commands.len().min(2) {
+        ending.complaints.clear();
+        for command in &mut ending.commands {
+            let kill_after = rng.random_bool(0.3).then(|| rng.random_range(0.2..2.5));
+            let answer = user.confirm(command, kill_after)?;
+            if answer.code != Some(0) {
+                ending.complaints += &answer.text;
+            }
+        }
+    }
+    Ok(ending)
+}
+
+/// Each row that differs must be in a table that a verdict names, or in the result of its query.
+fn check_rows(client: &SqlClient, ledger: &Ledger, complaints: &str) -> Result<usize> {
+    let mut saved = String::new();
+    for line in complaints.lines().filter(|line| line.starts_with("NOT UNDONE")) {
+        if let Some(start) = line.find("SELECT * FROM") {
+            saved += &client.sql(&line[start..])?;
+        } else if let Some((table, _)) =
+            line.split_once(" are in ").and_then(|(_, rest)| rest.split_once(':'))
+        {
+            saved += &client.sql(&format!("SELECT * FROM {table}"))?;
+        }
+    }
+    let differences = ledger.differences(client)?;
+    let silent: Vec<_> = differences.iter().filter(|one| !saved.contains(&one.token)).collect();
+    ensure!(
+        silent.is_empty(),
+        "{} rows differ in silence: {:?}",
+        silent.len(),
+        &silent[..silent.len().min(4)]
+    );
+    Ok(differences.len())
+}
+
+/// The columns, indexes and constraints, in any order.
+fn definitions(client: &SqlClient, ledger: &Ledger) -> Result<BTreeSet<String>> {
+    let mut parts = BTreeSet::new();
+    for table in ledger.tables.keys().filter(|table| **table != "sessions") {
+        let text = client.sql(&format!("SHOW CREATE TABLE shop.{table}"))?.replace("\\n", "\n");
+        let lines = text.lines().filter(|line| line.starts_with("  "));
+        parts.extend(lines.map(|line| format!("{table}{}", line.trim_end_matches(','))));
+    }
+    Ok(parts)
+}

@@ -1,0 +1,75 @@
+//! A person who knows only TiDB's address, and runs what reparo prints.
+
+use anyhow::{Result, ensure};
+use binlog_e2e::{Shell, printed_command};
+use binlog_types::Ts;
+
+use crate::site::Site;
+
+pub(super) struct User {
+    shell: Shell,
+    pub(super) first_command: String,
+    pub(super) transcript: String,
+}
+
+pub(super) struct Answer {
+    pub(super) code: Option<i32>,
+    pub(super) text: String,
+}
+
+impl User {
+    /// The cluster has the incidents of other tests before `start`.
+    pub(super) fn new(site: &Site, start: Ts) -> Result<Self> {
+        let first_command =
+            format!("reparo rescue -live {} -start {start}", site.source.client().url());
+        Ok(User { shell: Shell::new()?, first_command, transcript: String::new() })
+    }
+
+    pub(super) fn run(&mut self, command: &str) -> Result<Answer> {
+        let (code, text) = self.shell.try_run(&format!("{command} 2>&1"))?;
+        self.transcript += &format!("$ {command}\n{text}");
+        Ok(Answer { code, text })
+    }
+
+    /// Returns the commands for the open incidents.
+    pub(super) fn list(&mut self, flags: &str) -> Result<Vec<String>> {
+        let Answer { code, text } = self.run(&format!("{} {flags}", self.first_command))?;
+        ensure!(code == Some(0) && !text.contains("[INFO]"), "the list is wrong: {text}");
+        let commands = text.lines().map(str::trim).filter(|line| line.starts_with("reparo rescue"));
+        Ok(commands.map(str::to_owned).collect())
+    }
+
+    /// Runs a command, and answers its questions. Updates `command` to the last one.
+    pub(super) fn confirm(
+        &mut self,
+        command: &mut String,
+        kill_after: Option<f64>,
+    ) -> Result<Answer> {
+        loop {
+            if let Some(seconds) = kill_after {
+                self.run(&format!(
+                    "timeout -s KILL {seconds:.2} {command} -yes -rate 500 -batch 100"
+                ))?;
+            }
+            let answer = self.run(&format!("{command} -yes"))?;
+            let last = answer.text.lines().last().unwrap_or_default();
+            let verdict = if answer.code == Some(0) {
+                "incident is undone"
+            } else {
+                "incident is NOT fully undone:"
+            };
+            ensure!(
+                last.starts_with("The ") && last.contains(verdict),
+                "the last line is no verdict: {last}"
+            );
+            let is_true = |next: &&str| !next.contains(".price") && next.len() > command.len();
+            match printed_command(&answer.text, "reparo rescue -live", "-incident")
+                .ok()
+                .filter(is_true)
+            {
+                Some(next) => next.clone_into(command),
+                None => return Ok(answer),
+            }
+        }
+    }
+}
