@@ -154,12 +154,14 @@ impl Rescue<'_> {
                 plan.incident.range().through.ts().next()
             ));
         }
-        if run.has_lookalikes {
-            verdict.notes.push(
-                "NOTE: smaller transactions of the same kind were taken for the application's. \
-                 If the loop ended with a few rows, `reparo look` shows them"
-                    .to_owned(),
-            );
+        if let Some((first, last)) = run.possible_ends.first().zip(run.possible_ends.last()) {
+            verdict.differences.push(format!(
+                "perhaps the last few rows of the loop. {} small transactions just after it \
+                 were taken for the application's: see `reparo look` with -start {} -stop {}",
+                run.possible_ends.len(),
+                first.commit_ts,
+                last.commit_ts
+            ));
         }
         if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
             verdict.notes.push(format!("To take this step back: {command}"));

@@ -20,9 +20,9 @@ pub struct Run {
     pub rows: BTreeMap<Effect, u64>,
     /// Some changes of the first transaction.
     pub samples: Vec<RowChange>,
-    /// Whether the application wrote smaller transactions of the same kind meanwhile. The last one
-    /// of a loop may hide among them.
-    pub has_lookalikes: bool,
+    /// Small transactions of the same kind just after it. They look like the application's, but one
+    /// may be the last batch of a loop.
+    pub possible_ends: Vec<RecordId>,
 }
 
 /// What a [`LostPart`] is.

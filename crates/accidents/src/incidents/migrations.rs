@@ -12,8 +12,10 @@ use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS};
 use crate::accident::Undone;
 use crate::narrowing::narrowed_columns;
 
-/// A load's last INSERT may be small, but follows the one before it within this time.
-const SMALL_LOAD_MILLIS: u64 = 2000;
+/// The INSERTs of a load follow each other within this time.
+const LOAD_PAUSE_MILLIS: u64 = 10_000;
+/// Its last one may be small, and then follows within this time.
+const SMALL_LOAD_MILLIS: u64 = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Migrations {
@@ -36,7 +38,9 @@ struct Migration {
 struct Emptied {
     /// The position of the DDL in `harmful`.
     position: usize,
-    is_created_again: bool,
+    /// From its CREATE TABLE to the end of its load. After a TRUNCATE, the application fills its
+    /// table on, and may do so in large steps.
+    is_loading: bool,
 }
 
 impl Migrations {
@@ -68,15 +72,13 @@ impl Migrations {
             migration.empty.remove(&effect.table);
         }
         let ([effect], [rows]) = (&outline.shape[..], &outline.rows[..]) else { return };
-        let Some(emptied) = migration.emptied.get(&effect.table) else { return };
+        let Some(emptied) = migration.emptied.get_mut(&effect.table) else { return };
         let now = outline.record.commit_ts.ts().physical();
         let pause = now.saturating_sub(migration.last_millis);
-        // After a TRUNCATE, the application fills its table on, and may do so in large steps.
-        let is_load = emptied.is_created_again
-            && effect.verb == Verb::Insert
-            && (*rows >= BULK_ROWS && pause <= MAX_PAUSE_MILLIS
-                || *rows > 1 && pause <= SMALL_LOAD_MILLIS);
-        if is_load {
+        let is_large = *rows >= BULK_ROWS;
+        let max_pause = if is_large { LOAD_PAUSE_MILLIS } else { SMALL_LOAD_MILLIS };
+        if emptied.is_loading && effect.verb == Verb::Insert && *rows > 1 && pause <= max_pause {
+            emptied.is_loading = is_large;
             migration.last_millis = now;
             let load = &mut migration.harmful[emptied.position].load;
             load.records.push(outline.record);
@@ -140,20 +142,25 @@ impl Migration {
     fn add_creation(&mut self, table: &TableRef) {
         let name = QualifiedName::of(table);
         if let Some(emptied) = self.emptied.get_mut(&name) {
-            emptied.is_created_again = true;
+            emptied.is_loading = true;
         }
         self.empty.insert(name);
         self.forget_parts_of(table);
     }
 
     fn add_drop(&mut self, harmful: &mut HarmfulDdl, table: &TableRef) {
+        // A dump finishes one table before it drops the next.
+        for emptied in self.emptied.values_mut() {
+            emptied.is_loading &=
+                self.harmful.get(emptied.position).is_none_or(|one| one.load.records.is_empty());
+        }
         if self.matters(table) {
             harmful.loses_data = true;
             harmful.tables.push(table.clone());
             harmful.lost_parts.extend(parts_of(table));
             self.emptied.insert(
                 QualifiedName::of(table),
-                Emptied { position: self.harmful.len(), is_created_again: false },
+                Emptied { position: self.harmful.len(), is_loading: false },
             );
         }
     }

@@ -251,20 +251,33 @@ impl Runs {
             .collect();
         related.sort_by_key(|one| one.burst.first().raw().abs_diff(seed.burst.first().raw()));
         let mut members = vec![seed];
-        let mut has_lookalikes = false;
+        let is_loop = seed.burst.transactions > 1;
+        let mut lookalikes = Vec::new();
         for one in related {
             let is_inside =
                 |burst: &Burst| from <= millis(burst.first()) && millis(burst.last) <= until;
-            if !one.similar().all(is_inside) {
-                let overlaps = millis(one.burst.first()) <= until && from <= millis(one.burst.last);
-                has_lookalikes |= overlaps && one.burst.size() < seed.burst.size();
+            let may_be_batch = one.burst.is_bulk()
+                || !seed.burst.is_bulk()
+                || is_loop && one.burst.transactions == 1 && one.burst.first() > seed.burst.first();
+            if !may_be_batch || !one.similar().all(is_inside) {
+                lookalikes.push(one.burst);
             } else if taken.insert(one.burst.records[0]) {
                 from = from.min(millis(one.burst.first()).saturating_sub(slack));
                 until = until.max(millis(one.burst.last) + slack);
                 members.push(one);
             }
         }
-        Run { has_lookalikes: has_lookalikes && seed.burst.transactions > 1, ..run_of(&members) }
+        let mut run = run_of(&members);
+        if is_loop && members.iter().all(|one| one.burst.last <= seed.burst.last) {
+            let until = millis(seed.burst.last) + 2 * seed.burst.longest_pause;
+            let smaller = lookalikes.iter().filter(|burst| burst.size() < seed.burst.size());
+            let records = smaller.flat_map(|burst| burst.records.iter().copied());
+            run.possible_ends = records
+                .filter(|one| one.commit_ts > seed.burst.last && millis(one.commit_ts) <= until)
+                .collect();
+            run.possible_ends.sort_unstable();
+        }
+        run
     }
 }
 

@@ -136,11 +136,14 @@ fn a_new_loop_over_single_rows_stands_out_and_a_job_stays_apart_from_an_accident
 #[test]
 fn a_dump_is_one_incident_with_its_loads_but_without_new_rows() {
     let mut events = vec![ddl(5, SchemaChange::DropTable(table("_orders_del")))];
-    for (start, name) in [(60_000, "items"), (100_000, "customers")] {
+    for (start, name) in [(60_000, "items"), (95_000, "customers")] {
         events.push(ddl(start, SchemaChange::DropTable(table(name))));
         events.push(ddl(start + 10, SchemaChange::CreateTable(table(name))));
         events.push(transaction(start + 20, ChangeKind::Insert, &[(name, 1)]));
-        events.push(transaction(start + 20_000, ChangeKind::Insert, &[(name, 500)]));
+        events.push(transaction(start + 9000, ChangeKind::Insert, &[(name, 500)]));
+        events.extend((1..20).map(|second| {
+            transaction(start + 9000 + second * 1000, ChangeKind::Insert, &[(name, 2)])
+        }));
     }
     assert_eq!(sizes(&with_application(events), &[range()]), [4]);
 }
@@ -155,4 +158,16 @@ fn an_index_that_the_migration_adds_again_is_not_lost() {
     let add = ddl(20, SchemaChange::AlterTable { before: keyless, after: with_key });
     assert_eq!(sizes(std::slice::from_ref(&drop), &[]), [1]);
     assert_eq!(sizes(&[drop, add], &[]), [0; 0]);
+}
+
+#[test]
+fn a_small_transaction_near_a_loop_is_no_member_but_may_be_its_end() {
+    let batches =
+        (0..6).map(|batch| delete(HOUR / 2 + batch * 1000, &[("orders", 100), ("items", 9)]));
+    let end = delete(HOUR / 2 + 5500, &[("orders", 2)]);
+    let events =
+        with_application(batches.chain([delete(HOUR / 2 - 500, &[("items", 1)]), end.clone()]));
+    let [incident] = &finder(&events, &[range()]).incidents(range())[..] else { panic!("not one") };
+    assert_eq!(incident.run.records.len(), 6);
+    assert!(incident.run.possible_ends.iter().any(|one| one.commit_ts == end.commit_ts()));
 }
