@@ -1,7 +1,7 @@
 //! Takes a mistake out of a counter to which the application has added since.
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_catalog::{Column, Value, tp};
+use binlog_catalog::{Column, Row, Table, Value, tp};
 use binlog_database::literal::push_literal;
 use binlog_database::names::{backtick, mysql_table};
 use binlog_undo::{OpenColumn, OpenRow};
@@ -43,9 +43,7 @@ fn difference(open: &OpenColumn, column: &Column) -> String {
 }
 
 /// The condition that finds the row by its key.
-pub(crate) fn key_condition(row: &OpenRow) -> Option<String> {
-    let table = &row.table.table;
-    let values = row.now.as_ref().or(row.before.as_ref()).or(row.after.as_ref())?;
+pub(crate) fn key_condition(table: &Table, values: &Row) -> Option<String> {
     let is_equal = |offset: usize| {
         let column = &table.columns[offset];
         Some(format!(
@@ -64,7 +62,7 @@ pub(crate) fn correction(row: &OpenRow, counters: &[String]) -> Option<String> {
     let is_counter = |name: &String| counters.iter().any(|counter| counter.is_same_name(name));
     candidates(row).filter(|names| names.iter().all(is_counter))?;
     let table = &row.table.table;
-    let mut conditions = vec![key_condition(row)?];
+    let mut conditions = vec![key_condition(table, row.now.as_ref()?)?];
     let mut assignments = Vec::new();
     for open in &row.columns {
         let column = &table.columns[open.offset];

@@ -9,6 +9,7 @@ use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_database::definitions;
 use binlog_database::names::mysql_table;
 use binlog_database::shown_table::{Kind, ShownTable};
+use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_types::server_message_without_values;
 
 use crate::cluster::Cluster;
@@ -57,21 +58,29 @@ pub(crate) async fn stop_ttl(
     harmful: &HarmfulDdl,
     verdict: &mut Verdict,
 ) -> Result<()> {
+    // After the first run, somebody may have turned the right TTL on.
+    let id = format!("ttl-{}", harmful.ddl.commit_ts);
+    let is_first_run = UNDO
+        .select_column(&mut cluster.session, "id", &format!("WHERE id = '{id}'"))
+        .await?
+        .is_empty();
     for table in &harmful.tables {
         let Some(Present { name, shown }) = present(cluster, table).await? else { continue };
-        if shown.option("TTL_ENABLE") == Some("'ON'") {
+        if is_first_run && shown.option("TTL_ENABLE") == Some("'ON'") {
             alter(cluster, harmful, &name, "TTL_ENABLE = 'OFF'")
                 .await
                 .map_err(anyhow::Error::msg)
                 .context("cannot turn the TTL off")?;
         }
         verdict.differences.push(format!(
-            "the TTL of {name} is off now, but the rows that it has deleted are not back. With \
+            "the TTL of {name} was turned off, but the rows that it has deleted are not back. With \
              capture, they are an incident of their own. Binlogs lack them: `reparo restore \
              -live` with -before {} copies the table as it was",
             harmful.ddl.commit_ts
         ));
     }
+    let mark = mark_statement(&cluster.session, &id, "ttl-off", &id, harmful.ddl.commit_ts);
+    cluster.session.execute(&mark).await?;
     Ok(())
 }
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeSet, HashMap};
 
 use anyhow::Result;
-use binlog_catalog::Row;
 use binlog_catalog::internals::{QualifiedName, RESCUE_PREFIX};
+use binlog_catalog::{Row, Table};
 use binlog_changes::codec::row_size;
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::names::backtick;
@@ -138,9 +138,9 @@ impl Saver<'_> {
             let Fate { state, reason } = self.settle(row, &mut tally).await?;
             let name = literal::text(&QualifiedName::of(&row.table).to_string());
             let images = [&row.before, &row.after, &row.now].map(|image| {
-                image
-                    .as_ref()
-                    .map_or("NULL".to_owned(), |image| literal::text(&assignments(row, image)))
+                image.as_ref().map_or("NULL".to_owned(), |image| {
+                    literal::text(&assignments(&row.table.table, image))
+                })
             });
             values.push(format!(
                 "({}, '{hash}', '{state}', {name}, {}, {}, {})",
@@ -219,16 +219,15 @@ fn counted_reason(row: &OpenRow) -> String {
 fn hash_of(row: &OpenRow, first: CommitTs) -> String {
     let steps = row.columns.iter().flat_map(|column| &column.steps);
     let damaged_at = steps.map(|step| step.first_commit_ts).min().unwrap_or(first);
-    let all_values =
-        || row.before.iter().chain(&row.after).map(|image| assignments(row, image)).collect();
-    let key = counters::key_condition(row).unwrap_or_else(all_values);
-    format!("{:x}", Sha256::digest(format!("{damaged_at} {} {key}", row.table.table.id.0)))
+    let table = &row.first_table.table;
+    let key = counters::key_condition(table, &row.first_image)
+        .unwrap_or_else(|| assignments(table, &row.first_image));
+    format!("{:x}", Sha256::digest(format!("{damaged_at} {} {key}", table.id.0)))
 }
 
 /// Writes the values as they stand after SET.
-fn assignments(row: &OpenRow, image: &Row) -> String {
-    let columns =
-        row.table.table.columns.iter().zip(image).filter(|(column, _)| column.is_writable());
+fn assignments(table: &Table, image: &Row) -> String {
+    let columns = table.columns.iter().zip(image).filter(|(column, _)| column.is_writable());
     let parts = columns.filter_map(|(column, value)| {
         Some(format!("{} = {}", backtick(&column.name), counters::literal(value.as_ref()?, column)))
     });

@@ -4,7 +4,7 @@ use std::fmt;
 
 use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::Incident;
+use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS};
 use binlog_catalog::TableFilter;
 use binlog_inspect::incidents::{details, incident_json, search, title};
 use binlog_inspect::{Authorship, who_ran};
@@ -114,6 +114,27 @@ impl Listing {
                 self.range_text()
             ),
         }
+    }
+
+    /// Whether the search has ended too early to know the end of an incident.
+    pub(crate) fn may_lack_end_of(&self, incident: &Incident) -> bool {
+        self.range.through.ts().minus_millis(MAX_PAUSE_MILLIS) < incident.range().through.ts()
+    }
+
+    /// Searches up to the present. Returns the new command for an incident that has got another id.
+    pub(crate) async fn sequel(
+        cluster: &mut Cluster,
+        first: CommitTs,
+        id: &str,
+        context: &Context,
+    ) -> Result<Option<String>> {
+        cluster.settings.range.bounds.through = None;
+        let listing = Listing::search(cluster, context).await?;
+        let mut open =
+            listing.entries.iter().filter(|entry| entry.is_open()).map(|entry| &entry.incident);
+        Ok(open
+            .find(|one| one.first() == first && one.id() != id)
+            .map(|one| listing.command_for(one)))
     }
 
     pub(crate) fn command_for(&self, incident: &Incident) -> String {

@@ -86,3 +86,12 @@ fn foreign_key(json: &Value) -> Option<String> {
     }
     Some(text)
 }
+
+/// The tables to which the foreign keys of `child` refer, as `DB.TABLE`.
+pub(crate) fn parents(child: &Table) -> Vec<String> {
+    let json: Value = serde_json::from_slice(&child.json).unwrap_or_default();
+    let name = |key: &Value| {
+        Some(format!("{}.{}", key["ref_schema"]["O"].as_str()?, key["ref_table"]["O"].as_str()?))
+    };
+    json["fk_info"].as_array().into_iter().flatten().filter_map(name).collect()
+}

@@ -11,19 +11,21 @@ use binlog_database::{Destination, Grants};
 use binlog_task::selection::change_filter::ChosenChanges;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, RescueRules};
-use binlog_types::{Range, RecordId};
+use binlog_types::{CommitTs, Range, RecordId};
 use binlog_undo::UndoSettings;
 
 use crate::cluster::Cluster;
 use crate::listing::Listing;
-use crate::narrowing;
+use crate::{narrowing, parts};
 
 /// The selected part of an incident.
 #[derive(Debug)]
 pub struct Plan {
     pub(crate) incident: Incident,
-    /// That of the whole incident.
+    /// These three describe the whole incident.
     pub(crate) id: String,
+    pub(crate) first: CommitTs,
+    pub(crate) may_have_grown: bool,
     /// The command that runs this plan, without `-yes`.
     pub command: String,
     /// Describes what `-table` and `-where` select. `None`: the whole incident.
@@ -51,6 +53,8 @@ impl Plan {
         let incident = listing.find(id)?.clone();
         let mut plan = Plan {
             id: incident.id(),
+            first: incident.first(),
+            may_have_grown: listing.may_lack_end_of(&incident),
             command: listing.command_for(&incident),
             incident,
             part: None,
@@ -78,20 +82,27 @@ impl Plan {
                 "-counters {name}: the incident has updated no such DB.TABLE.COLUMN"
             );
         }
-        let emptied = self
-            .incident
-            .ddls
-            .iter()
-            .filter(|harmful| harmful.load.records.is_empty())
-            .flat_map(|harmful| &harmful.tables);
         for name in &cluster.settings.new_ids {
             ensure!(
-                emptied.clone().any(|table| has_name(table, name)),
-                "-new-ids {name}: no DDL of the incident has emptied such a DB.TABLE, or rows \
-                 were loaded into it"
+                self.may_give_new_ids(name),
+                "-new-ids {name}: the incident has emptied no such DB.TABLE, has loaded rows \
+                 into it, or has harmed its children, too"
             );
         }
         Ok(())
+    }
+
+    /// A loaded row with the same id is the same row. And children that return need the old ids.
+    pub(crate) fn may_give_new_ids(&self, name: &str) -> bool {
+        let ddls = self.incident.ddls.iter();
+        let mut emptied = ddls
+            .clone()
+            .filter(|harmful| harmful.load.records.is_empty())
+            .flat_map(|harmful| &harmful.tables);
+        let mut parents =
+            ddls.flat_map(|harmful| &harmful.tables).flat_map(|child| parts::parents(&child.table));
+        emptied.any(|table| has_name(table, name))
+            && !parents.any(|parent| parent.is_same_name(name))
     }
 
     async fn narrow(&mut self, cluster: &mut Cluster, context: &Context) -> Result<()> {

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, Result, ensure};
 use binlog_accidents::incidents::{HarmfulDdl, Run};
 use binlog_catalog::internals::{RESCUE_FINISHED, RESCUE_PREFIX};
-use binlog_database::MAX_IDLE_SECONDS;
+use binlog_database::{MAX_IDLE_SECONDS, Session, literal};
 use binlog_inspect::incidents::statement_of;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, RESCUE_ROWS, UNDO};
@@ -16,6 +16,7 @@ use binlog_undo_ddl::undo_ddl;
 
 use crate::cluster::Cluster;
 use crate::left_rows::{Saver, rest_of, write_mark};
+use crate::listing::Listing;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::preview::try_ddl;
 use crate::verdict::Verdict;
@@ -48,6 +49,11 @@ pub async fn run(
     );
     log.begin(plan.incident.range()).await;
     UNDO.create(session).await?;
+    ensure!(
+        !is_taken_back(session, plan).await?,
+        "somebody has taken a rescue of this incident back. To repeat it, take that undo back \
+         in turn, with the command that it printed. Nothing was changed"
+    );
     let mut verdict = Verdict { is_partial: plan.part.is_some(), ..Verdict::default() };
     verdict.questions.command.clone_from(&plan.command);
     let states = UNDO
@@ -63,6 +69,15 @@ pub async fn run(
         .await
         .context("the rescue has stopped, and the incident is NOT fully undone")?;
     Box::pin(orphans::check(rescue.cluster, &plan.incident, &mut rescue.verdict)).await?;
+    if plan.may_have_grown
+        && let Some(command) =
+            Box::pin(Listing::sequel(rescue.cluster, plan.first, &plan.id, context)).await?
+    {
+        rescue.verdict.differences.push(format!(
+            "the incident went on after it was listed. Stop its cause, and run\n    {command}"
+        ));
+        rescue.verdict.questions = Default::default();
+    }
     if rescue.verdict.is_complete() && plan.part.is_none() {
         write_mark(rescue.cluster, plan, RESCUE_FINISHED).await?;
     }
@@ -80,6 +95,7 @@ impl Rescue<'_> {
         for harmful in incident.ddls.iter().filter(|harmful| harmful.sets_ttl) {
             definitions::stop_ttl(self.cluster, harmful, &mut self.verdict).await?;
         }
+        Box::pin(self.resume_load()).await?;
         for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.loses_data) {
             let statement = statement_of(harmful);
             announce(&format!("Taking back {statement}"));
@@ -105,15 +121,45 @@ impl Rescue<'_> {
         Ok(())
     }
 
+    /// An interrupted undo of rows keeps all others out.
+    async fn resume_load(&mut self) -> Result<()> {
+        let interrupted = UNDO
+            .select_column(
+                &mut self.cluster.session,
+                "selection",
+                "WHERE state = 'running' AND done_changes > 0",
+            )
+            .await?;
+        let loads = self.plan.incident.ddls.iter().map(|harmful| &harmful.load);
+        for load in loads.filter(|load| !load.records.is_empty() && !interrupted.is_empty()) {
+            let undo = self.plan.undo_of_run(self.cluster, load, self.context).await?;
+            if interrupted.contains(&undo.settings.selection_text) {
+                Box::pin(binlog_undo::undo(
+                    &undo.settings,
+                    &undo.context,
+                    &mut ActionLog::new(None),
+                ))
+                .await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn undo_ddl(&mut self, harmful: &HarmfulDdl) -> Result<()> {
         let has_load = !harmful.load.records.is_empty();
         // The loaded rows are better than none.
-        if has_load && try_ddl(self.cluster, harmful, self.context).await?.is_complete() {
+        if has_load {
+            let trial = try_ddl(self.cluster, harmful, self.context).await?;
+            if !trial.is_complete() {
+                self.verdict.differences.extend(trial.differences);
+                self.verdict.differences.push(format!(
+                    "{}: the loaded rows stay, and only TiKV has the old ones. Add what the new \
+                     tables lack, and run the command again",
+                    statement_of(harmful)
+                ));
+                return Ok(());
+            }
             Box::pin(self.undo_run(&harmful.load)).await?;
-        } else if has_load {
-            self.verdict
-                .differences
-                .push("the loaded rows stay, because the old ones cannot return".to_owned());
         }
         let undo = undo_of_ddl(self.cluster, harmful, self.context)?;
         let report =
@@ -123,10 +169,9 @@ impl Rescue<'_> {
         verdict.left_rows += report.left_rows;
         verdict.notes.extend_from_slice(&report.warnings);
         verdict.differences.extend_from_slice(&report.differences);
-        verdict
-            .questions
-            .new_ids
-            .extend(report.tables_for_new_ids.into_iter().filter(|_| !has_load));
+        verdict.questions.new_ids.extend(
+            report.tables_for_new_ids.into_iter().filter(|name| self.plan.may_give_new_ids(name)),
+        );
         Ok(())
     }
 
@@ -197,6 +242,33 @@ impl Rescue<'_> {
         }
         Ok(changed + tally.counted)
     }
+}
+
+/// Whether `undo -of-undo` has run for one of the incident's steps, and has not been reversed.
+async fn is_taken_back(session: &mut Session, plan: &Plan) -> Result<bool> {
+    let range = plan.range();
+    let own = format!(
+        "WHERE selection LIKE '%, a rescue of %' AND through_ts > {} AND through_ts <= {}",
+        range.after, range.through
+    );
+    for mut id in UNDO.select_column(session, "id", &own).await? {
+        let mut is_reversed = false;
+        while let Some(next) = UNDO.select_column(session, "id", &reversal_of(&id)).await?.pop() {
+            is_reversed = !is_reversed;
+            id = next;
+        }
+        if is_reversed {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn reversal_of(id: &str) -> String {
+    format!(
+        "WHERE done_changes > 0 AND selection LIKE {}",
+        literal::text(&format!("%of the undo {id}"))
+    )
 }
 
 fn add_remarks(verdict: &mut Verdict, report: &UndoReport) {

@@ -66,7 +66,7 @@ pub(super) struct Lineage {
     pub(super) has_recovered_copy: bool,
     /// Whether a table or a column that is created under a dropped one's name continues it.
     pub(super) adopts: bool,
-    /// Whether the table is adopted.
+    /// Whether the table, or the dropped column, is adopted.
     pub(super) is_adopted: bool,
     /// Whether the DDL has only narrowed the damaged columns.
     pub(super) is_narrowed: bool,
@@ -256,6 +256,7 @@ impl Lineage {
                 Some(_) => None,
             };
             if let Some(successor) = successor {
+                self.is_adopted |= column.dropped_by == Some(self.job) && !undoes(ddl, self.job);
                 column.continue_as(successor);
             } else {
                 column.dropped_by.get_or_insert(ddl.job_id);

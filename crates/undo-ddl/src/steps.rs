@@ -59,7 +59,7 @@ pub(super) async fn show_plan(
                 "{name}: would widen the columns again, and fill the rows whose values nobody \
                  has written since"
             )),
-            None if table.lineage.is_adopted => {
+            None if table.lineage.is_adopted && table.damage.columns().is_empty() => {
                 run.report.say(format!("{name}: would {}", Damage::Truncated.remedy()))
             }
             None => run.report.say(format!("{name}: would {}", table.damage.remedy())),

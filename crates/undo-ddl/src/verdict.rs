@@ -1,5 +1,8 @@
 //! Counts what is still in a side table, and accounts for each row that was copied into it.
 
+use binlog_accidents::narrowed_columns;
+use binlog_catalog::SchemaChange;
+use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
 use super::damage::Damage;
@@ -10,6 +13,10 @@ use super::side_table::RowState;
 /// Adds the result for `table` to the report. Drops the side table if it is empty.
 pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let waiting = account_for_rows(run, table).await?;
+    if table.lineage.is_adopted && table.has_side_table() && !table.is_blocked {
+        compare_definitions(run, table).await?;
+    }
+    name_narrowed_columns(run, table);
     let name = table.name();
     for problem in &table.problems {
         run.report.problem(format!("{name}: {problem}"));
@@ -24,6 +31,43 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     }
     entry.reported_rows = entry.returned_rows;
     entry.save(&mut run.server).await
+}
+
+/// Somebody else has created the table or the column. The rescue adds missing indexes later.
+async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let live = run.server.show_create(&table.lineage.table).await?;
+    let Some((old, live)) =
+        ShownTable::parse(&table.entry.definition).zip(ShownTable::parse(&live))
+    else {
+        return Ok(());
+    };
+    let columns = table.damage.columns();
+    for part in old
+        .parts
+        .iter()
+        .filter(|part| columns.is_empty() || columns.iter().any(|column| column.name == part.name))
+    {
+        let is_missing =
+            || part.kind == Kind::Column && table.lineage.present_name(&part.name).is_none();
+        if live.find(part.kind, &part.name).map_or_else(is_missing, |now| now.text != part.text) {
+            table.problems.push(format!("its definition differs. It had {}", part.text));
+        }
+    }
+    Ok(())
+}
+
+/// Of an ALTER that also drops columns, only these return.
+fn name_narrowed_columns(run: &Run<'_>, table: &mut TableUndo) {
+    for change in run.ddl.changes.iter().filter(|_| !table.lineage.is_narrowed) {
+        let SchemaChange::AlterTable { before, after } = change else { continue };
+        for column in narrowed_columns(&before.table, &after.table, &run.ddl) {
+            table.problems.push(format!(
+                "the same ALTER has narrowed {}. `reparo restore -live` copies the table with \
+                 its old values",
+                column.name
+            ));
+        }
+    }
 }
 
 /// Returns the number of rows in the side table.

@@ -26,6 +26,7 @@ use self::migrations::Migrations;
 use self::outline::OpenOutline;
 pub use self::outline::{Effect, Verb};
 use self::peaks::Minutes;
+pub use self::runs::MAX_PAUSE_MILLIS;
 use self::runs::Runs;
 use crate::accident::{Accident, Undone};
 use crate::detector::Detector;

@@ -15,8 +15,8 @@ use super::peaks::Peak;
 use crate::accident::Accident;
 use crate::detector::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 
-/// A longer pause ends a burst.
-pub(super) const MAX_PAUSE_MILLIS: u64 = 30_000;
+/// A longer pause ends a burst, or a migration.
+pub const MAX_PAUSE_MILLIS: u64 = 30_000;
 /// Sizes are similar within this factor.
 const SIZE_FACTOR: f64 = 4.0;
 /// A *bulk* transaction deletes or updates at least so many rows.

@@ -81,7 +81,12 @@ impl ImageColumns {
         for (offset, (column, value)) in table.columns.iter().zip(row).enumerate() {
             let Some(value) = value else { continue };
             // While the DROP runs, only some images have the column.
-            if self.returned.iter().any(|dropped| dropped.old.id == column.id) {
+            // A narrowed column may keep its id.
+            if self
+                .returned
+                .iter()
+                .any(|one| one.old.id == column.id && one.offset_in(table) != Some(offset))
+            {
                 continue;
             }
             if let Some(returned) =

@@ -210,7 +210,12 @@ impl BatchWork for BackfillPass {
             }
         }
         let superseded = side.find(&mut run.server, &is_superseded, rows.len()).await?;
-        table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
+        if table.lineage.is_narrowed || table.lineage.is_adopted {
+            // The newer value may come from the damaged one, or from the same migration.
+            side.mark(&mut run.server, &superseded, RowState::Conflict).await?;
+        } else {
+            table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
+        }
         subtract(&mut rows, &superseded);
         if !rows.is_empty() {
             self.write(run, table, &join, &rows).await?;

@@ -40,6 +40,10 @@ pub struct OpenRow {
     pub after: Option<Row>,
     /// At the end of the binlogs that were read.
     pub now: Option<Row>,
+    /// The definition of `first_image`.
+    pub first_table: TableRef,
+    /// The row in a binlog, which no later DDL changes. For an update, that of the first one.
+    pub first_image: Row,
     /// More than 1 only without a key.
     pub copies: u64,
     /// Empty unless the row was only updated. ON UPDATE columns do not count.
@@ -94,6 +98,8 @@ impl OpenRow {
             before: values(&net.before),
             after: values(if is_changed_later { &history.damaged } else { &net.after }),
             now: values(&net.after),
+            first_table: version.table.clone(),
+            first_image: any.row.clone(),
             copies: 1,
             columns: columns.collect(),
             hindrance,

@@ -1,6 +1,7 @@
 //! Single accidents in a quiet database.
 
 use anyhow::{Context as _, Result, ensure};
+use binlog_e2e::printed_command;
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{SqlClient, TidbPart};
 
@@ -179,8 +180,11 @@ pub(super) fn special_definitions(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.run(&command, 0, "TTL_ENABLE='OFF'")?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "the TTL of shop.p is off now")?;
+    case.run(&command, 1, "the TTL of shop.p was turned off")?;
     ensure!(case.sql(all)?.contains("TTL_ENABLE='OFF'"), "the TTL is on");
+    case.sql("ALTER TABLE p TTL_ENABLE = 'ON'")?;
+    case.run(&command, 1, "NOT UNDONE")?;
+    ensure!(case.sql(all)?.contains("TTL_ENABLE='ON'"), "a second run turns the TTL off");
     Ok(())
 }
 
@@ -234,4 +238,34 @@ pub(super) fn stale_schema(site: &mut Site) -> Result<()> {
     }
     case.run(&second, 0, "")?;
     case.expect("SELECT price FROM second.t", "1.49")
+}
+
+pub(super) fn second_day(site: &mut Site) -> Result<()> {
+    let batch = "DELETE FROM t LIMIT 30;";
+    let mut case = Case::new(
+        site,
+        "CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n",
+        &format!("DO SLEEP(2); {batch} {batch}"),
+    )?;
+    let mut command = case.newest("")?;
+    case.sql(batch)?;
+    case.run(&format!("{command} -yes"), 1, "went on after it was listed")?;
+    let verdict = case.user.confirm(&mut command, None)?;
+    case.expect("SELECT COUNT(*) FROM t", "100")?;
+    case.run(printed_command(&verdict.text, "reparo undo", "-of-undo")?, 0, "30 rows")?;
+    case.run(&format!("{command} -yes"), 1, "has taken a rescue of this incident back")
+}
+
+pub(super) fn older_dump(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT DEFAULT 5); INSERT t $ROWS i, i FROM n";
+    let dump = format!(
+        "DROP TABLE t; CREATE TABLE t (id INT PRIMARY KEY); INSERT t {NUMBERS} SELECT i + 50 FROM n"
+    );
+    let mut case = Case::new(site, tables, &dump)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "the loaded rows stay")?;
+    case.expect("ALTER TABLE t ADD v INT; SELECT MAX(id) FROM t", "150")?;
+    case.run(&command, 1, "DEFAULT '5'")?;
+    case.expect("ALTER TABLE t ALTER v SET DEFAULT 5; SELECT MAX(id), SUM(v) FROM t", "100 5050")?;
+    case.run(&command, 0, "The incident is undone")
 }

@@ -26,7 +26,9 @@ use crate::site::{Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 8] = [
+pub(crate) const TESTS: [(&str, Test); 10] = [
+    ("rescue_of_a_loop_that_goes_on", cases::second_day),
+    ("rescue_of_an_older_dump", cases::older_dump),
     ("rescue_seeds", judge_seeds),
     ("rescue_of_one_customer", cases::one_customer),
     ("rescue_of_a_required_column", cases::required_column),

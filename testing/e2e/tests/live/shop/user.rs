@@ -62,7 +62,7 @@ impl User {
                 last.starts_with("The ") && last.contains(verdict),
                 "the last line is no verdict: {last}"
             );
-            let is_true = |next: &&str| !next.contains(".price") && next.len() > command.len();
+            let is_true = |next: &&str| !next.contains(".price") && next != command;
             match printed_command(&answer.text, "reparo rescue -live", "-incident")
                 .ok()
                 .filter(is_true)
