@@ -5,7 +5,9 @@ use std::ffi::OsString;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
+use binlog_cli::{
+    EarlyExit, LogTo, error_text, init_terminal_logging, shutdown_signal, version_text,
+};
 use binlog_inspect::{LookSummary, bytes_text};
 use binlog_restore::{DrillReport, TableCopyReport, allow_if_harmless};
 use binlog_task::advice::common_flags::CommonFlags;
@@ -56,6 +58,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     if args.first().is_some_and(|word| word == RESCUE) {
         return match RescueTask::load(&args[1..], &|name| std::env::var(name).ok(), now) {
             Ok(task) => exit_code(run_rescue(task)),
+            Err(EarlyExit::Fatal { error, .. }) => exit_code(Err(anyhow::anyhow!(error))),
             Err(exit) => exit.report(LogTo::Stderr),
         };
     }
@@ -106,9 +109,10 @@ fn run(
 fn run_rescue(task: RescueTask) -> anyhow::Result<ExitCode> {
     let log = &task.log;
     log.install()?;
-    // The reports have what the user needs. The log would bury them.
+    // The reports have what the user needs. The log would bury them. But it names a mistyped mask.
     let is_quiet = log.log_file.is_empty() && log.log_level == "info";
-    let level = if is_quiet { "error" } else { &log.log_level };
+    let quiet_level = if log.mask.is_empty() { "error" } else { "warn" };
+    let level = if is_quiet { quiet_level } else { &log.log_level };
     init_terminal_logging(&VERBOSE_CRATES, level, &log.log_file, LogTo::Stderr)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let context = task.options.context();

@@ -1,8 +1,10 @@
 //! Stops a wrong TTL, adds lost indexes and constraints, and compares the tables with those before
 //! the incident.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, Result};
-use binlog_accidents::incidents::{HarmfulDdl, LostPart, PartKind};
+use binlog_accidents::incidents::{HarmfulDdl, Incident, LostPart, PartKind};
 use binlog_accidents::narrows;
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::{QualifiedName, marker};
@@ -164,6 +166,25 @@ pub(crate) async fn compare_columns(
                     .differences
                     .push(format!("the column {name}.{} is narrower than before", old.name));
             }
+        }
+    }
+    Ok(())
+}
+
+/// A framework records its migrations in small transactions, which are no part of an incident.
+pub(crate) async fn note_migration_tables(
+    cluster: &mut Cluster,
+    incident: &Incident,
+    verdict: &mut Verdict,
+) -> Result<()> {
+    let databases: BTreeSet<String> =
+        incident.tables().into_iter().map(|name| name.database).collect();
+    for database in databases {
+        let tables = cluster.session.table_names(&database).await?;
+        for table in tables.iter().filter(|table| table.ends_with("migrations")) {
+            verdict.notes.push(format!(
+                "NOTE: check that {database}.{table} lists the migrations that are in effect now"
+            ));
         }
     }
     Ok(())

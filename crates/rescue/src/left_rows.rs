@@ -10,7 +10,7 @@ use binlog_catalog::internals::{QualifiedName, RESCUE_PREFIX};
 use binlog_catalog::{Row, Table};
 use binlog_changes::codec::row_size;
 use binlog_database::error_class::{ErrorClass, classify};
-use binlog_database::names::backtick;
+use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{Error, literal};
 use binlog_sink::BEGIN_SQL;
 use binlog_task::bookkeeping::own_tables::{RESCUE_ROWS, UNDO, mark_statement};
@@ -54,6 +54,22 @@ pub(crate) async fn write_mark(
     cluster.session.execute(&sql).await.map(drop)
 }
 
+pub(crate) fn saved_rows_query(cluster: &Cluster, first: CommitTs) -> String {
+    format!(
+        "SELECT * FROM {} WHERE incident = {first} AND state = 'left'",
+        RESCUE_ROWS.quoted(&cluster.session)
+    )
+}
+
+/// Which rows of a plan to save.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rows {
+    /// They replace those of an earlier run.
+    All,
+    /// Those whose keys their table lacks now.
+    Missing,
+}
+
 pub(crate) struct Saver<'a> {
     pub(crate) cluster: &'a mut Cluster,
     pub(crate) plan: &'a Plan,
@@ -76,9 +92,11 @@ impl Saver<'_> {
         Ok(())
     }
 
-    pub(crate) async fn save(&mut self, mut rest: UndoPlan) -> Result<Tally> {
+    pub(crate) async fn save(&mut self, mut rest: UndoPlan, which: Rows) -> Result<Tally> {
         RESCUE_ROWS.create(&mut self.cluster.session).await?;
-        self.clear().await?;
+        if which == Rows::All {
+            self.clear().await?;
+        }
         let mut rows = Producer::start(self.first, move |send| rest.for_each_open_row(send));
         let mut tally = Tally::default();
         let mut chunk = Vec::new();
@@ -91,18 +109,52 @@ impl Saver<'_> {
                 .sum::<usize>();
             chunk.push(row);
             if chunk.len() >= CHUNK_ROWS || bytes >= CHUNK_BYTES {
-                tally = self.commit(&std::mem::take(&mut chunk), &tally).await?;
+                tally = self.commit(std::mem::take(&mut chunk), which, tally).await?;
                 bytes = 0;
             }
         }
         rows.finish().await?;
-        if chunk.is_empty() { Ok(tally) } else { self.commit(&chunk, &tally).await }
+        self.commit(chunk, which, tally).await
     }
 
-    async fn commit(&mut self, rows: &[OpenRow], before: &Tally) -> Result<Tally> {
+    async fn missing(&mut self, rows: Vec<OpenRow>) -> Result<Vec<OpenRow>> {
+        let key_of =
+            |row: &OpenRow| counters::key_condition(&row.first_table.table, &row.first_image);
+        let session = &mut self.cluster.session;
+        let mut missing = Vec::new();
+        for rows in rows.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
+            let Some(keys) = rows.iter().map(key_of).collect::<Option<Vec<_>>>() else { continue };
+            let table = mysql_table(&rows[0].table.schema, &rows[0].table.table.name);
+            let count = |condition: &str| format!("SELECT COUNT(*) FROM {table} WHERE {condition}");
+            if session.fetch_number(&count(&keys.join(" OR "))).await? == keys.len() as u64 {
+                continue;
+            }
+            for (row, key) in rows.iter().zip(&keys) {
+                if session.fetch_number(&count(key)).await? == 0 {
+                    let hindrance =
+                        Hindrance::Reason("it was deleted as a part of the load".to_owned());
+                    missing.push(OpenRow { now: None, hindrance, ..row.clone() });
+                }
+            }
+        }
+        Ok(missing)
+    }
+
+    async fn commit(
+        &mut self,
+        mut rows: Vec<OpenRow>,
+        which: Rows,
+        before: Tally,
+    ) -> Result<Tally> {
+        if which == Rows::Missing {
+            rows = self.missing(rows).await?;
+        }
+        if rows.is_empty() {
+            return Ok(before);
+        }
         let mut attempts = 1;
         loop {
-            match Box::pin(self.try_commit(rows, before.clone())).await {
+            match Box::pin(self.try_commit(&rows, before.clone())).await {
                 Ok(tally) => return Ok(tally),
                 Err(error) => {
                     self.cluster.session.execute("ROLLBACK").await?;

@@ -54,7 +54,16 @@ impl Listing {
         source.allow_partial_counts();
         let found = Box::pin(search(&source, context)).await?;
 
-        let gaps = source.gaps.iter().chain(&found.gaps).map(|gap| format!("Not searched: {gap}"));
+        let gaps = source.gaps.iter().chain(&found.gaps).map(|gap| {
+            let Range { after, through } = gap.gap.range;
+            format!(
+                "Not searched from {} to {}: {} ({})",
+                local_time(after.ts()),
+                local_time(through.ts()),
+                gap.gap.reason,
+                gap.holder
+            )
+        });
         let mut notes: Vec<String> =
             gaps.chain(source.feed.notes_on_tables(source.range)).collect();
         let is_selected = |incident: &Incident| {
@@ -217,8 +226,8 @@ impl fmt::Display for Listing {
             ),
             open => write!(
                 f,
-                "{open} open {range}. Each command shows its plan, and asks. Begin with the \
-                 newest mistake."
+                "{open} open incident(s) {range}. Each command shows its plan, and asks. Begin \
+                 with the newest mistake. -db and -table choose a part."
             ),
         }
     }

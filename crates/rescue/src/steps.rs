@@ -3,11 +3,11 @@
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_accidents::incidents::{HarmfulDdl, Run};
-use binlog_catalog::internals::{RESCUE_FINISHED, RESCUE_PREFIX};
+use binlog_catalog::internals::{QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX};
 use binlog_database::{MAX_IDLE_SECONDS, Session, literal};
 use binlog_inspect::incidents::statement_of;
 use binlog_task::bookkeeping::action_log::ActionLog;
-use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, RESCUE_ROWS, UNDO};
+use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO};
 use binlog_task::error::undo::UndoError;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::{Context, Error};
@@ -15,7 +15,7 @@ use binlog_undo::UndoReport;
 use binlog_undo_ddl::undo_ddl;
 
 use crate::cluster::Cluster;
-use crate::left_rows::{Saver, rest_of, write_mark};
+use crate::left_rows::{Rows, Saver, rest_of, saved_rows_query, write_mark};
 use crate::listing::Listing;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::preview::try_ddl;
@@ -45,7 +45,7 @@ pub async fn run(
     let session = &mut cluster.session;
     ensure!(
         session.lock(LOCK, LOCK_TIMEOUT_SECONDS, MAX_IDLE_SECONDS).await?,
-        "another rescue is running in this database: wait until it has ended"
+        "another rescue is running in this cluster: wait until it has ended"
     );
     log.begin(plan.incident.range()).await;
     UNDO.create(session).await?;
@@ -89,6 +89,7 @@ impl Rescue<'_> {
         let incident = &self.plan.incident;
         if incident.ddls.is_empty() {
             announce("Bringing the rows back");
+            name_possible_ends(&mut self.verdict, &incident.run, "the last few rows of the loop");
             self.verdict.returned_rows = Box::pin(self.undo_run(&incident.run)).await?;
             return Ok(());
         }
@@ -98,7 +99,17 @@ impl Rescue<'_> {
         Box::pin(self.resume_load()).await?;
         for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.loses_data) {
             let statement = statement_of(harmful);
-            announce(&format!("Taking back {statement}"));
+            announce(&format!(
+                "Taking back, for {}: {statement}",
+                QualifiedName::of(&harmful.tables[0])
+            ));
+            if incident.ddls.iter().any(|one| !one.load.records.is_empty()) {
+                name_possible_ends(
+                    &mut self.verdict,
+                    &harmful.load,
+                    "some single rows of the dump",
+                );
+            }
             match Box::pin(self.undo_ddl(harmful)).await {
                 // The other DDLs may still have their old rows.
                 Err(error)
@@ -112,6 +123,7 @@ impl Rescue<'_> {
                 result => result?,
             }
         }
+        definitions::note_migration_tables(self.cluster, incident, &mut self.verdict).await?;
         announce("Checking indexes, constraints and columns");
         Box::pin(definitions::add_lost_parts(self.cluster, &incident.ddls, &mut self.verdict))
             .await?;
@@ -172,6 +184,29 @@ impl Rescue<'_> {
         verdict.questions.new_ids.extend(
             report.tables_for_new_ids.into_iter().filter(|name| self.plan.may_give_new_ids(name)),
         );
+        if has_load {
+            Box::pin(self.save_unknown_rows(&harmful.load)).await?;
+        }
+        Ok(())
+    }
+
+    /// A loaded row that the old table lacked was deleted after the dump, or else is an insert of
+    /// the application that looked like the load.
+    async fn save_unknown_rows(&mut self, load: &Run) -> Result<()> {
+        let Rescue { cluster, plan, context, verdict } = self;
+        let mut undo = plan.undo_of_run(cluster, load, context).await?;
+        undo.settings.conflicts_through = undo.settings.range.bounds.through;
+        let loaded = Box::pin(binlog_undo::plan_undo(&undo.settings, &undo.context)).await?;
+        let first = load.records[0].commit_ts;
+        let tally = Saver { cluster, plan, first }.save(loaded, Rows::Missing).await?;
+        if tally.left > 0 {
+            verdict.differences.push(format!(
+                "perhaps {} inserts of the application. They were deleted with the load, and \
+                 the old table lacked them: {}",
+                tally.left,
+                saved_rows_query(cluster, first)
+            ));
+        }
         Ok(())
     }
 
@@ -199,17 +234,14 @@ impl Rescue<'_> {
                 plan.incident.range().through.ts().next()
             ));
         }
-        if let Some((first, last)) = run.possible_ends.first().zip(run.possible_ends.last()) {
-            verdict.differences.push(format!(
-                "perhaps the last few rows of the loop. {} small transactions just after it \
-                 were taken for the application's: see `reparo look` with -start {} -stop {}",
-                run.possible_ends.len(),
-                first.commit_ts,
-                last.commit_ts
-            ));
-        }
+
         if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
-            verdict.notes.push(format!("To take this step back: {command}"));
+            let goal = if plan.incident.ddls.is_empty() {
+                "To take the rescue back, without its counters"
+            } else {
+                "To insert the loaded rows again"
+            };
+            verdict.notes.push(format!("{goal}: {command}"));
         }
         let first = run.records[0].commit_ts;
         if let Some(report) =
@@ -224,7 +256,7 @@ impl Rescue<'_> {
         let undo = plan.undo_of_run(cluster, run, context).await?;
         let rest = rest_of(cluster, &undo).await?;
         add_remarks(verdict, rest.report());
-        let tally = Saver { cluster, plan, first }.save(rest).await?;
+        let tally = Saver { cluster, plan, first }.save(rest, Rows::All).await?;
         verdict.left_rows += tally.left;
         verdict.questions.counters.extend(tally.candidates);
         if tally.reset_by_others > 0 {
@@ -234,10 +266,10 @@ impl Rescue<'_> {
         }
         if tally.left > 0 {
             verdict.differences.push(format!(
-                "{} rows, whose values are saved: SELECT * FROM {} WHERE incident = {first} AND \
-                 state = 'left'",
+                "{} rows have changed since, or cannot return. This shows why, with their \
+                 values: {}",
                 tally.left,
-                RESCUE_ROWS.quoted(&cluster.session)
+                saved_rows_query(cluster, first)
             ));
         }
         Ok(changed + tally.counted)
@@ -269,6 +301,18 @@ fn reversal_of(id: &str) -> String {
         "WHERE done_changes > 0 AND selection LIKE {}",
         literal::text(&format!("%of the undo {id}"))
     )
+}
+
+fn name_possible_ends(verdict: &mut Verdict, run: &Run, what: &str) {
+    if let Some((first, last)) = run.possible_ends.first().zip(run.possible_ends.last()) {
+        verdict.differences.push(format!(
+            "perhaps {what}. {} small transactions were taken for the application's: see \
+             `reparo look` with -start {} -stop {}",
+            run.possible_ends.len(),
+            first.commit_ts,
+            last.commit_ts
+        ));
+    }
 }
 
 fn add_remarks(verdict: &mut Verdict, report: &UndoReport) {

@@ -21,7 +21,7 @@ pub struct Run {
     /// Some changes of the first transaction.
     pub samples: Vec<RowChange>,
     /// Small transactions of the same kind just after it. They look like the application's, but one
-    /// may be the last batch of a loop.
+    /// may be the last batch of a loop, or the last row of a load.
     pub possible_ends: Vec<RecordId>,
 }
 

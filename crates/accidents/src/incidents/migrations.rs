@@ -77,13 +77,18 @@ impl Migrations {
         let pause = now.saturating_sub(migration.last_millis);
         let is_large = *rows >= BULK_ROWS;
         let max_pause = if is_large { LOAD_PAUSE_MILLIS } else { SMALL_LOAD_MILLIS };
-        if emptied.is_loading && effect.verb == Verb::Insert && *rows > 1 && pause <= max_pause {
-            emptied.is_loading = is_large;
-            migration.last_millis = now;
-            let load = &mut migration.harmful[emptied.position].load;
-            load.records.push(outline.record);
-            *load.rows.entry(effect.clone()).or_default() += rows;
+        if !emptied.is_loading || effect.verb != Verb::Insert || pause > max_pause {
+            return;
         }
+        let load = &mut migration.harmful[emptied.position].load;
+        if *rows == 1 {
+            return load.possible_ends.push(outline.record);
+        }
+        emptied.is_loading = is_large;
+        migration.last_millis = now;
+
+        load.records.push(outline.record);
+        *load.rows.entry(effect.clone()).or_default() += rows;
     }
 
     pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {

@@ -26,6 +26,8 @@ pub(super) const BULK_ROWS: u64 = MIN_ROWS / MIN_FACTOR;
 const MISSING_TRANSACTIONS: u64 = 16;
 /// How long before or after a loop its odd batches may come, besides its own pauses.
 const SLACK_MILLIS: u64 = 2000;
+/// A job that only deletes or updates counts as steady after this time.
+const MIN_JOB_MILLIS: u64 = 1_800_000;
 /// Beyond these limits, only bulk transactions are remembered, up to twice the limits.
 const MAX_BURSTS: usize = 25_000;
 const MAX_RECORDS: usize = 1 << 20;
@@ -219,6 +221,7 @@ impl Runs {
             return false;
         }
         let first = member.similar().next().unwrap_or(burst);
+        let inserts = shape.iter().any(|effect| effect.verb == Verb::Insert);
         if burst.is_bulk() {
             let start = millis(
                 self.first_event.filter(|event| *event < first.first()).unwrap_or(range.after),
@@ -226,14 +229,15 @@ impl Runs {
             let busy: u64 = member.similar().map(|one| one.duration() + one.mean_pause()).sum();
             let is_a_steady_job = !first.is_new_since(start)
                 && 2 * busy >= millis(range.through).saturating_sub(start);
-            return !is_a_steady_job;
+            // A user who knows when a loop began starts the search just there.
+            return !is_a_steady_job || busy < MIN_JOB_MILLIS && !inserts;
         }
         // Single rows are the application's daily work, so a loop over them must be new, and fast.
         let start = millis(self.first_loss.filter(|_| self.bursts > 1).unwrap_or(range.after));
         let earlier_pace =
             burst.earlier_rows as f64 / millis(burst.first()).saturating_sub(start).max(1) as f64;
         let is_fast = burst.lost_rows as f64 >= factor * earlier_pace * burst.duration() as f64;
-        let inserts = shape.iter().any(|effect| effect.verb == Verb::Insert);
+
         first.first() == burst.first() && burst.is_new_since(start) && is_fast && !inserts
     }
 
@@ -251,13 +255,15 @@ impl Runs {
             .collect();
         related.sort_by_key(|one| one.burst.first().raw().abs_diff(seed.burst.first().raw()));
         let mut members = vec![seed];
+        // Then the sizes vary widely.
+        let has_cascades = seed.shape.len() > 1;
         let is_loop = seed.burst.transactions > 1;
         let mut lookalikes = Vec::new();
         for one in related {
             let is_inside =
                 |burst: &Burst| from <= millis(burst.first()) && millis(burst.last) <= until;
-            let may_be_batch = one.burst.is_bulk()
-                || !seed.burst.is_bulk()
+            let may_be_batch = one.burst.is_bulk() == seed.burst.is_bulk()
+                || one.burst.is_bulk() && has_cascades
                 || is_loop && one.burst.transactions == 1 && one.burst.first() > seed.burst.first();
             if !may_be_batch || !one.similar().all(is_inside) {
                 lookalikes.push(one.burst);

@@ -171,3 +171,15 @@ fn a_small_transaction_near_a_loop_is_no_member_but_may_be_its_end() {
     assert_eq!(incident.run.records.len(), 6);
     assert!(incident.run.possible_ends.iter().any(|one| one.commit_ts == end.commit_ts()));
 }
+
+#[test]
+fn a_loop_that_fills_a_short_range_is_found_without_the_single_rows_beside_it() {
+    let events = (1..40).flat_map(|at| {
+        [delete(at * 500, &[("orders", 100)]), delete(at * 500 + 1, &[("orders", 1)])]
+    });
+    let short = Range { through: ts(20_000).into(), ..range() };
+    let [incident] = &finder(&Vec::from_iter(events), &[short]).incidents(short)[..] else {
+        panic!("not one")
+    };
+    assert_eq!(incident.run.rows.values().sum::<u64>(), 3900);
+}

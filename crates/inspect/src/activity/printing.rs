@@ -116,7 +116,7 @@ impl fmt::Display for Activity {
         self.write_incidents(f, &open)?;
         if !open.is_empty() && (remedies.is_empty() || self.guessed_delete().is_some()) {
             // The largest DELETE may be one batch of a loop, or an innocent one.
-            return write!(f, "An undo of one transaction would not bring everything back.");
+            return write!(f, "It shows what is left to do, and asks before it changes anything.");
         }
         self.write_commands(f, &remedies)
     }

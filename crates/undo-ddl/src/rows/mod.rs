@@ -67,6 +67,12 @@ async fn homeless_values(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<
         } else {
             side.has_values(&mut run.server, &column.name).await?
         };
+        if has_values && table.lineage.is_adopted {
+            return Ok(Some(format!(
+                "the new table lacks the column {name}. Add it with ALTER TABLE, and run this \
+                 command again"
+            )));
+        }
         if has_values {
             return Ok(Some(format!(
                 "a later DDL has dropped the column {name}. Undo that one first, or give up the \

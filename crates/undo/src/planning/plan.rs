@@ -140,7 +140,7 @@ impl UndoPlan {
             let Ok(table) = self.rows.facts.tables.present_version(*id) else { continue };
             let consequence = if self.rules.has_unseen_run {
                 "only the first run of this undo changes it"
-            } else if self.rules.options.by_column {
+            } else if self.rules.options.by_column && !self.rules.is_rescue {
                 "-by-column takes back whole rows there"
             } else {
                 continue;

@@ -267,5 +267,5 @@ pub(super) fn older_dump(site: &mut Site) -> Result<()> {
     case.expect("ALTER TABLE t ADD v INT; SELECT MAX(id) FROM t", "150")?;
     case.run(&command, 1, "DEFAULT '5'")?;
     case.expect("ALTER TABLE t ALTER v SET DEFAULT 5; SELECT MAX(id), SUM(v) FROM t", "100 5050")?;
-    case.run(&command, 0, "The incident is undone")
+    case.run(&command, 1, "perhaps 50 inserts of the application")
 }
