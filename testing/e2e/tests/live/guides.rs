@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::site::{PATIENCE, Site, Target, drop_databases, reparo};
 
 /// Other tests, such as `tests/it/guides.rs` and `upkeep.rs`, run the commands of these pages.
-const OTHER_PAGES: [&str; 8] = [
+const OTHER_PAGES: [&str; 9] = [
     "README",
     "capture",
     "sharing",
@@ -22,6 +22,7 @@ const OTHER_PAGES: [&str; 8] = [
     "dropped-databases",
     "finding",
     "undo-ddl",
+    "rescue",
 ];
 const ORDERS: &str = "SELECT * FROM shop.orders ORDER BY id";
 const ALL_ORDERS: &str = "1\topen\n4711\topen\n";

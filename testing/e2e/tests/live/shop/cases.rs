@@ -1,7 +1,7 @@
 //! Single accidents in a quiet database.
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_e2e::printed_command;
+use binlog_e2e::{Manual, printed_command};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{SqlClient, TidbPart};
 
@@ -85,6 +85,18 @@ pub(super) fn one_customer(site: &mut Site) -> Result<()> {
     let small = case.newest("-table shop.b -format text")?;
     case.run(&format!("{small} -yes -format json"), 0, r#""returned_rows":1"#)?;
     case.expect("SELECT COUNT(*) FROM c; SELECT a FROM b WHERE id = 1", "100 2")
+}
+
+pub(super) fn by_the_guide(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE orders (id INT PRIMARY KEY); INSERT orders $ROWS i FROM n";
+    let case = Case::new(site, tables, "DELETE FROM orders")?;
+    let mut manual = Manual::read()?;
+    manual.replace("10.0.0.5:4000", format!("127.0.0.1:{}", case.client.port()));
+    let list = manual.run("rescue", "-live", "TiKV keeps all old versions")?;
+    let newest = list.lines().find(|line| line.contains(" -incident ")).context(list.clone())?;
+    manual.paste(&format!("{newest} -yes"))?;
+    case.expect("SELECT COUNT(*) FROM orders", "100")?;
+    manual.expect_done(&["rescue"])
 }
 
 pub(super) fn required_column(site: &mut Site) -> Result<()> {
