@@ -66,7 +66,7 @@ pub(crate) fn saved_rows_query(cluster: &Cluster, first: CommitTs) -> String {
 pub(crate) enum Rows {
     /// They replace those of an earlier run.
     All,
-    /// Those whose keys their table lacks now.
+    /// Those whose keys their table lacks now, and all that have no key.
     Missing,
 }
 
@@ -121,9 +121,17 @@ impl Saver<'_> {
         let key_of =
             |row: &OpenRow| counters::key_condition(&row.first_table.table, &row.first_image);
         let session = &mut self.cluster.session;
+        let deleted = |row: &OpenRow| {
+            let hindrance = Hindrance::Reason("it was deleted as a part of the load".to_owned());
+            OpenRow { now: None, hindrance, ..row.clone() }
+        };
         let mut missing = Vec::new();
         for rows in rows.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
-            let Some(keys) = rows.iter().map(key_of).collect::<Option<Vec<_>>>() else { continue };
+            let Some(keys) = rows.iter().map(key_of).collect::<Option<Vec<_>>>() else {
+                // An equal old row does not prove that this one came from the dump.
+                missing.extend(rows.iter().map(deleted));
+                continue;
+            };
             let table = mysql_table(&rows[0].table.schema, &rows[0].table.table.name);
             let count = |condition: &str| format!("SELECT COUNT(*) FROM {table} WHERE {condition}");
             if session.fetch_number(&count(&keys.join(" OR "))).await? == keys.len() as u64 {
@@ -131,9 +139,7 @@ impl Saver<'_> {
             }
             for (row, key) in rows.iter().zip(&keys) {
                 if session.fetch_number(&count(key)).await? == 0 {
-                    let hindrance =
-                        Hindrance::Reason("it was deleted as a part of the load".to_owned());
-                    missing.push(OpenRow { now: None, hindrance, ..row.clone() });
+                    missing.push(deleted(row));
                 }
             }
         }

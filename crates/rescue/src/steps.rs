@@ -202,7 +202,7 @@ impl Rescue<'_> {
         if tally.left > 0 {
             verdict.differences.push(format!(
                 "perhaps {} inserts of the application. They were deleted with the load, and \
-                 the old table lacked them: {}",
+                 the old table lacked them, or has no key to tell: {}",
                 tally.left,
                 saved_rows_query(cluster, first)
             ));

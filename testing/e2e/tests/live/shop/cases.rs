@@ -268,6 +268,21 @@ pub(super) fn second_day(site: &mut Site) -> Result<()> {
     case.run(&format!("{command} -yes"), 1, "has taken a rescue of this incident back")
 }
 
+pub(super) fn keyless_dump(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (v INT); INSERT t $ROWS i FROM n";
+    let dump = format!("DROP TABLE t; CREATE TABLE t (v INT); INSERT t {NUMBERS} SELECT i FROM n");
+    let application = "INSERT t VALUES (777), (777)";
+    let mut case = Case::new(site, tables, &format!("{dump}; {application}"))?;
+    let command = case.newest("")? + " -yes";
+    for _ in 0..2 {
+        case.run(&command, 1, "perhaps 102 inserts of the application")?;
+        case.expect("SELECT COUNT(*), SUM(v) FROM t", "100 5050")?;
+        let saved = case.sql("SELECT * FROM tidb_binlog_reparo.rescue_rows_1")?;
+        ensure!(saved.contains("`v` = 777"), saved);
+    }
+    Ok(())
+}
+
 pub(super) fn older_dump(site: &mut Site) -> Result<()> {
     let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT DEFAULT 5); INSERT t $ROWS i, i FROM n";
     let dump = format!(

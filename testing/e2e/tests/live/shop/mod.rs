@@ -26,7 +26,8 @@ use crate::site::{Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 11] = [
+pub(crate) const TESTS: [(&str, Test); 12] = [
+    ("rescue_of_a_dump_without_a_key", cases::keyless_dump),
     ("rescue_by_the_guide", cases::by_the_guide),
     ("rescue_of_a_loop_that_goes_on", cases::second_day),
     ("rescue_of_an_older_dump", cases::older_dump),
