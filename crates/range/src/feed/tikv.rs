@@ -80,23 +80,24 @@ pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Resul
         })?;
     let runtime = Handle::current();
     let settings = settings.clone();
-    let path = directory.path().to_owned();
+
     // The capture blocks its thread. It ends when the caller stops waiting for it.
     let (_cancel_on_drop, cancelled) = tokio::sync::oneshot::channel::<()>();
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
             tokio::select! {
-                captured = Box::pin(fill_store(&pd, &settings, keys, range, &path)) => {
+                captured = Box::pin(fill_store(&pd, &settings, keys, range, directory.path())) => {
                     captured.map_err(capture_error)?;
                 }
                 error = keep_versions(&pd, range.after) => return Err(error),
                 _ = cancelled => return Ok(()),
             }
             renew_safe_point(&pd, range.after).await
-        })
+        })?;
+        // The thread owns the directory, so that the store closes before its files go.
+        Ok(directory)
     });
-    captured.await.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))?;
-    Ok(directory)
+    captured.await.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))
 }
 
 async fn fill_store(
