@@ -3,7 +3,7 @@
 //! The DDLs of an undo carry a marker. A table or a column that such a DDL creates continues
 //! the dropped one. Any other one only has its name, unless a rescue *adopts* it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids, undone_job};
 use binlog_catalog::meta::job_type;
@@ -22,20 +22,21 @@ pub(super) struct ColumnLineage {
     pub(super) old: Column,
     /// Its last version.
     pub(super) now: Column,
-    /// Its ids since it was last created. A change of the type may give it a new one.
-    ids: Vec<i64>,
+    /// Its ids since it was last created, by the id of its table. A change of the type may give it
+    /// a new one, and a table that is created again numbers its columns anew.
+    ids: BTreeMap<TableId, BTreeSet<i64>>,
     pub(super) dropped_by: Option<JobId>,
 }
 
 impl ColumnLineage {
     /// Returns its position in a version of the table.
     pub(super) fn offset_in(&self, table: &Table) -> Option<usize> {
-        table.columns.iter().position(|c| c.is_visible() && self.ids.contains(&c.id))
+        let ids = self.ids.get(&table.id)?;
+        table.columns.iter().position(|c| c.is_visible() && ids.contains(&c.id))
     }
 
     fn continue_as(&mut self, column: &Column) {
         self.now = column.clone();
-        self.ids.push(column.id);
         self.dropped_by = None;
     }
 }
@@ -83,7 +84,7 @@ impl Lineage {
         let begin = |old: &Column| ColumnLineage {
             old: old.clone(),
             now: old.clone(),
-            ids: vec![old.id],
+            ids: BTreeMap::from([(table.id, BTreeSet::from([old.id]))]),
             dropped_by: None,
         };
         let columns: Vec<_> = table.columns.iter().filter(|c| c.is_visible()).map(begin).collect();
@@ -213,9 +214,12 @@ impl Lineage {
                         column.dropped_by = Some(ddl.job_id);
                     }
                 }
-                self.is_adopted = !undoes(ddl, self.job);
-                self.lose_track("it was dropped and created again since");
+                self.is_adopted =
+                    !undoes(ddl, dropped_by) || self.is_adopted && dropped_by != self.job;
                 self.revive(table);
+                if !undoes(ddl, dropped_by) || !self.has_same_key() {
+                    self.lose_track("it was dropped and created again since");
+                }
             }
             SchemaChange::DropTable(table) | SchemaChange::RenameTable { before: table, .. }
                 if self.has_name_of(table) =>
@@ -288,6 +292,9 @@ impl Lineage {
     fn set_table(&mut self, table: &TableRef) {
         self.table = table.clone();
         self.ids.insert(table.table.id);
+        for column in self.columns.iter_mut().filter(|column| column.dropped_by.is_none()) {
+            column.ids.entry(table.table.id).or_default().insert(column.now.id);
+        }
         self.names.insert(QualifiedName::of(table));
     }
 

@@ -121,7 +121,7 @@ impl KeyEventReader {
         let compares_contents = is_captured || old.pk_is_handle || old.is_common_handle;
         let mut reader = KeyEventReader {
             table_ids: lineage.ids.clone(),
-            columns: ImageColumns { key, returned, compares_contents },
+            columns: ImageColumns { old_table: old.id, key, returned, compares_contents },
             statements: Statements::default(),
             is_captured,
             unpaired: BTreeSet::new(),

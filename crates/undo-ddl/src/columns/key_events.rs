@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use binlog_catalog::{ChangeKind, Row, RowChange, Table};
 use binlog_changes::codec::put_value;
 use binlog_database::literal::push_literal;
+use binlog_types::TableId;
 
 use crate::lineage::ColumnLineage;
 
@@ -51,6 +52,7 @@ pub(super) struct Change {
 
 /// The columns that an [`Image`] is made of.
 pub(super) struct ImageColumns {
+    pub(super) old_table: TableId,
     pub(super) key: Vec<ColumnLineage>,
     pub(super) returned: Vec<ColumnLineage>,
     /// Whether a delete and an insert may be the update of a key.
@@ -82,10 +84,11 @@ impl ImageColumns {
             let Some(value) = value else { continue };
             // While the DROP runs, only some images have the column.
             // A narrowed column may keep its id.
-            if self
-                .returned
-                .iter()
-                .any(|one| one.old.id == column.id && one.offset_in(table) != Some(offset))
+            if table.id == self.old_table
+                && self
+                    .returned
+                    .iter()
+                    .any(|one| one.old.id == column.id && one.offset_in(table) != Some(offset))
             {
                 continue;
             }

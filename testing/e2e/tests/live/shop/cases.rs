@@ -296,3 +296,15 @@ pub(super) fn older_dump(site: &mut Site) -> Result<()> {
     case.expect("ALTER TABLE t ALTER v SET DEFAULT 5; SELECT MAX(id), SUM(v) FROM t", "100 5050")?;
     case.run(&command, 1, "perhaps 50 inserts of the application")
 }
+
+/// In the table that is created again, `id` gets the number that `v` had.
+pub(super) fn column_and_then_its_table(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (v INT, id INT PRIMARY KEY, w INT); INSERT t $ROWS i, i, 0 FROM n";
+    let accident = "
+        ALTER TABLE t DROP v; UPDATE t SET w = 1 WHERE id = 1; DELETE FROM t WHERE id = 50;
+        DROP TABLE t";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "The incident is undone")?;
+    case.expect("SELECT COUNT(*), SUM(v = id), SUM(w) FROM t", "99 99 1")
+}
