@@ -77,7 +77,7 @@ pub struct Detector {
     statements: VecDeque<(Accident, Vec<TableId>)>,
     forgotten_statements: u64,
     /// The last transaction that has brought rows back.
-    pub(crate) last_undo: Option<RecordId>,
+    pub last_undo: Option<RecordId>,
     open: OpenTransaction,
 }
 

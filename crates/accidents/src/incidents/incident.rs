@@ -107,6 +107,16 @@ impl Incident {
         format!("{}x{}", self.first(), self.members().count())
     }
 
+    /// Reads [`Incident::first`] from an id.
+    pub(super) fn first_in_id(id: &str) -> Option<CommitTs> {
+        id.split_once('x')?.0.parse().ok().map(CommitTs::new)
+    }
+
+    /// Whether a DDL or a transaction with this commit_ts belongs to it.
+    pub fn has_member(&self, commit_ts: CommitTs) -> bool {
+        self.members().any(|member| member.commit_ts == commit_ts)
+    }
+
     /// The tables that it has harmed.
     pub fn tables(&self) -> BTreeSet<QualifiedName> {
         let of_ddls = self.ddls.iter().flat_map(|harmful| &harmful.tables).map(QualifiedName::of);

@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use binlog_catalog::internals::{QualifiedName, SqlName as _, has_ttl, new_column_ids, undone_job};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Index, SchemaChange, Table, TableRef};
+use binlog_types::CommitTs;
 
 use super::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
 use super::outline::{Outline, Verb, is_scratch};
@@ -89,6 +90,14 @@ impl Migrations {
 
         load.records.push(outline.record);
         *load.rows.entry(effect.clone()).or_default() += rows;
+    }
+
+    /// Forgets the migrations that have ended before `oldest`.
+    pub(super) fn forget(&mut self, oldest: CommitTs) {
+        if self.open.last_millis < oldest.ts().physical() {
+            self.end_migration();
+        }
+        self.ended.retain(|ddls| ddls.last().is_some_and(|last| last.ddl.commit_ts > oldest));
     }
 
     pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {

@@ -3,12 +3,13 @@
 //!
 //! `outline` sums each transaction up. `runs` groups similar ones, and decides which groups stand
 //! out. `migrations` groups DDLs. If pumps have only counted a part of the range, `peaks` tells
-//! which minutes must be read.
+//! which minutes must be read. `recent` applies the same rules inside a pump.
 
 mod incident;
 mod migrations;
 mod outline;
 mod peaks;
+mod recent;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use self::migrations::Migrations;
 use self::outline::OpenOutline;
 pub use self::outline::{Effect, Verb};
 use self::peaks::Minutes;
+pub use self::recent::RecentIncidents;
 pub use self::runs::MAX_PAUSE_MILLIS;
 use self::runs::Runs;
 use crate::accident::{Accident, Undone};
@@ -128,7 +130,7 @@ impl Finder {
 
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {
         let peaks = self.minutes.has_counts.then(|| self.minutes.peaks());
-        let runs = self.runs.standing_out(range, accidents, peaks.as_deref());
+        let runs = self.runs.standing_out(range, CommitTs::ZERO, accidents, peaks.as_deref());
         runs.into_iter().map(Incident::of_run).chain(self.migrations.incidents()).collect()
     }
 

@@ -18,6 +18,17 @@ pub enum Verb {
     Insert,
 }
 
+impl Verb {
+    /// The kind of a change.
+    pub fn of(change: &RowChange) -> Self {
+        match change.kind {
+            ChangeKind::Insert(_) => Verb::Insert,
+            ChangeKind::Delete(_) => Verb::Delete,
+            ChangeKind::Update { .. } => Verb::Update,
+        }
+    }
+}
+
 /// One kind of change in one table.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Effect {
@@ -27,6 +38,13 @@ pub struct Effect {
     pub table: QualifiedName,
     /// The columns that the updates change, without those that the server sets.
     pub columns: BTreeSet<String>,
+}
+
+impl Effect {
+    /// For rows that were only counted.
+    pub fn without_columns(verb: Verb, table: QualifiedName) -> Self {
+        Effect { verb, table, columns: BTreeSet::new() }
+    }
 }
 
 #[derive(Debug)]
@@ -40,6 +58,11 @@ pub(super) struct Outline {
 }
 
 impl Outline {
+    pub(super) fn of_counts(record: RecordId, counts: BTreeMap<Effect, u64>) -> Self {
+        let (shape, rows) = counts.into_iter().unzip();
+        Outline { record, shape, rows, first_changes: Vec::new() }
+    }
+
     /// The deleted and updated rows.
     pub(super) fn lost_rows(&self) -> u64 {
         let effects = self.shape.iter().zip(&self.rows);
@@ -80,11 +103,7 @@ struct OpenEffect {
 
 impl OpenOutline {
     pub(super) fn add(&mut self, change: &RowChange) {
-        let verb = match change.kind {
-            ChangeKind::Insert(_) => Verb::Insert,
-            ChangeKind::Delete(_) => Verb::Delete,
-            ChangeKind::Update { .. } => Verb::Update,
-        };
+        let verb = Verb::of(change);
         let effect = self.effects.entry((verb, change.table.table.id));
         let effect = effect.or_insert_with(|| OpenEffect {
             first: change.clone(),

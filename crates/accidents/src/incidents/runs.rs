@@ -166,6 +166,26 @@ impl Runs {
         earlier
     }
 
+    /// Of the bursts that have ended before `oldest`, keeps only the sums. Drops small and large
+    /// ones that have ended before their own limits.
+    pub(super) fn forget(&mut self, oldest: CommitTs, small: CommitTs, large: CommitTs) {
+        for Bursts { all, open } in self.shapes.values_mut() {
+            all.retain(|burst| burst.last > if burst.lost_rows < MIN_ROWS { small } else { large });
+            open.clear();
+            for (position, burst) in all.iter_mut().enumerate() {
+                if burst.last > oldest {
+                    open.push(position);
+                } else {
+                    burst.records.truncate(1);
+                    burst.records.shrink_to_fit();
+                }
+            }
+        }
+        self.shapes.retain(|_, bursts| !bursts.all.is_empty());
+        self.bursts = self.members().count();
+        self.records = self.members().map(|one| one.burst.records.len() - 1).sum();
+    }
+
     fn members(&self) -> impl Iterator<Item = Member<'_>> {
         self.shapes.iter().flat_map(|(shape, bursts)| {
             bursts.all.iter().map(|burst| Member { shape, burst, siblings: &bursts.all })
@@ -180,10 +200,13 @@ impl Runs {
             .map(|one| run_of(&[one]))
     }
 
+    /// Returns the runs that end above `oldest`.
+    ///
     /// With `peaks`, transactions are missing outside of them, so a burst may only seem to be new.
     pub(super) fn standing_out(
         &self,
         range: Range,
+        oldest: CommitTs,
         accidents: &[Accident],
         peaks: Option<&[Peak]>,
     ) -> Vec<Run> {
@@ -197,8 +220,10 @@ impl Runs {
                 .iter()
                 .any(|accident| one.burst.records.binary_search(&accident.record).is_ok())
         };
-        let mut seeds: Vec<_> =
-            self.members().filter(|one| one.burst.lost_rows >= MIN_ROWS).collect();
+        let mut seeds: Vec<_> = self
+            .members()
+            .filter(|one| one.burst.lost_rows >= MIN_ROWS && one.burst.last > oldest)
+            .collect();
         seeds.retain(|one| self.stands_out(*one, range) && is_in_a_peak(*one) || is_accident(*one));
         seeds.sort_by_key(|one| std::cmp::Reverse(one.burst.lost_rows));
         let mut taken = BTreeSet::new();

@@ -183,3 +183,30 @@ fn a_loop_that_fills_a_short_range_is_found_without_the_single_rows_beside_it() 
     };
     assert_eq!(incident.run.rows.values().sum::<u64>(), 3900);
 }
+
+/// Adds a loop in this hour. Returns how many incidents the hour then has.
+fn alerts_of_a_loop(recent: &mut RecentIncidents, hour: u64, rows: u64) -> usize {
+    let effect = Effect::without_columns(Verb::Delete, QualifiedName::of(&table("log")));
+    for batch in 0..10 {
+        let commit_ts = ts(hour * HOUR + HOUR / 2 + batch).into();
+        let record = RecordId { commit_ts, ..RecordId::default() };
+        recent.add_transaction(record, [(effect.clone(), rows)].into());
+    }
+    let range = Range { after: ts(hour * HOUR).into(), through: ts((hour + 1) * HOUR).into() };
+    recent.find(range, &[]).len()
+}
+
+#[test]
+fn a_nightly_loop_raises_no_alert_from_its_fifth_run_until_it_is_forgotten() {
+    let mut recent = RecentIncidents::new(ts(0).into());
+    let alerts = [0, 1, 2, 3, 4, 5, 20].map(|day| alerts_of_a_loop(&mut recent, day * 24, 100));
+    assert_eq!(alerts, [1, 1, 1, 1, 0, 0, 1]);
+}
+
+#[test]
+fn a_job_from_before_a_restart_raises_no_alert_but_a_larger_loop_does() {
+    let mut recent = RecentIncidents::new(ts(0).into());
+    recent.add_earlier_job(QualifiedName::of(&table("log")), Verb::Delete, 100);
+    assert_eq!(alerts_of_a_loop(&mut recent, 0, 100), 0);
+    assert_eq!(alerts_of_a_loop(&mut recent, 1, 1000), 1);
+}

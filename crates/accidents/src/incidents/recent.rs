@@ -1,0 +1,105 @@
+//! Finds the loops and migrations in an endless stream, for the alert of a pump.
+
+use std::collections::{BTreeMap, HashMap};
+
+use binlog_catalog::internals::{QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX, UndoMark};
+use binlog_catalog::{Ddl, Transaction};
+use binlog_types::{CommitTs, Range, RecordId};
+
+use super::incident::{Incident, Run};
+use super::migrations::Migrations;
+use super::outline::{Effect, Outline, Verb, is_scratch};
+use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS, Runs};
+use crate::accident::Accident;
+use crate::detector::MIN_FACTOR;
+
+/// How long a small burst, and a large one, tell what is usual.
+const DAY_MILLIS: u64 = 86_400_000;
+const JOB_MILLIS: u64 = 8 * DAY_MILLIS;
+
+/// Has the rules of [`Finder`](super::Finder), but needs no decoded rows, and forgets.
+#[derive(Debug, Default)]
+pub struct RecentIncidents {
+    start: CommitTs,
+    runs: Runs,
+    migrations: Migrations,
+    /// The rows in the transactions of the jobs that ran before `start`.
+    earlier_jobs: HashMap<Effect, u64>,
+    /// The first commit_ts of each incident that a rescue has undone.
+    rescued: Vec<CommitTs>,
+}
+
+impl RecentIncidents {
+    /// For the records above `start`.
+    pub fn new(start: CommitTs) -> Self {
+        RecentIncidents { start, ..RecentIncidents::default() }
+    }
+
+    /// Says that a table had several transactions of this size before the start.
+    pub fn add_earlier_job(&mut self, table: QualifiedName, verb: Verb, rows: u64) {
+        self.earlier_jobs.insert(Effect::without_columns(verb, table), rows);
+    }
+
+    /// Adds the next DDL.
+    pub fn add_ddl(&mut self, ddl: &Ddl) {
+        self.migrations.add_ddl(ddl);
+    }
+
+    /// Adds the changed rows of the next transaction, which must be no undo.
+    pub fn add_transaction(&mut self, record: RecordId, mut rows: BTreeMap<Effect, u64>) {
+        rows.retain(|effect, _| !is_scratch(&effect.table));
+        let outline = Outline::of_counts(record, rows);
+        self.runs.observe(record.commit_ts);
+        self.migrations.add_transaction(&outline);
+        self.runs.add(outline);
+    }
+
+    /// Notes the end of a rescue, if `txn` has one.
+    pub fn add_marks(&mut self, txn: &Transaction) {
+        let finished = UndoMark::of(txn).filter(|mark| mark.state == RESCUE_FINISHED);
+        let ids = finished.filter_map(|mark| mark.id.strip_prefix(RESCUE_PREFIX));
+        self.rescued.extend(ids.filter_map(Incident::first_in_id));
+    }
+
+    /// Returns the open incidents of `recent`, oldest first. Leaves out those that
+    /// `accidents` show. Later calls must not reach further back.
+    pub fn find(&mut self, recent: Range, accidents: &[Accident]) -> Vec<Incident> {
+        self.forget(recent.after);
+        let known = Range { after: self.start, ..recent };
+        let mut runs = self.runs.standing_out(known, recent.after, accidents, None);
+        // A new job that never pauses must not keep the alert on.
+        runs.retain(|run| run.records[0].commit_ts > recent.after && !self.is_earlier_job(run));
+        let mut incidents: Vec<Incident> = runs.into_iter().map(Incident::of_run).collect();
+        incidents.extend(self.migrations.incidents());
+        let is_accident = |member| accidents.iter().any(|accident| accident.record == member);
+        incidents.retain(|one| !one.members().any(is_accident) && !self.is_rescued(one));
+        incidents.sort_by_key(Incident::first);
+        incidents
+    }
+
+    fn forget(&mut self, oldest: CommitTs) {
+        let before = |millis| CommitTs::from(oldest.ts().minus_millis(millis));
+        self.runs.forget(oldest, before(DAY_MILLIS), before(JOB_MILLIS));
+        self.migrations.forget(oldest);
+        self.rescued.retain(|first| *first > before(DAY_MILLIS));
+        if self.start < before(JOB_MILLIS) {
+            self.earlier_jobs.clear();
+        }
+    }
+
+    fn is_earlier_job(&self, run: &Run) -> bool {
+        let transactions = run.records.len() as u64 + run.unlisted;
+        let losses = run.rows.iter().filter(|(effect, _)| effect.verb != Verb::Insert);
+        losses.max_by_key(|(_, rows)| **rows).is_some_and(|(effect, rows)| {
+            let usual = self.earlier_jobs.get(effect).unwrap_or(&0);
+            (BULK_ROWS..MIN_FACTOR * usual).contains(&(rows / transactions))
+        })
+    }
+
+    /// Another pump may have got the first member.
+    fn is_rescued(&self, incident: &Incident) -> bool {
+        let through = incident.first();
+        let start = Range { after: through.ts().minus_millis(MAX_PAUSE_MILLIS).into(), through };
+        self.rescued.iter().any(|first| start.contains(*first))
+    }
+}
