@@ -119,18 +119,21 @@ groups:
             drainer with -source repairs its destination itself; repair the others first. A pump that has replaced one
             of the original always has a gap. `binlogctl doctor` says whether a drainer needs those binlogs.
 
-      # Pumps that capture the same table report the same accident.
+      # Pumps that capture the same table report the same accident. With binlogs, each has a part of a loop.
       - alert: BinlogAccident
         expr: |
           max by (cluster_id, table, accident, commit_ts, command) (
             binlog_pump_accident_timestamp_seconds unless on (job, instance) binlog:stopped_pushing
           )
+          or on (cluster_id, table) max by (cluster_id, table, accident, command) (
+            binlog_pump_incident_timestamp_seconds unless on (job, instance) binlog:stopped_pushing
+          )
         labels: { severity: warning }
         annotations:
           summary: An unusual {{ $labels.accident }} has hit {{ $labels.table }} in cluster {{ $labels.cluster_id }}.
           description: >-
-            If it was a mistake, run `binlogctl hold` now, so that TiKV and the pumps keep the old rows. The way back
-            begins with this command, which does not change the cluster: {{ $labels.command }}
+            If it was a mistake, run `reparo rescue -live mysql://USER@HOST:PORT` now, with the address of your TiDB.
+            It keeps TiKV from deleting the old rows, shows what has happened, and asks before it changes anything.
 
       - alert: BinlogTableInDoubt
         expr: max by (cluster_id, node_id) (last_over_time(binlog_drainer_tables_in_doubt[10m])) > 0

@@ -193,6 +193,18 @@ tests:
         expr: group by (table) (ALERTS{alertname="BinlogTableNotProven",alertstate="firing"})
         exp_samples: [{ labels: '{table="d.old"}', value: 1 }]
 
+  - name: a loop is one alert, although two pumps have its transactions
+    interval: 1m
+    input_series:
+      - series: 'binlog_pump_incident_timestamp_seconds{cluster_id="1",node_id="a",table="d.t",commit_ts="1"}'
+        values: 60x2
+      - series: 'binlog_pump_incident_timestamp_seconds{cluster_id="1",node_id="b",table="d.t",commit_ts="2"}'
+        values: 60x2
+    promql_expr_test:
+      - eval_time: 1m
+        expr: count by (table) (ALERTS{alertname="BinlogAccident",alertstate="firing"})
+        exp_samples: [{ labels: '{table="d.t"}', value: 1 }]
+
   - name: an accident is one alert, at once and until it is undone
     interval: 1m
     input_series:

@@ -249,13 +249,6 @@ impl Detector {
         }
     }
 
-    /// Whether a DDL above `after` is not undone. The detector then needs every mark of an undo.
-    pub fn needs_marks(&self, after: CommitTs) -> bool {
-        let newest_first = self.statements.iter().rev().map(|(accident, _)| accident);
-        let mut recent = newest_first.take_while(|accident| accident.record.commit_ts > after);
-        recent.any(|accident| accident.undone != Undone::Yes)
-    }
-
     /// Ranks the last transaction. Call this at the end of the stream, because a filter may have
     /// removed its last chunk.
     pub fn end_transaction(&mut self) {

@@ -121,7 +121,6 @@ fn the_last_mark_of_its_undo_ends_the_accident_of_a_ddl() {
         ("ddl-8", "ddl-finished", Undone::No),
         ("ddl-7", "ddl-finished", Undone::Yes),
     ] {
-        assert!(detector.needs_marks(CommitTs::ZERO));
         let row = [id, state].map(|text| Some(Value::Text(text.into())));
         let kind = ChangeKind::Insert(row.to_vec());
         detector.add_transaction(&Transaction {

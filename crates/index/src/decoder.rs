@@ -6,8 +6,8 @@ use std::sync::Arc;
 use binlog_catalog::meta::{Job, objects_of_job};
 use binlog_catalog::packed::MAX_CACHED_TABLES;
 use binlog_catalog::{
-    Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory, Start,
-    Transaction,
+    Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory,
+    Start, Transaction,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
@@ -75,6 +75,34 @@ impl Decoder {
     pub(crate) fn job(&self, id: JobId) -> Result<Option<Job>, Error> {
         let objects = decode_objects(self.store.schema_object(ObjectKind::Job as u8, id.0)?)?;
         Ok(objects.first().and_then(|object| Job::parse(&object.json).ok()))
+    }
+
+    /// Decodes a DDL on one table. `None`: the store lacks something that it needs.
+    ///
+    /// This has an interpreter of its own, because other pumps may have the DDLs before it.
+    pub(crate) fn decode_ddl(
+        &self,
+        record: &StoredRecord,
+        body: &PrewriteBody,
+        job: &Job,
+    ) -> Result<Option<Ddl>, Error> {
+        let mut objects = Vec::new();
+        for (kind, id) in [
+            (ObjectKind::Database, job.schema_id),
+            (ObjectKind::Table, job.table_id),
+            (ObjectKind::Job, job.id),
+        ] {
+            objects.extend(decode_objects(self.store.schema_object(kind as u8, id)?)?);
+        }
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(job.version.0 - 1)));
+        interpreter.set_table_filter(|_, _| false);
+        if interpreter.add_schema_objects(objects, job.version).is_err() {
+            return Ok(None);
+        }
+        Ok(match interpreter.interpret(record.id.start_ts, record.id.commit_ts, body) {
+            Ok(Interpreted::Event(Event::Ddl(ddl))) => Some(ddl),
+            _ => None,
+        })
     }
 
     /// Loads the schema changes that the store has received since the last load.

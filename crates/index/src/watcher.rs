@@ -3,12 +3,12 @@
 //! The watcher reads right behind the watermark, and counts the rows of most transactions without
 //! decoding them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::time::Duration;
 
-use binlog_accidents::{Accident, AccidentKind, Detector, deletes_data};
-use binlog_catalog::internals::{QualifiedName, is_undo_mark};
-use binlog_catalog::packed::limit_cache;
+use binlog_accidents::incidents::{Incident, RecentIncidents, Verb};
+use binlog_accidents::{Accident, AccidentKind, Detector};
+use binlog_catalog::internals::QualifiedName;
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
 use binlog_storage::Store;
@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::file_list::overlaps_any;
 use crate::large_changes::LargeChanges;
 use crate::records::{Payload, RecordReader, StoredRecord};
+use crate::row_counter::RowCounter;
 use crate::source::{self, FileId, Level, overview};
 use crate::table_names::table_names;
 
@@ -68,6 +69,15 @@ fn changes_in(directory: &IndexDirectory, files: Vec<FileId>) -> LargeChanges {
     changes
 }
 
+/// What stands out in the hour before the watermark, in commit order.
+#[derive(Debug)]
+pub struct Findings {
+    /// Single transactions and DDLs.
+    pub accidents: Vec<Accident>,
+    /// The open loops and migrations that have no accident.
+    pub incidents: Vec<Incident>,
+}
+
 /// Follows a store, and knows its recent accidents.
 #[derive(Debug)]
 pub struct AccidentWatcher {
@@ -78,8 +88,8 @@ pub struct AccidentWatcher {
     detector: Detector,
     /// The tables of recent accidents. Any of their transactions may be an undo.
     followed: HashSet<TableId>,
-    /// A cache: whether a table has the marks of undos.
-    has_marks: HashMap<TableId, bool>,
+    counter: RowCounter,
+    incidents: RecentIncidents,
     period_start: CommitTs,
 }
 
@@ -90,9 +100,15 @@ impl AccidentWatcher {
         let start = earlier(store.watermark(), REREAD_WINDOW).max(store.safe_point());
 
         let mut detector = Detector::default();
+        let mut counter = RowCounter::new(store.clone());
+        let mut incidents = RecentIncidents::new(start);
         let baseline = Range { after: earlier(start, BASELINE_PERIOD), through: CommitTs::MAX };
         for (table, kind, rows) in largest_changes(&directory, baseline).usual_rows() {
             detector.set_usual(table, kind, rows);
+            if let Some(name) = counter.name_of(table) {
+                let verb = if kind == AccidentKind::Delete { Verb::Delete } else { Verb::Update };
+                incidents.add_earlier_job(name, verb, rows);
+            }
         }
         let records = RecordReader::new(store.clone(), directory.path().to_owned(), start);
         let decoder = Decoder::new(store.clone(), start);
@@ -103,18 +119,18 @@ impl AccidentWatcher {
             decoder,
             detector,
             followed: HashSet::new(),
-            has_marks: HashMap::new(),
+            counter,
+            incidents,
             period_start: start,
         }
     }
 
-    /// Reads the new records. Returns the accidents of the hour before the watermark, in commit
-    /// order.
+    /// Reads the new records.
     ///
     /// # Errors
     /// When the store cannot be read. The next call skips the records that this call failed to
     /// read.
-    pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Vec<Accident>, Error> {
+    pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Findings, Error> {
         let watermark = self.store.watermark();
         let oldest = earlier(watermark, REPORT_WINDOW);
         if self.period_start < earlier(watermark, BASELINE_PERIOD) {
@@ -127,12 +143,11 @@ impl AccidentWatcher {
                 RecordReader::new(self.store.clone(), self.directory.path().to_owned(), watermark);
             return Err(error);
         }
-        Ok(self
-            .detector
-            .accidents()
-            .into_iter()
-            .filter(|accident| accident.record.commit_ts > oldest)
-            .collect())
+        let mut accidents = self.detector.accidents();
+        accidents.retain(|accident| accident.record.commit_ts > oldest);
+        let incidents =
+            self.incidents.find(Range { after: oldest, through: watermark }, &accidents);
+        Ok(Findings { accidents, incidents })
     }
 
     fn update_followed(&mut self, oldest: CommitTs) {
@@ -150,16 +165,7 @@ impl AccidentWatcher {
             };
             let has_schema = match body {
                 Some(body) if record.is_ddl => self.add_ddl(&record, &body, through)?,
-                Some(body) if !self.needs_decoding(&body, through) => true,
-                _ => {
-                    let decoded = self.decoder.decode(&record, is_stopped, &mut |txn, _| {
-                        self.detector.add_transaction(txn);
-                        if let Some(change) = txn.changes.last() {
-                            self.followed.insert(change.table.table.id);
-                        }
-                    })?;
-                    !matches!(decoded, Decoded::NeedsSchema)
-                }
+                body => self.add_transaction(&record, body, is_stopped)?,
             };
             if !has_schema {
                 self.records.put_back(record);
@@ -169,31 +175,53 @@ impl AccidentWatcher {
         Ok(())
     }
 
-    /// Whether a transaction changes a followed table, may end the undo of a DDL, or has enough
-    /// rows to matter to the detector.
-    fn needs_decoding(&mut self, body: &PrewriteBody, watermark: CommitTs) -> bool {
-        let needs_marks = self.detector.needs_marks(earlier(watermark, REPORT_WINDOW));
-        let value = body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
-        value.iter().flat_map(|value| &value.mutations).any(|rows| {
+    /// Returns false if the caller should retry, because the store does not have the schema yet.
+    fn add_transaction(
+        &mut self,
+        record: &StoredRecord,
+        body: Option<PrewriteBody>,
+        is_stopped: &dyn Fn() -> bool,
+    ) -> Result<bool, Error> {
+        let value = body
+            .and_then(|body| PrewriteValue::decode(body.prewrite_value.unwrap_or_default()).ok());
+        self.counter.begin_transaction();
+        if let Some(value) = &value {
+            self.counter.add_encoded(value);
+        }
+        if self.counter.may_be_undo() || value.is_none_or(|value| self.needs_decoding(&value)) {
+            self.counter.begin_transaction();
+            let decoded = self.decoder.decode(record, is_stopped, &mut |txn, _| {
+                self.detector.add_transaction(txn);
+                self.incidents.add_marks(txn);
+                self.counter.add_decoded(txn);
+                if let Some(change) = txn.changes.last() {
+                    self.followed.insert(change.table.table.id);
+                }
+            })?;
+            if matches!(decoded, Decoded::NeedsSchema) {
+                return Ok(false);
+            }
+        }
+        if let Some(rows) = self.counter.end_transaction()
+            && self.detector.last_undo != Some(record.id)
+        {
+            self.incidents.add_transaction(record.id, rows);
+        }
+        Ok(true)
+    }
+
+    /// Whether a transaction changes a followed table, or has enough rows to matter to the
+    /// detector.
+    fn needs_decoding(&self, value: &PrewriteValue) -> bool {
+        value.mutations.iter().any(|rows| {
             let table = TableId(rows.table_id);
             self.followed.contains(&table)
-                || needs_marks && self.may_have_marks(table)
                 || self.detector.needs(table, AccidentKind::Delete, rows.deleted_rows.len() as u64)
                 || self.detector.needs(table, AccidentKind::Update, rows.updated_rows.len() as u64)
         })
     }
 
-    fn may_have_marks(&mut self, table: TableId) -> bool {
-        limit_cache(&mut self.has_marks);
-        *self.has_marks.entry(table).or_insert_with(|| {
-            // The table may be so new that the schema history lacks it.
-            let names = table_names(&self.store, table.0).unwrap_or_default();
-            names.is_empty() || names.iter().any(|(database, name)| is_undo_mark(database, name))
-        })
-    }
-
-    /// Passes a DDL to the detector if it deletes data. Returns false if the caller should retry,
-    /// because the store does not have the job yet.
+    /// Returns false if the caller should retry, because the store does not have the job yet.
     fn add_ddl(
         &mut self,
         record: &StoredRecord,
@@ -201,14 +229,20 @@ impl AccidentWatcher {
         watermark: CommitTs,
     ) -> Result<bool, Error> {
         let query = String::from_utf8_lossy(body.ddl_query.as_deref().unwrap_or_default());
-        if body.ddl_schema_state == DELETE_ONLY || !deletes_data(&query) {
+        if body.ddl_schema_state == DELETE_ONLY {
             return Ok(true);
         }
+
         match self.decoder.job(JobId(body.ddl_job_id))? {
             Some(job) if !job.effective => {}
+            // TiDB sends the value of a sequence as a DDL without a job.
+            None if query.to_lowercase().starts_with("select setval") => {}
             None if record.id.commit_ts > earlier(watermark, MAX_JOB_WAIT) => return Ok(false),
             None => self.detector.add_statement(record.id, "?", &query, &[]),
             Some(job) => {
+                if let Some(ddl) = self.decoder.decode_ddl(record, body, &job)? {
+                    self.incidents.add_ddl(&ddl);
+                }
                 let names = table_names(&self.store, job.table_id).unwrap_or_default();
                 let names =
                     names.iter().map(|(database, table)| QualifiedName::new(database, table));

@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use binlog_accidents::incidents::Incident;
 use binlog_accidents::{Accident, Undone};
 use binlog_catalog::TableList;
 use binlog_cli::{cluster_flags, shell_word};
 use binlog_index::AccidentWatcher;
+use binlog_types::CommitTs;
+use prometheus::IntGaugeVec;
 
 use crate::context::{Context, SharedContext};
 use crate::membership::selections::uncovered;
@@ -15,13 +18,28 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of exported accidents. Each one creates a series in Prometheus, and an alert.
 const MAX_SHOWN: usize = 20;
 
-/// The values of `cluster_id`, `node_id`, `table`, `accident`, `commit_ts` and `command`.
-type Labels = [String; 6];
+/// A pump does not know the address of TiDB.
+const RESCUE_COMMAND: &str = "reparo rescue -live mysql://USER@HOST:PORT";
+
+/// What an alert says.
+struct Alert {
+    table: String,
+    kind: &'static str,
+    commit_ts: CommitTs,
+    command: String,
+}
+
+/// A metric, and the labels of its present series.
+struct Series {
+    gauges: IntGaugeVec,
+    shown: Vec<[String; 6]>,
+}
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
     let mut watcher = None;
-    let mut shown = Vec::new();
+    let mut accidents = Series { gauges: context.metrics.accidents.clone(), shown: Vec::new() };
+    let mut incidents = Series { gauges: context.metrics.incidents.clone(), shown: Vec::new() };
     while context.stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
         // A large record needs a temporary file, which must not take the last free space.
         if context.disk.shortage().is_some() {
@@ -31,41 +49,56 @@ pub(crate) async fn run(context: SharedContext) {
         let index = context.history.index().clone();
         let stop = context.stop.clone();
         let reading = tokio::task::spawn_blocking(move || {
-            let accidents = watcher
+            let findings = watcher
                 .get_or_insert_with(|| Box::new(AccidentWatcher::new(store, index)))
                 .advance(&|| stop.is_cancelled());
-            (watcher, accidents)
+            (watcher, findings)
         });
-        let Ok((same_watcher, accidents)) = reading.await else { return };
+        let Ok((same_watcher, findings)) = reading.await else { return };
         watcher = same_watcher;
-        match accidents {
-            Ok(accidents) => shown = export_series(&context, &accidents, &shown),
+        match findings {
+            Ok(findings) => {
+                let open = findings.accidents.iter().rev().filter(|one| one.undone != Undone::Yes);
+                accidents.replace(&context, open.map(|accident| of_accident(&context, accident)));
+                incidents.replace(&context, findings.incidents.iter().rev().map(of_incident));
+            }
             Err(error) => tracing::warn!(%error, "cannot look for accidents in the newest binlogs"),
         }
     }
 }
 
-/// Exports a series for each recent accident that is not undone, and returns their labels. `old` is
-/// the result of the previous call, whose outdated series are removed.
-fn export_series(context: &Context, accidents: &[Accident], old: &[Labels]) -> Vec<Labels> {
-    let gauges = &context.metrics.accidents;
-    let mut shown = Vec::new();
-    for accident in
-        accidents.iter().rev().filter(|accident| accident.undone != Undone::Yes).take(MAX_SHOWN)
-    {
-        let commit_ts = accident.record.commit_ts;
-        let command = accident.command(&source_flags(context, accident));
-        let cluster = context.cluster.to_string();
-        let node = context.node.id().to_string();
-        let what = accident.kind.name().to_owned();
-        let labels = [cluster, node, accident.table.clone(), what, commit_ts.to_string(), command];
-        gauges.with_label_values(&labels).set((commit_ts.ts().physical() / 1000) as i64);
-        shown.push(labels);
+fn of_accident(context: &Context, accident: &Accident) -> Alert {
+    Alert {
+        table: accident.table.clone(),
+        kind: accident.kind.name(),
+        commit_ts: accident.record.commit_ts,
+        command: accident.command(&source_flags(context, accident)),
     }
-    for labels in old.iter().filter(|labels| !shown.contains(labels)) {
-        let _ = gauges.remove_label_values(labels);
+}
+
+fn of_incident(incident: &Incident) -> Alert {
+    Alert {
+        table: incident.tables().first().map(ToString::to_string).unwrap_or_default(),
+        kind: if incident.ddls.is_empty() { "loop" } else { "migration" },
+        commit_ts: incident.first(),
+        command: RESCUE_COMMAND.to_owned(),
     }
-    shown
+}
+
+impl Series {
+    fn replace(&mut self, context: &Context, newest_first: impl Iterator<Item = Alert>) {
+        let old = std::mem::take(&mut self.shown);
+        for Alert { table, kind, commit_ts, command } in newest_first.take(MAX_SHOWN) {
+            let cluster = context.cluster.to_string();
+            let node = context.node.id().to_string();
+            let labels = [cluster, node, table, kind.to_owned(), commit_ts.to_string(), command];
+            self.gauges.with_label_values(&labels).set((commit_ts.ts().physical() / 1000) as i64);
+            self.shown.push(labels);
+        }
+        for labels in old.iter().filter(|labels| !self.shown.contains(labels)) {
+            let _ = self.gauges.remove_label_values(labels);
+        }
+    }
 }
 
 /// The flags with which reparo reads what the pumps have. The TLS files are those on this machine.

@@ -13,6 +13,9 @@ use prometheus::{
 
 use crate::serving::budget::Budget;
 
+const ACCIDENT_LABELS: [&str; 6] =
+    ["cluster_id", "node_id", "table", "accident", "commit_ts", "command"];
+
 /// All metrics. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
@@ -28,6 +31,7 @@ pub(crate) struct Metrics {
     pub(crate) deleted_records: IntCounter,
     pub(crate) hold_end: IntGauge,
     pub(crate) accidents: IntGaugeVec,
+    pub(crate) incidents: IntGaugeVec,
     pub(crate) archive_lag: IntGauge,
     pub(crate) archive_errors: IntCounter,
     pub(crate) max_commit_ts: IntGauge,
@@ -107,7 +111,14 @@ impl Metrics {
                     "binlog_pump_accident_timestamp_seconds",
                     "When each accident of the last hour committed, unless it was undone.",
                 ),
-                &["cluster_id", "node_id", "table", "accident", "commit_ts", "command"],
+                &ACCIDENT_LABELS,
+            )?,
+            incidents: IntGaugeVec::new(
+                Opts::new(
+                    "binlog_pump_incident_timestamp_seconds",
+                    "When each loop or migration of the last hour began that has no accident.",
+                ),
+                &ACCIDENT_LABELS,
             )?,
             archive_lag: gauge(
                 "binlog_pump_archive_lag_seconds",
@@ -156,7 +167,8 @@ impl Metrics {
             )
             .buckets(exponential_buckets(0.001, 2.0, 22)?),
         )?;
-        let all: [Box<dyn Collector>; 19] = [
+        let all: [Box<dyn Collector>; 20] = [
+            Box::new(metrics.incidents.clone()),
             Box::new(metrics.accidents.clone()),
             Box::new(metrics.archive_lag.clone()),
             Box::new(metrics.archive_errors.clone()),

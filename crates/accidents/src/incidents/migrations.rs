@@ -29,7 +29,7 @@ struct Migration {
     harmful: Vec<HarmfulDdl>,
     /// The time of its last DDL or load.
     last_millis: u64,
-    /// The tables that it has created, and that have got no row yet.
+    /// The tables that it has created, and that have got no row yet, in lower case.
     empty: HashSet<QualifiedName>,
     /// The tables whose rows it has removed.
     emptied: HashMap<QualifiedName, Emptied>,
@@ -69,8 +69,10 @@ impl Migrations {
 
     pub(super) fn add_transaction(&mut self, outline: &Outline) {
         let migration = &mut self.open;
-        for effect in &outline.shape {
-            migration.empty.remove(&effect.table);
+        if !migration.empty.is_empty() {
+            for effect in &outline.shape {
+                migration.empty.remove(&effect.table.folded());
+            }
         }
         let ([effect], [rows]) = (&outline.shape[..], &outline.rows[..]) else { return };
         let Some(emptied) = migration.emptied.get_mut(&effect.table) else { return };
@@ -150,7 +152,7 @@ impl Migration {
 
     fn matters(&self, table: &TableRef) -> bool {
         let name = QualifiedName::of(table);
-        !is_scratch(&name) && !self.empty.contains(&name)
+        !is_scratch(&name) && !self.empty.contains(&name.folded())
     }
 
     fn add_creation(&mut self, table: &TableRef) {
@@ -158,7 +160,7 @@ impl Migration {
         if let Some(emptied) = self.emptied.get_mut(&name) {
             emptied.is_loading = true;
         }
-        self.empty.insert(name);
+        self.empty.insert(name.folded());
         self.forget_parts_of(table);
     }
 

@@ -1,12 +1,11 @@
 //! A user takes several kinds of accident back with the console, in a real browser.
 
 use std::fs;
-use std::ops::RangeInclusive;
 use std::path::Path;
 
-use binlog_catalog::encode::{Mutation, delete_row, insert_row, update_row};
-use binlog_catalog::meta::{job_type, table_json};
-use binlog_catalog::{ColumnType, Database, Row, Table, TableBuilder, Value};
+use binlog_catalog::encode::update_row;
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{ColumnType, Database, Table, TableBuilder, Value};
 use binlog_e2e::{Shell, Source, program};
 use binlog_testkit::console::{Browser, Console};
 use binlog_testkit::{FakeCluster, Mariadb, SqlServer, fixtures};
@@ -14,26 +13,11 @@ use binlog_types::{SchemaVersion, TableId};
 use serde_json::json;
 
 use crate::change_feed_tables::{FIRST, capturing_with, look};
+use crate::integer_tables::{Changes, changes, table, with_json};
 use crate::support::start_pumps;
 
 /// The name of a column that must stay text in pages, addresses and commands.
 const PRICE: &str = "<img> it's, $net";
-
-/// The changes of one table in a transaction.
-type Changes = (TableId, Vec<Mutation>);
-
-/// A table of integers. Its key is `id`, and `columns` follow.
-fn table(id: i64, name: &str, columns: &[&str]) -> Table {
-    let mut builder = TableBuilder::new(TableId(id), name, SchemaVersion(0));
-    for column in ["id"].iter().chain(columns) {
-        builder = builder.column(*column, ColumnType::bigint());
-    }
-    with_json(builder.primary_key(&["id"]).build())
-}
-
-fn with_json(table: Table) -> Table {
-    Table { json: table_json(&table).into(), ..table }
-}
 
 /// Adds `FOREIGN KEY (id) REFERENCES shop.customers (id) ON DELETE CASCADE`.
 fn child_of_customers(table: Table) -> Table {
@@ -45,19 +29,6 @@ fn child_of_customers(table: Table) -> Table {
         "on_delete": 2, "on_update": 0, "state": 5, "version": 1,
     }]);
     Table { json: info.to_string().into_bytes().into(), ..table }
-}
-
-/// Changes the columns after the key. Empty values stand for a row that does not exist.
-fn changes(table: &Table, ids: RangeInclusive<i64>, old: &[i64], new: &[i64]) -> Changes {
-    let row = |id: i64, values: &[i64]| -> Row {
-        [id].iter().chain(values).map(|value| Some(Value::Int(*value))).collect()
-    };
-    let mutations = ids.map(|id| match (old, new) {
-        ([], _) => insert_row(table, id, &row(id, new)),
-        (_, []) => delete_row(table, id, &row(id, old)),
-        _ => update_row(table, id, &row(id, old), &row(id, new)),
-    });
-    (table.id, mutations.map(Result::unwrap).collect())
 }
 
 /// Writes the binlogs of the accidents.

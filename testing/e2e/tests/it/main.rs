@@ -28,6 +28,7 @@ mod full_backup;
 mod guides;
 mod idle_pumps;
 mod imports;
+mod integer_tables;
 mod kills;
 mod large_transactions;
 mod live_database;

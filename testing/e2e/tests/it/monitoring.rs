@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use binlog_catalog::ColumnType;
+use binlog_catalog::meta::job_type;
 use binlog_cluster::EmbeddedCluster;
-use binlog_e2e::program;
+use binlog_e2e::{Source, program};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_testkit::{Client, Process, free_port};
 use binlog_types::Ts;
@@ -17,6 +19,7 @@ use serde_json::{Value, json};
 
 use crate::change_feed::{capturing, point};
 use crate::change_feed_tables::{look, pumps};
+use crate::integer_tables::{changes, table, with_json};
 use crate::support::{output_of, start_drainer, start_pumps_with};
 use crate::upkeep::metrics_after_a_comparison;
 
@@ -182,6 +185,21 @@ fn dashboard_queries() -> Vec<String> {
     queries.into_iter().map(fill).collect()
 }
 
+/// Empties a table in batches that are too small for an accident, and then narrows a column.
+async fn make_incidents(cluster: &Path) -> anyhow::Result<()> {
+    let mut source = Source::connect(cluster, 1).await?;
+    let shop = source.create_named("shop").await?;
+    let mut orders = table(90_001, "Orders", &["price"]);
+    source.define(&shop, job_type::CREATE_TABLE, &orders, "CREATE TABLE Orders (…)").await?;
+    source.commit_in_tables(vec![changes(&orders, 1..=200, &[], &[5])]).await?;
+    for first in (1..120).step_by(20) {
+        source.commit_in_tables(vec![changes(&orders, first..=first + 19, &[5], &[])]).await?;
+    }
+    orders.columns[1].ty = ColumnType::int();
+    let query = "ALTER TABLE Orders MODIFY price INT";
+    source.define(&shop, job_type::MODIFY_COLUMN, &with_json(orders), query).await
+}
+
 /// Deletes all accounts of a new bank.
 pub(crate) fn make_accident(cluster: &Path) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
@@ -229,6 +247,7 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     let mut pumps = start_pumps_with(folder, 1, &[&format!("-addr={pump_addr}"), &config]);
     let to = format!("path = \"{}\"", folder.join("replica.sqlite").display());
     let mut drainer = start_drainer(folder, "sqlite", &to, &[&format!("-addr={drainer_addr}")]);
+    tokio::runtime::Runtime::new().unwrap().block_on(make_incidents(&cluster)).unwrap();
     succeed(
         Command::new(program("tools"))
             .args(["workload", "-seconds=1", "-sessions=1", "-cluster-dir"])
@@ -245,7 +264,11 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
         "binlog:pump_known and on () binlog_pump_gaps == 0 and on () reparo_drill_success",
     );
     // On a busy machine, the lag can be above five seconds, and the disk can fill.
-    prometheus.wait_for_result("absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\"})");
+    prometheus.wait_for_result(
+        "absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\",table!~\"shop..rders\"})",
+    );
+    prometheus.wait_for_alert("BinlogAccident", "An unusual loop has hit shop.orders");
+    prometheus.wait_for_alert("BinlogAccident", "An unusual migration has hit shop.Orders");
 
     make_accident(&cluster);
     prometheus.wait_for_alert("BinlogAccident", "An unusual delete has hit branch.accounts");

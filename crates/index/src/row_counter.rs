@@ -1,0 +1,85 @@
+//! Counts the rows of a transaction by table, if possible without decoding them.
+
+use std::collections::{BTreeMap, HashMap};
+
+use binlog_accidents::incidents::{Effect, Verb};
+use binlog_catalog::Transaction;
+use binlog_catalog::internals::{QualifiedName, is_undo_mark};
+use binlog_catalog::packed::limit_cache;
+use binlog_proto::binlog::PrewriteValue;
+use binlog_storage::Store;
+use binlog_types::{SchemaVersion, TableId};
+
+use crate::table_names::table_names;
+
+#[derive(Debug)]
+pub(crate) struct RowCounter {
+    store: Store,
+    /// A cache, for the store's schema at `version`.
+    names: HashMap<TableId, Option<QualifiedName>>,
+    version: SchemaVersion,
+    /// `None`: the open transaction is an undo, or has a table that the store does not know yet.
+    counts: Option<BTreeMap<Effect, u64>>,
+}
+
+impl RowCounter {
+    pub(crate) fn new(store: Store) -> Self {
+        RowCounter { store, names: HashMap::new(), version: SchemaVersion(0), counts: None }
+    }
+
+    /// The table's newest name, in lower case.
+    pub(crate) fn name_of(&mut self, table: TableId) -> Option<QualifiedName> {
+        limit_cache(&mut self.names);
+        let name = self.names.entry(table).or_insert_with(|| {
+            let (database, table) = table_names(&self.store, table.0).ok()?.pop()?;
+            Some(QualifiedName { database, table })
+        });
+        name.clone()
+    }
+
+    pub(crate) fn begin_transaction(&mut self) {
+        let version = self.store.schema_version();
+        if std::mem::replace(&mut self.version, version) != version {
+            self.names.clear();
+        }
+        self.counts = Some(BTreeMap::new());
+    }
+
+    pub(crate) fn add_encoded(&mut self, value: &PrewriteValue) {
+        for rows in &value.mutations {
+            let table = TableId(rows.table_id);
+            self.add(table, Verb::Delete, rows.deleted_rows.len());
+            self.add(table, Verb::Update, rows.updated_rows.len());
+            self.add(table, Verb::Insert, rows.inserted_rows.len());
+        }
+    }
+
+    pub(crate) fn add_decoded(&mut self, chunk: &Transaction) {
+        let alike = chunk.changes.chunk_by(|one, next| {
+            one.table.table.id == next.table.table.id && Verb::of(one) == Verb::of(next)
+        });
+        for changes in alike {
+            self.add(changes[0].table.table.id, Verb::of(&changes[0]), changes.len());
+        }
+    }
+
+    fn add(&mut self, table: TableId, verb: Verb, rows: usize) {
+        if rows == 0 {
+            return;
+        }
+        match (self.name_of(table), &mut self.counts) {
+            (Some(name), Some(counts)) if !is_undo_mark(&name.database, &name.table) => {
+                *counts.entry(Effect::without_columns(verb, name)).or_default() += rows as u64;
+            }
+            _ => self.counts = None,
+        }
+    }
+
+    pub(crate) fn may_be_undo(&self) -> bool {
+        self.counts.is_none()
+    }
+
+    pub(crate) fn end_transaction(&mut self) -> Option<BTreeMap<Effect, u64>> {
+        self.counts.take()
+    }
+}
