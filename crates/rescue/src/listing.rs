@@ -6,7 +6,7 @@ use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
 use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS};
 use binlog_catalog::TableFilter;
-use binlog_inspect::incidents::{details, incident_json, search, title};
+use binlog_inspect::incidents::{SEARCH_MILLIS, details, incident_json, search, title};
 use binlog_inspect::{Authorship, who_ran};
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_task::Context;
@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 
-const DAY_MILLIS: u64 = 86_400_000;
 /// The text shows so many incidents, and so many small changes.
 const MAX_SHOWN: usize = 20;
 
@@ -187,7 +186,7 @@ async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
     let now = cluster.now().await?;
     let through = asked.bounds.through.map_or(now, |stop| stop.min(now));
     let after = match asked.bounds.after {
-        CommitTs::ZERO => through.ts().minus_millis(DAY_MILLIS).into(),
+        CommitTs::ZERO => through.ts().minus_millis(SEARCH_MILLIS).into(),
         after => after,
     };
     let all = TableFilter::user_tables(&[], &[], &[], &[])?.with_undo_marks();

@@ -20,7 +20,7 @@ use super::chart::interval_time;
 use super::groups::UpdateGroup;
 use super::remedies::Remedy;
 use super::report::{Activity, DdlSummary, TransactionSummary};
-use crate::incidents::title;
+use crate::incidents::{search_start, title};
 
 const MAX_BAR_CHARS: u64 = 40;
 /// The most intervals shown per table. The CSV file contains all intervals.
@@ -153,9 +153,7 @@ impl Activity {
     }
 
     fn write_incidents(&self, f: &mut fmt::Formatter<'_>, open: &[&Incident]) -> fmt::Result {
-        if open.is_empty() {
-            return Ok(());
-        }
+        let Some(oldest) = open.last() else { return Ok(()) };
         writeln!(f, "incidents:")?;
         for incident in open.iter().take(MAX_ACCIDENTS) {
             writeln!(f, "  {}", title(incident))?;
@@ -163,8 +161,8 @@ impl Activity {
         if open.len() > MAX_ACCIDENTS {
             writeln!(f, "  and {} earlier ones", open.len() - MAX_ACCIDENTS)?;
         }
-        let server = self.common_flags.server.as_deref().unwrap_or("mysql://USER@HOST:PORT");
-        writeln!(f, "`reparo rescue -live {server}` takes each of them back as a whole.")
+        let command = self.common_flags.rescue_command(search_start(oldest, self.summary.range));
+        writeln!(f, "`{command}` takes each of them back as a whole.")
     }
 
     fn write_authors(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {

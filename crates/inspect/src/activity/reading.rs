@@ -15,15 +15,15 @@ use super::groups::Grouping;
 use super::interval::counted_interval;
 use super::report::Activity;
 use super::settings::ActivitySettings;
-use crate::incidents::search;
+use crate::incidents::{SEARCH_MILLIS, search};
 
 /// A pump reads about this much to send a single transaction.
 const BLOCK_BYTES: u64 = 1 << 20;
 const LONGER_INTERVALS: [Duration; 3] =
     [Duration::from_mins(15), Duration::from_hours(1), Duration::from_hours(24)];
 
-const NO_INCIDENTS: &str =
-    "note: in so large a range, only `reparo rescue` looks for loops and migrations";
+const ONLY_LAST_DAY: &str =
+    "note: in so large a range, only the last day is searched for loops and migrations";
 const NOT_GROUPED: &str = "note: the updates are too many to group them by their columns \
                            unasked. With -start, reparo reads and groups all from there on";
 const COUNTED_BY_PUMP: &str = "note: each pump has counted its own tables. The rows are exact, \
@@ -71,10 +71,15 @@ pub(super) async fn read_range(
     let mut activity = Activity { accidents: pass.finder.detector.accidents(), ..pass.activity };
     if pass.counted == 0 {
         activity.incidents = pass.finder.incidents(range.range);
-    } else if activity.bytes.skipped <= context.activity.max_read_bytes {
-        activity.incidents = Box::pin(search(range, context)).await?.finder.incidents(range.range);
     } else {
-        activity.summary.notes.push(NO_INCIDENTS.to_owned());
+        let whole = range.range;
+        let last_day = whole.through.ts().minus_millis(SEARCH_MILLIS).into();
+        if activity.bytes.skipped > context.activity.max_read_bytes && whole.after < last_day {
+            range.range.after = last_day;
+            activity.summary.notes.push(ONLY_LAST_DAY.to_owned());
+        }
+        activity.incidents = Box::pin(search(range, context)).await?.finder.incidents(range.range);
+        range.range = whole;
     }
     if let forgotten @ 1.. =
         activity.forgotten_ddls.max(pass.finder.detector.forgotten_statements())

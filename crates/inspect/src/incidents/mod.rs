@@ -2,17 +2,25 @@
 
 mod text;
 
-use binlog_accidents::incidents::{Finder, Verb};
+use binlog_accidents::incidents::{Finder, Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 use binlog_range::{CheckedRange, Counting, ReadBytes};
 use binlog_task::reading::read_events::read_and_count;
 use binlog_task::{Context, Error};
-use binlog_types::{Range, SourceGap};
+use binlog_types::{CommitTs, Range, SourceGap};
 
 pub use self::text::{details, incident_json, statement_of, title};
 
 /// So little is read whole, which also finds what no count of a minute shows.
 const SMALL_RANGE_BYTES: u64 = 256 << 20;
+
+/// How far back a search goes by default.
+pub const SEARCH_MILLIS: u64 = 86_400_000;
+
+/// Where a search must begin to find an incident of `range` again.
+pub fn search_start(incident: &Incident, range: Range) -> CommitTs {
+    range.after.max(incident.first().ts().minus_millis(SEARCH_MILLIS).into())
+}
 
 /// The result of [`search`].
 #[derive(Debug)]
@@ -79,5 +87,7 @@ async fn read(range: &CheckedRange, times: &[Range], context: &Context) -> Resul
     })
     .await?;
     finder.end_transaction();
-    Ok(Search { finder, gaps: reader.gaps().to_vec(), bytes: reader.read_bytes() })
+    let bytes = reader.read_bytes();
+    tracing::debug!(read_bytes = bytes.read, skipped_bytes = bytes.skipped, "done searching");
+    Ok(Search { finder, gaps: reader.gaps().to_vec(), bytes })
 }

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 
 use binlog_cli::shell_word;
+use binlog_types::CommitTs;
 
 use crate::advice::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
 use crate::request::{Histogram, Request};
@@ -25,6 +26,10 @@ const REPORT_ORDER: [&str; 13] = [
     "into",
     "batch",
 ];
+
+/// A rescue takes these flags as an undo does.
+const RESCUE_INHERITS: [&str; 7] =
+    ["config", "temp-dir", "unknown-ddl", "old-collations", "memory", "time-zone", "mask"];
 
 /// The command of reparo that runs a request.
 #[derive(Clone, Debug)]
@@ -59,6 +64,17 @@ pub enum Target {
 }
 
 impl CommonFlags {
+    /// Returns the command that lists the incidents above `after`.
+    pub fn rescue_command(&self, after: CommitTs) -> String {
+        let server = self.server.as_deref().unwrap_or(UNKNOWN_SERVER);
+        let mut words = vec![format!("reparo rescue -live {} {}", shell_word(server), self.source)];
+        let inherited =
+            self.inherited_by("undo").filter(|flag| RESCUE_INHERITS.contains(&flag.name));
+        words.extend(inherited.map(|flag| flag.text.clone()));
+        words.push(format!("-start {}", after.ts().next()));
+        words.join(" ")
+    }
+
     /// Returns the database that the user has named, or else a placeholder for it.
     pub fn database_target(&self) -> Target {
         Target::Database(self.server.as_deref().unwrap_or(UNKNOWN_SERVER).to_owned())
