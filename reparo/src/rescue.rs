@@ -18,11 +18,13 @@ use crate::terminal;
 pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool> {
     let mut output = ReportOutput::open(&task.log.format, Path::new(""))?;
     let mut cluster = Box::pin(connect(&mut task.settings)).await?;
-    say(&Box::pin(cluster.hold_gc()).await?);
+    let mut with_server = Context::with_masks(context.masks.clone());
+    if let Destination::MySql(server) = &task.settings.live {
+        say(&Box::pin(cluster.hold_gc()).await?);
+        with_server.live = Some(server.clone());
+    }
     let mut listing = Box::pin(Listing::search(&mut cluster, context)).await?;
     let Some(id) = &task.incident else {
-        let mut with_server = Context::with_masks(context.masks.clone());
-        with_server.live = Some(task.settings.live);
         listing.find_authors(&with_server).await;
         output.write(&listing, || listing.to_json())?;
         return Ok(true);
@@ -38,7 +40,7 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         }
     }
 
-    let mut log = ActionLog::new(Some(&Destination::MySql(task.settings.live)));
+    let mut log = ActionLog::new(Some(&task.settings.live));
     let result = Box::pin(binlog_rescue::run(&mut cluster, &plan, context, &mut log, &say)).await;
     let outcome = |verdict: &Verdict| ActionOutcome {
         range: plan.range(),
@@ -61,8 +63,9 @@ fn say(line: &str) {
 async fn connect(settings: &mut RescueSettings) -> Result<Cluster> {
     match Cluster::connect(settings.clone()).await {
         Err(error) if is_wrong_password(&error) && terminal::is_present() => {
-            settings.live.password =
-                terminal::ask_secret(&format!("Password for {}: ", settings.live)).await?;
+            if let Destination::MySql(server) = &mut settings.live {
+                server.password = terminal::ask_secret(&format!("Password for {server}: ")).await?;
+            }
             Cluster::connect(settings.clone()).await
         }
         Err(error) if is_wrong_password(&error) => {

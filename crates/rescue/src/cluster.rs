@@ -36,7 +36,16 @@ impl Cluster {
     /// If the server is no TiDB, or hides PD from the account.
     pub async fn connect(mut settings: RescueSettings) -> Result<Self> {
         let live = &settings.live;
-        let mut session = Session::open(&Destination::MySql(live.clone())).await?;
+        if let Destination::Sqlite(path) = live {
+            ensure!(
+                !settings.range.cluster.cluster_dir.as_os_str().is_empty(),
+                "-live sqlite:FILE works only in the playground, with -from DIRECTORY of its \
+                 cluster"
+            );
+            ensure!(path.is_file(), "-live: there is no file {live}");
+            return Ok(Cluster { session: Session::open(live).await?, settings });
+        }
+        let mut session = Session::open(live).await?;
         ensure!(session.is_tidb(), "-live {live} is no TiDB. For a replica, use `reparo undo`");
         let access = &mut settings.range.cluster;
         if access.pd_urls.is_empty() {
@@ -83,9 +92,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// A timestamp above all commits so far.
+    /// A timestamp above all commits so far. Without a TiDB, that of the newest binlog.
     pub(crate) async fn now(&self) -> Result<CommitTs> {
-        let mut reader = Box::pin(SnapshotReader::connect(&self.settings.live)).await?;
+        let Destination::MySql(server) = &self.settings.live else {
+            return Ok(Box::pin(RangeFeed::open(&self.settings.range)).await?.newest_commit_ts());
+        };
+        let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
         reader.read_now().await?;
         let now = reader.position().context("TiDB gives no timestamp");
         reader.close().await;

@@ -9,10 +9,13 @@
 //! 4. `steps` runs the undos of rows and of DDLs. `left_rows` saves what they leave, with the help
 //!    of `counters`. `definitions` and `parts` bring indexes and constraints back.
 //! 5. `orphans` checks the foreign keys, and `verdict` says what still differs.
+//!
+//! The playground has no TiDB. There, `embedded` takes the place of the last two steps.
 
 mod cluster;
 mod counters;
 mod definitions;
+mod embedded;
 mod left_rows;
 mod listing;
 mod narrowing;
@@ -28,6 +31,6 @@ pub use cluster::{Cluster, is_wrong_password};
 pub use listing::Listing;
 pub use plan::Plan;
 pub use preview::preview;
-pub use settings::RescueSettings;
+pub use settings::{DEFAULT_BATCH_ROWS, RescueSettings};
 pub use steps::run;
 pub use verdict::Verdict;

@@ -48,7 +48,10 @@ impl Listing {
         let is_own =
             is_source(&mut cluster.session, source.feed.cluster(), &settings.range.cluster.tls)
                 .await;
-        ensure!(is_own != Some(false), "-from and -live name different clusters");
+        ensure!(
+            is_own != Some(false) || cluster.session.is_sqlite(),
+            "-from and -live name different clusters"
+        );
         ensure!(!source.range.is_empty(), "there are no changes in this range: check -start");
         source.allow_partial_counts();
         let found = Box::pin(search(&source, context)).await?;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use binlog_accidents::incidents::{HarmfulDdl, Incident, Run};
+use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SqlName as _};
 use binlog_catalog::{TableFilter, TableRef};
-use binlog_database::{Destination, Grants};
+use binlog_database::Grants;
 use binlog_task::selection::change_filter::ChosenChanges;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, RescueRules};
@@ -60,6 +60,11 @@ impl Plan {
             part: None,
             chosen: None,
         };
+        ensure!(
+            !cluster.session.is_sqlite() || plan.only_deletes(cluster),
+            "in SQLite, a rescue brings back only deleted rows, and all of an incident. Nothing \
+             was changed"
+        );
         plan.check_answers(cluster)?;
         Box::pin(plan.narrow(cluster, context)).await?;
         plan.check_grants(cluster).await?;
@@ -69,6 +74,16 @@ impl Plan {
     /// The smallest range with all selected members.
     pub fn range(&self) -> Range {
         self.incident.range()
+    }
+
+    fn only_deletes(&self, cluster: &Cluster) -> bool {
+        let selected = &cluster.settings.range.tables;
+        let is_selected_delete = |Effect { verb, table, .. }: &Effect| {
+            *verb == Verb::Delete && selected.allows(&table.database, &table.table)
+        };
+        self.incident.ddls.is_empty()
+            && cluster.settings.condition.is_none()
+            && self.incident.run.rows.keys().all(is_selected_delete)
     }
 
     fn check_answers(&self, cluster: &Cluster) -> Result<()> {
@@ -215,7 +230,7 @@ fn undo_settings(cluster: &Cluster, records: &[RecordId], tables: TableFilter) -
         range: cluster.range(range, tables),
         transactions: records.iter().copied().map(TransactionId::Both).collect(),
         condition: None,
-        database: Some(Destination::MySql(cluster.settings.live.clone())),
+        database: Some(cluster.settings.live.clone()),
         script_path: PathBuf::new(),
         dry_run: false,
         overwrite_conflicts: false,

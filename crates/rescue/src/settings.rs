@@ -1,15 +1,18 @@
 //! The settings of `reparo rescue`.
 
 use binlog_changes::MemoryLimits;
-use binlog_database::MySqlDestination;
+use binlog_database::Destination;
 use binlog_range::RangeSettings;
 use binlog_task::selection::condition::Condition;
+
+/// The default of [`RescueSettings::batch_rows`].
+pub const DEFAULT_BATCH_ROWS: usize = 2000;
 
 /// Where to search, and the user's answers.
 #[derive(Clone, Debug)]
 pub struct RescueSettings {
-    /// The TiDB.
-    pub live: MySqlDestination,
+    /// The TiDB, or the SQLite replica of an embedded cluster.
+    pub live: Destination,
     /// The range to search, and the selected tables.
     pub range: RangeSettings,
     /// Whether the user has named the source of `range`.

@@ -20,7 +20,7 @@ use crate::listing::Listing;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::preview::try_ddl;
 use crate::verdict::Verdict;
-use crate::{definitions, orphans};
+use crate::{definitions, embedded, orphans};
 
 const LOCK: &str = "tidb_binlog_reparo_rescue";
 
@@ -42,6 +42,11 @@ pub async fn run(
     log: &mut ActionLog,
     announce: &dyn Fn(&str),
 ) -> Result<Verdict> {
+    if cluster.session.is_sqlite() {
+        return Box::pin(embedded::run(cluster, plan, context))
+            .await
+            .context("nothing was changed");
+    }
     let session = &mut cluster.session;
     ensure!(
         session.lock(LOCK, LOCK_TIMEOUT_SECONDS, MAX_IDLE_SECONDS).await?,

@@ -3,7 +3,8 @@
 use std::ffi::OsString;
 
 use binlog_cli::{EarlyExit, shell_word};
-use binlog_rescue::RescueSettings;
+use binlog_database::Destination;
+use binlog_rescue::{DEFAULT_BATCH_ROWS, RescueSettings};
 use binlog_task::Error;
 use binlog_task::request::settings::require_keys;
 use binlog_types::Ts;
@@ -19,8 +20,6 @@ use crate::command::Command;
 use crate::flags::Flags;
 use crate::programs::RESCUE;
 use crate::report_output::is_json;
-
-const DEFAULT_BATCH_ROWS: i64 = 2000;
 
 /// Whether to run the plan.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,7 +50,11 @@ impl RescueTask {
 
     fn from_values(args: &[OsString], values: &Value, env: Env, now: Ts) -> Result<Self, Error> {
         let mut flags: Flags = read(values)?;
-        let Some(live) = flags.live_server(env)? else {
+        let live = match flags.live.strip_prefix("sqlite:") {
+            Some(file) => Some(Destination::Sqlite(file.into())),
+            None => flags.live_server(env)?.map(Destination::MySql),
+        };
+        let Some(live) = live else {
             return invalid("name your TiDB: reparo rescue -live mysql://USER@HOST:PORT");
         };
         is_json(&std::mem::take(&mut flags.format))?;
@@ -67,7 +70,7 @@ impl RescueTask {
             return invalid("-where needs -table, because an incident can have several tables");
         }
         if flags.batch == 0 {
-            flags.batch = DEFAULT_BATCH_ROWS;
+            flags.batch = DEFAULT_BATCH_ROWS as i64;
         }
         let Some(batch_rows) = positive(flags.batch) else {
             return invalid("-batch must not be negative");

@@ -2,8 +2,8 @@
 //!
 //! 1. Two pumps store the binlogs of a made-up bank. A drainer replicates them to SQLite.
 //! 2. Somebody deletes all accounts and drops the database. The drainer replicates that, too.
-//! 3. `reparo` writes an undo script, and restores the state before the accident. Row checksums
-//!    verify the restore.
+//! 3. `reparo` rescues the accounts, and restores the state before the accident. Row checksums
+//!    verify both.
 //! 4. With `-keep`, a second accident happens, and the console starts, so that the user can take it
 //!    back.
 //!

@@ -97,12 +97,17 @@ pub(crate) async fn run(
     run_command(paths, &diff).await?;
 
     say("\n6. Undo the mistake, and keep everything else")?;
+    rescue(paths, &mistake_ts).await?;
+    let rescued = compare(&replica, &before).await?;
+    if !rescued.is_equal() {
+        bail!("after the rescue, the rows differ from those that were written:\n{rescued}");
+    }
+    say("   The accounts are back, with all their values. The same undo as a script:")?;
     run_command(
         paths,
         &["reparo", "undo", "-from", "cluster", "-txn", &mistake_ts, "-out", "undo.sql"],
     )
     .await?;
-    say("   In a TiDB, the script undo.sql now brings the rows back.")?;
 
     say("\n7. Restore to the moment before")?;
     say("   A restore brings the rows back even after a DROP:")?;
@@ -126,6 +131,16 @@ pub(crate) async fn run(
         bail!("the rows of a restored table differ from those that were written");
     }
     say("\nDone. The restored database has exactly the rows that were written before the accident.")
+}
+
+/// Lists the incidents, and runs the command that reparo prints for the mistake.
+async fn rescue(paths: &PlaygroundPaths, mistake_ts: &str) -> anyhow::Result<()> {
+    say("   Here the SQLite file stands in for TiDB.")?;
+    let args = ["reparo", "rescue", "-from", "cluster", "-live", "sqlite:replica.sqlite"];
+    let list = run_command(paths, &args).await?;
+    let command = list.lines().find(|line| line.contains(&format!("-incident {mistake_ts}")));
+    let words = command.context("reparo has not found the mistake")?.split_whitespace();
+    run_command(paths, &Vec::from_iter(words.chain(["-yes"]))).await.map(drop)
 }
 
 /// Causes a second accident in a new database, for the user to undo. Starts the console, and
@@ -229,8 +244,8 @@ fn show_command(args: &[&str]) -> anyhow::Result<()> {
     say(&format!("   $ tools {}", args.join(" ")))
 }
 
-/// Runs a command to its end, and shows its output.
-async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<()> {
+/// Runs a command to its end, and shows its output. Returns its standard output.
+async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<String> {
     show_command(args)?;
     let command = Command::new(&paths.executable)
         .args(args)
@@ -241,15 +256,15 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<(
         .kill_on_drop(true)
         .output();
     let output = command.await.context("start a program")?;
-    for text in [output.stdout, output.stderr] {
-        for line in String::from_utf8_lossy(&text).lines() {
+    for text in [&output.stdout, &output.stderr] {
+        for line in String::from_utf8_lossy(text).lines() {
             say(&format!("     {line}"))?;
         }
     }
     if !output.status.success() {
         bail!("tools {} ended with {}", args.join(" "), output.status);
     }
-    Ok(())
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Says how long the clients write.

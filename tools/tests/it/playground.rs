@@ -16,6 +16,7 @@ fn the_accident_is_undone_and_the_stores_can_be_read() {
     let told = text(&told.stdout);
     assert!(told.contains("The restored database has exactly the rows"), "{told}");
 
+    assert!(told.contains("The incident is undone: 500 rows came back"), "{told}");
     let dump = |args: &[&str]| {
         let mut command = tools();
         command

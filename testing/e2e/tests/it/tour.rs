@@ -50,6 +50,11 @@ fn the_commands_of_the_tour_print_what_it_shows() -> Result<()> {
 }
 
 fn explore(manual: &mut Manual) -> Result<()> {
+    let list = manual.follow("tour", "reparo rescue")?;
+    let rescue = printed_command(&list, "reparo rescue", "-incident")?;
+    for rows in [2000, 0] {
+        manual.paste(&format!("{rescue} -yes | grep 'is undone: {rows} rows'"))?;
+    }
     manual.follow_rest("tour")?;
     for command in FURTHER_COMMANDS.replace("\\\n", "").lines() {
         manual.paste(command)?;
