@@ -30,6 +30,7 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         return Ok(true);
     };
     let plan = Box::pin(Plan::new(&mut cluster, &listing, id, context)).await?;
+    plan.check_grants(&mut cluster).await?;
     if task.consent != Consent::Given {
         let lines = Box::pin(preview(&mut cluster, &plan, context)).await?;
         let command = format!("{} -yes", plan.command);

@@ -122,7 +122,7 @@ impl<'a> Command<'a> {
     }
 
     /// The context for a task. It is never cancelled: a query stops when its future is dropped.
-    fn context(&self) -> Context {
+    pub(crate) fn context(&self) -> Context {
         let mut context = Context::with_masks(self.console.masks.clone());
         context.undo = self.request.undo.options;
         context.changed.clone_from(&self.request.changed);

@@ -1,6 +1,7 @@
-//! What stands out in a range: accidents, new groups of updates, peaks of many small transactions,
+//! What stands out in a range: incidents, new groups of updates, peaks of many small transactions,
 //! and the largest delete.
 
+use binlog_accidents::incidents::Incident;
 use binlog_accidents::{Accident, AccidentKind, Undone};
 use binlog_inspect::{Activity, TransactionSummary, UpdateGroup};
 use binlog_monitor::page::Tone;
@@ -11,7 +12,7 @@ use crate::axis::Axis;
 use crate::console::Console;
 use crate::peaks::{Kind, MIN_ROWS, Peak};
 use crate::scope::Scope;
-use crate::{author, groups, parts, text};
+use crate::{author, groups, incident, parts, text};
 
 const MAX_PEAKS: usize = 4;
 /// How many findings are visible at first. Further ones are collapsed.
@@ -23,7 +24,8 @@ struct Finding {
     what: Markup,
     detail: String,
     links: Markup,
-    author: Option<Markup>,
+    /// What stands below the first line.
+    body: Option<Markup>,
 }
 
 /// Lists the findings, the newest first. Small deletes and undone accidents come last.
@@ -35,15 +37,22 @@ pub(crate) fn list(
     scope: &Scope,
 ) -> Markup {
     let mut findings = Vec::new();
-    for accident in &activity.accidents {
+    // A rescue does not read binlog files.
+    let is_files = console.settings.window.range.source.is_files();
+    let incidents = if is_files { &[] } else { &activity.incidents[..] };
+    findings.extend(incidents.iter().map(|one| of_incident(console, one, activity, axis, scope)));
+    let has_card = |commit_ts| incidents.iter().any(|one| one.has_member(commit_ts));
+    for accident in activity.accidents.iter().filter(|one| !has_card(one.record.commit_ts)) {
         let links = accident_links(console, accident, activity, scope);
         findings.push(of_accident(accident, activity, links));
     }
     let groups = new_groups(activity).filter(|group| !has_only_accidents(group, activity));
+    let groups = groups.filter(|group| !has_card(group.first) || !has_card(group.last));
     findings.extend(groups.take(MAX_SHOWN).map(|group| of_group(group, activity)));
     let peaks = peaks.iter().filter(|peak| !is_explained(peak, activity));
+    let peaks = peaks.filter(|peak| !incidents.iter().any(|one| has_peak(one, peak, axis)));
     findings.extend(peaks.take(MAX_PEAKS).map(|peak| of_peak(peak, axis, scope)));
-    findings.extend(of_largest_delete(activity, scope));
+    findings.extend(of_largest_delete(activity, scope).filter(|delete| !has_card(delete.at)));
     findings.sort_by_key(|finding| std::cmp::Reverse((finding.tone != Tone::Plain, finding.at)));
     let (shown, folded) = findings.split_at(findings.len().min(MAX_SHOWN));
     html! {
@@ -63,11 +72,11 @@ pub(crate) fn list(
 fn items(findings: &[Finding]) -> Markup {
     html! {
         ul.findings {
-            @for Finding { tone, at, what, detail, links, author } in findings {
+            @for Finding { tone, at, what, detail, links, body } in findings {
                 li class=(tone.class()) {
                     div { strong { (what) } " at " (text::time(at.ts())) br; span.dim { (detail) } }
                     div.actions { (links) }
-                    @if let Some(author) = author { (author) }
+                    @if let Some(body) = body { (body) }
                 }
             }
         }
@@ -97,6 +106,14 @@ fn is_explained(peak: &Peak<'_>, activity: &Activity) -> bool {
         || peak.kind == Kind::Update && is_group
 }
 
+fn has_peak(incident: &Incident, peak: &Peak<'_>, axis: &Axis) -> bool {
+    let cell = axis.range_of(axis.column(peak.start));
+    let runs = incident.ddls.iter().map(|harmful| &harmful.load).chain([&incident.run]);
+    let mut tables = runs.flat_map(|run| &run.rows).filter(|(_, rows)| **rows > peak.rows / 2);
+    tables.any(|(effect, _)| effect.table.to_string() == peak.table)
+        && incident.members().any(|member| cell.contains(member.commit_ts))
+}
+
 impl Finding {
     /// Says how much of it is undone. If that is all, nothing is left to offer.
     fn with_state(self, undone: Undone) -> Self {
@@ -109,6 +126,31 @@ impl Finding {
             }
         }
     }
+}
+
+fn of_incident(
+    console: &Console,
+    found: &Incident,
+    activity: &Activity,
+    axis: &Axis,
+    scope: &Scope,
+) -> Finding {
+    let mut accidents =
+        activity.accidents.iter().filter(|one| found.has_member(one.record.commit_ts));
+    let author = accidents.find_map(|accident| activity.author_of(accident));
+    let body = html! {
+        @if found.undone != Undone::Yes { (incident::body(console, found, axis.range)) }
+        @if let Some(author) = author { (author::describe(author)) }
+    };
+    let finding = Finding {
+        tone: Tone::Bad,
+        at: found.first(),
+        what: incident::headline(found),
+        detail: incident::extent(found),
+        links: incident::links(console, found, scope, axis.range),
+        body: Some(body),
+    };
+    finding.with_state(found.undone)
 }
 
 fn of_accident(accident: &Accident, activity: &Activity, links: Markup) -> Finding {
@@ -125,8 +167,8 @@ fn of_accident(accident: &Accident, activity: &Activity, links: Markup) -> Findi
         0 => "One transaction did this. Those of this table are usually much smaller.".to_owned(),
         _ => format!("One transaction did this. Usual are up to {}.", text::number(*usual_rows)),
     };
-    let author = activity.author_of(accident).map(author::describe);
-    let finding = Finding { tone: Tone::Bad, at: record.commit_ts, what, detail, links, author };
+    let body = activity.author_of(accident).map(author::describe);
+    let finding = Finding { tone: Tone::Bad, at: record.commit_ts, what, detail, links, body };
     finding.with_state(*undone)
 }
 
@@ -172,7 +214,7 @@ fn of_group(group: &UpdateGroup, activity: &Activity) -> Finding {
             a.button href=(scope.href("/transactions")) { "Show the transactions" }
             (groups::undo_link(group, activity, Some("button main")))
         },
-        author: activity.author_of_group(group).map(author::describe),
+        body: activity.author_of_group(group).map(author::describe),
     };
     finding.with_state(group.undone)
 }
@@ -193,7 +235,7 @@ fn of_largest_delete(activity: &Activity, scope: &Scope) -> Option<Finding> {
         },
         detail: "No other transaction in this range deleted more.".to_owned(),
         links: transaction_links(delete, scope),
-        author: None,
+        body: None,
     })
 }
 
@@ -219,7 +261,7 @@ fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
             }
             a.button href=(cell.href("/transactions")) { "Show the transactions" }
         },
-        author: None,
+        body: None,
     }
 }
 

@@ -6,12 +6,10 @@ use binlog_monitor::page::{Tone, badge};
 use binlog_task::advice::common_flags::table_argument;
 use maud::{Markup, html};
 
-use crate::scope::Scope;
+use crate::scope::{MAX_LINKED_TRANSACTIONS, Scope};
 use crate::text;
 
 const MAX_SHOWN: usize = 100;
-/// So many transactions fit into a link. The HTTP server refuses an address of 64 KiB.
-const MAX_LINKED_TRANSACTIONS: usize = 1400;
 
 /// Selects exactly the updates of `group`.
 pub(crate) fn scope_of(group: &UpdateGroup) -> Scope {

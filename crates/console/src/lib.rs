@@ -11,11 +11,12 @@
 //! - `console`: the state that all pages share.
 //! - `scope`, `command`: from an address to a request, and to its command for a shell.
 //! - `query`: runs a command with progress, and stops it when the browser leaves.
-//! - `now`, `when`, `transactions`, `transaction`, `row`, `undo`, `window`: one page each.
+//! - `now`, `when`, `transactions`, `transaction`, `row`, `rescue`, `undo`, `window`: one page
+//!   each.
 //! - `script`: the download of an undo.
 //! - `extent`: the range that a page can read without waiting.
-//! - `axis`, `heat_map`, `peaks`, `findings`, `groups`, `author`, `changes`, `parts`, `text`:
-//!   pieces of the pages.
+//! - `axis`, `heat_map`, `peaks`, `findings`, `incident`, `groups`, `author`, `changes`, `parts`,
+//!   `text`: pieces of the pages.
 //! - `settings`, `process`: the command line and the server process.
 
 mod access;
@@ -29,11 +30,13 @@ mod findings;
 mod groups;
 pub mod health;
 mod heat_map;
+mod incident;
 mod now;
 mod parts;
 mod peaks;
 mod process;
 mod query;
+mod rescue;
 mod routes;
 mod row;
 mod scope;

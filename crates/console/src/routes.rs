@@ -9,7 +9,7 @@ use axum::routing::get;
 
 use crate::access::{self, Access};
 use crate::console::Console;
-use crate::{now, row, script, transaction, transactions, undo, when, window};
+use crate::{now, rescue, row, script, transaction, transactions, undo, when, window};
 
 /// All routes. Every request passes `access` first, also one for an unknown path.
 pub(crate) fn router(console: Console, access: Access) -> Router {
@@ -21,6 +21,7 @@ pub(crate) fn router(console: Console, access: Access) -> Router {
         .route("/transactions", get(transactions::page))
         .route("/transaction", get(transaction::page))
         .route("/row", get(row::page))
+        .route("/rescue", get(rescue::page))
         .route("/undo", get(undo::page))
         .route("/undo.sql", get(script::download))
         .route("/window", get(window::page))

@@ -115,6 +115,12 @@ impl Listing {
         }
     }
 
+    /// The id of the incident that has a member with this commit_ts.
+    pub fn id_with_member(&self, commit_ts: CommitTs) -> Option<String> {
+        let mut incidents = self.entries.iter().map(|entry| &entry.incident);
+        incidents.find(|incident| incident.has_member(commit_ts)).map(Incident::id)
+    }
+
     pub(crate) fn find(&self, id: &str) -> Result<&Incident> {
         match self.entries.iter().find(|entry| entry.incident.id() == id) {
             Some(entry) => Ok(&entry.incident),

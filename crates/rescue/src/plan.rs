@@ -40,10 +40,10 @@ pub(crate) struct Undo {
 }
 
 impl Plan {
-    /// Selects an incident, and checks the user's flags and privileges. Changes nothing.
+    /// Selects an incident, and checks the user's flags. Changes nothing.
     ///
     /// # Errors
-    /// If `listing` lacks the incident, or if flags or privileges do not fit it.
+    /// If `listing` lacks the incident, or if the flags do not fit it.
     pub async fn new(
         cluster: &mut Cluster,
         listing: &Listing,
@@ -67,7 +67,7 @@ impl Plan {
         );
         plan.check_answers(cluster)?;
         Box::pin(plan.narrow(cluster, context)).await?;
-        plan.check_grants(cluster).await?;
+
         Ok(plan)
     }
 
@@ -155,7 +155,11 @@ impl Plan {
         Ok(())
     }
 
-    async fn check_grants(&self, cluster: &mut Cluster) -> Result<()> {
+    /// Checks that the account may run the plan.
+    ///
+    /// # Errors
+    /// With the missing grants.
+    pub async fn check_grants(&self, cluster: &mut Cluster) -> Result<()> {
         const ROWS: [&str; 4] = ["SELECT", "INSERT", "UPDATE", "DELETE"];
         let mut grants = Grants::of(&mut cluster.session).await?;
         grants.require(&[&ROWS[..], &["CREATE", "DROP"]].concat(), REPARO_SCHEMA, None);

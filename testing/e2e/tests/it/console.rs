@@ -1,6 +1,7 @@
 //! A user takes several kinds of accident back with the console, in a real browser.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use binlog_catalog::encode::update_row;
@@ -66,6 +67,20 @@ impl Shop {
         };
         self.commit(both(&[], &[7])).await;
         self.commit(both(&[7], &[])).await;
+    }
+
+    /// Deletes 600 visits with their pages, in six batches. The application deletes others.
+    async fn delete_in_a_loop(&mut self) {
+        let visits = self.create(table(1006, "visits", &[PRICE])).await;
+        let pages = self.create(table(1007, "pages", &["hits"])).await;
+        let both = |ids: RangeInclusive<i64>, old: &[i64], new: &[i64]| {
+            [&visits, &pages].map(|table| changes(table, ids.clone(), old, new)).to_vec()
+        };
+        self.commit(both(1..=700, &[], &[77])).await;
+        for batch in 0..6 {
+            self.commit(both(batch * 100 + 1..=batch * 100 + 100, &[77], &[])).await;
+            self.commit(vec![changes(&visits, 601 + batch..=601 + batch, &[77], &[])]).await;
+        }
     }
 
     /// The backup has the first row of the table, and only the binlogs have the others.
@@ -166,6 +181,18 @@ impl User {
         assert_eq!(self.server.sql("SELECT COUNT(*) FROM shop.addresses").unwrap(), "30\n");
     }
 
+    fn takes_the_whole_loop_back(&self) {
+        let browser = &self.browser;
+        self.open("/?table=shop.visits,shop.pages");
+        assert_eq!(browser.script("return document.querySelectorAll('.findings li').length"), 1);
+        browser.sees("6 transactions on 2 tables.");
+        assert!(browser.text(".detail").contains("'77'"), "{}", browser.text("main"));
+        assert_eq!(browser.script("return document.images.length"), 0);
+        browser.choose("Take it back");
+        self.paste("-into");
+        assert_eq!(self.server.sql("SELECT COUNT(*) FROM shop.visits").unwrap(), "694\n");
+    }
+
     fn brings_the_column_back(&self) {
         self.open("/transactions?table=shop.staff");
         self.browser.sees("Bring it back");
@@ -210,6 +237,7 @@ async fn each_accident_has_commands_that_run_as_printed() {
     let products = shop.create(table(1001, "products", &[PRICE, "stock"])).await;
     shop.bad_release(&products).await;
     shop.delete_with_cascade().await;
+    shop.delete_in_a_loop().await;
     shop.drop_column(&backups.join("monday")).await;
 
     let server = Mariadb::start().unwrap();
@@ -226,6 +254,7 @@ async fn each_accident_has_commands_that_run_as_printed() {
 
     user.takes_the_new_group_back();
     user.includes_the_cascade();
+    user.takes_the_whole_loop_back();
     user.brings_the_column_back();
     shop.undo(&products).await;
     user.is_not_offered_the_undo();

@@ -62,7 +62,8 @@ fn walk(cluster: &TidbCluster, scheme: &str) -> Result<()> {
     let walked = catch_unwind(AssertUnwindSafe(|| {
         user.takes_back_a_delete()?;
         user.brings_back_a_column()?;
-        user.takes_back_a_group_that_cascades()
+        user.takes_back_a_group_that_cascades()?;
+        user.rescues_a_bonus()
     }));
     walked.map_err(|_| anyhow!("a page is not as expected"))??;
     expect_contents(&client, &expected)
@@ -132,6 +133,31 @@ impl User<'_> {
         let command = browser.command("-into");
         ensure!(command.contains("-app-zone server"), "{command}");
         self.shell.run(&command, 0).map(drop)
+    }
+
+    fn rescues_a_bonus(&self) -> Result<()> {
+        let browser = &self.browser;
+        let client = self.cluster.client();
+        let add = "UPDATE shop.customers SET credit = credit +";
+        client.sql(&format!(
+            "USE shop; BATCH ON id LIMIT 25 {add} 1000; DO SLEEP(4); {add} -30 WHERE id = 7"
+        ))?;
+        let console = self.start_console(&[]);
+        self.finds(&console, "150 updates in shop.customers");
+        browser.choose("Show the plan");
+        browser.sees("'7' => '1007'");
+        let plan =
+            self.shell.run(&format!("{} -dry-run", browser.text("#answer > .command code")), 0)?;
+        let lines = plan.lines().skip_while(|line| !line.contains("6 similar transactions"));
+        let lines: Vec<&str> = lines.take_while(|line| !line.contains("-counters")).collect();
+        ensure!(lines.len() > 5, plan.clone());
+        lines
+            .iter()
+            .for_each(|line| browser.sees(&Vec::from_iter(line.split_whitespace()).join(" ")));
+        self.shell.run(&format!("{} -yes", browser.command("-counters")), 0)?;
+        let url = console.url(&format!("/?start={}", self.start));
+        browser.reload_while(&url, |page| page.contains("Show the plan"));
+        client.sql(&format!("{add} 30 WHERE id = 7")).map(drop)
     }
 
     fn brings_back_a_column(&self) -> Result<()> {
