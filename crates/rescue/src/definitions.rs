@@ -1,9 +1,9 @@
-//! Stops a wrong TTL, adds lost indexes and constraints, and compares the tables with those before
+//! Adds lost indexes and constraints, and compares the tables with those before
 //! the incident.
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use binlog_accidents::incidents::{HarmfulDdl, Incident, LostPart, PartKind};
 use binlog_accidents::narrows;
 use binlog_catalog::TableRef;
@@ -11,7 +11,6 @@ use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_database::definitions;
 use binlog_database::names::mysql_table;
 use binlog_database::shown_table::{Kind, ShownTable};
-use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_types::server_message_without_values;
 
 use crate::cluster::Cluster;
@@ -19,13 +18,13 @@ use crate::parts;
 use crate::verdict::Verdict;
 
 /// A table as the database has it now.
-struct Present {
-    name: QualifiedName,
-    shown: ShownTable,
+pub(crate) struct Present {
+    pub(crate) name: QualifiedName,
+    pub(crate) shown: ShownTable,
 }
 
 /// Finds the table by its name, or else by its id.
-async fn present(cluster: &mut Cluster, table: &TableRef) -> Result<Option<Present>> {
+pub(crate) async fn present(cluster: &mut Cluster, table: &TableRef) -> Result<Option<Present>> {
     let session = &mut cluster.session;
     let mut name = QualifiedName::of(table);
     if !session.has_table(&name.database, &name.table).await? {
@@ -37,7 +36,7 @@ async fn present(cluster: &mut Cluster, table: &TableRef) -> Result<Option<Prese
     Ok(text.and_then(|text| ShownTable::parse(&text)).map(|shown| Present { name, shown }))
 }
 
-async fn alter(
+pub(crate) async fn alter(
     cluster: &mut Cluster,
     harmful: &HarmfulDdl,
     name: &QualifiedName,
@@ -52,38 +51,6 @@ async fn alter(
             server_message_without_values(&error.cause().to_string())
         )
     })
-}
-
-/// Turns the TTL off, but keeps its text, because the table may have had another one before.
-pub(crate) async fn stop_ttl(
-    cluster: &mut Cluster,
-    harmful: &HarmfulDdl,
-    verdict: &mut Verdict,
-) -> Result<()> {
-    // After the first run, somebody may have turned the right TTL on.
-    let id = format!("ttl-{}", harmful.ddl.commit_ts);
-    let is_first_run = UNDO
-        .select_column(&mut cluster.session, "id", &format!("WHERE id = '{id}'"))
-        .await?
-        .is_empty();
-    for table in &harmful.tables {
-        let Some(Present { name, shown }) = present(cluster, table).await? else { continue };
-        if is_first_run && shown.option("TTL_ENABLE") == Some("'ON'") {
-            alter(cluster, harmful, &name, "TTL_ENABLE = 'OFF'")
-                .await
-                .map_err(anyhow::Error::msg)
-                .context("cannot turn the TTL off")?;
-        }
-        verdict.differences.push(format!(
-            "the TTL of {name} was turned off, but the rows that it has deleted are not back. With \
-             capture, they are an incident of their own. Binlogs lack them: `reparo restore \
-             -live` with -before {} copies the table as it was",
-            harmful.ddl.commit_ts
-        ));
-    }
-    let mark = mark_statement(&cluster.session, &id, "ttl-off", &id, harmful.ddl.commit_ts);
-    cluster.session.execute(&mark).await?;
-    Ok(())
 }
 
 /// Call this after the rows are back. Indexes go first, because foreign keys need them.

@@ -245,7 +245,9 @@ impl Saver<'_> {
                     Hindrance::ResetByOthers if candidates.is_some() => {
                         "it has its old value again. In a counter, that may be chance"
                     }
-                    Hindrance::ResetByOthers if !self.plan.incident.ddls.is_empty() => {
+                    Hindrance::ResetByOthers
+                        if row.before.is_none() && !self.plan.incident.ddls.is_empty() =>
+                    {
                         "it was loaded, and deleted since. If the old table had its key, that \
                          row is back"
                     }

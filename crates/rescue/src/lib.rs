@@ -7,7 +7,8 @@
 //! 2. `listing` searches for incidents.
 //! 3. `plan` orders the steps for one of them, and `narrowing` applies `-table` and `-where`.
 //! 4. `steps` runs the undos of rows and of DDLs. `left_rows` saves what they leave, with the help
-//!    of `counters`. `definitions` and `parts` bring indexes and constraints back.
+//!    of `counters`. `definitions` and `parts` bring indexes and constraints back. `ttl` stops a
+//!    wrong TTL, and finds its deletes.
 //! 5. `orphans` checks the foreign keys, and `verdict` says what still differs.
 //!
 //! The playground has no TiDB. There, `embedded` takes the place of the last two steps.
@@ -25,6 +26,7 @@ mod plan;
 mod preview;
 mod settings;
 mod steps;
+mod ttl;
 mod verdict;
 
 pub use cluster::{Cluster, is_wrong_password};

@@ -175,6 +175,9 @@ impl Plan {
             );
             grants.require(&["SELECT"], "mysql", Some("tidb_ddl_job"));
         }
+        if self.incident.ddls.iter().any(|harmful| harmful.sets_ttl) {
+            grants.require(&["SELECT"], "mysql", Some("tidb_ttl_job_history"));
+        }
         let missing = grants.missing();
         ensure!(
             missing.is_empty(),
@@ -219,7 +222,7 @@ fn has_name(table: &TableRef, name: &str) -> bool {
     QualifiedName::of(table).to_string().is_same_name(name)
 }
 
-fn filter_of(tables: impl IntoIterator<Item = QualifiedName>) -> Result<TableFilter> {
+pub(crate) fn filter_of(tables: impl IntoIterator<Item = QualifiedName>) -> Result<TableFilter> {
     let patterns: Vec<_> = tables.into_iter().flat_map(|name| name.lists().do_tables).collect();
     Ok(TableFilter::new(&[], &patterns, &[], &[])?)
 }

@@ -138,7 +138,9 @@ async fn of_ddl(cluster: &Cluster, harmful: &HarmfulDdl, context: &Context) -> V
         })
         .collect();
     if harmful.sets_ttl {
-        lines.push("would turn the TTL off. The rows that it has deleted do not return".to_owned());
+        lines.push(
+            "would stop the TTL, and bring back the rows that its jobs have deleted".to_owned(),
+        );
     }
     if harmful.loses_data {
         match try_ddl(cluster, harmful, context).await {

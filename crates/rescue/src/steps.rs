@@ -2,7 +2,7 @@
 //! the same command does the rest after a kill.
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_accidents::incidents::{HarmfulDdl, Run};
+use binlog_accidents::incidents::{HarmfulDdl, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX};
 use binlog_database::{MAX_IDLE_SECONDS, Session, literal};
 use binlog_inspect::incidents::statement_of;
@@ -20,7 +20,7 @@ use crate::listing::Listing;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::preview::try_ddl;
 use crate::verdict::Verdict;
-use crate::{definitions, embedded, orphans};
+use crate::{definitions, embedded, orphans, ttl};
 
 const LOCK: &str = "tidb_binlog_reparo_rescue";
 
@@ -99,9 +99,13 @@ impl Rescue<'_> {
             return Ok(());
         }
         for harmful in incident.ddls.iter().filter(|harmful| harmful.sets_ttl) {
-            definitions::stop_ttl(self.cluster, harmful, &mut self.verdict).await?;
+            ttl::stop(self.cluster, harmful).await?;
         }
         Box::pin(self.resume_load()).await?;
+        for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.sets_ttl) {
+            announce("The TTL is off. Waiting for its job, and bringing the deleted rows back");
+            Box::pin(self.undo_ttl(harmful)).await?;
+        }
         for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.loses_data) {
             let statement = statement_of(harmful);
             announce(&format!(
@@ -160,6 +164,23 @@ impl Rescue<'_> {
             }
         }
         Ok(())
+    }
+
+    async fn undo_ttl(&mut self, harmful: &HarmfulDdl) -> Result<()> {
+        let source = ttl::source_of_deletes(self.cluster).await?;
+        let usual_source = std::mem::replace(&mut self.cluster.settings.range.source, source);
+        match ttl::find_deletes(self.cluster, harmful, self.context, &mut self.verdict).await {
+            Ok(run) if run.records.is_empty() => {}
+            Ok(run) => self.verdict.returned_rows += Box::pin(self.undo_run(&run)).await?,
+            Err(error) => self.verdict.differences.push(format!(
+                "the rows that the TTL of {} has deleted: {error:#}. `reparo restore` with \
+                 -table, -rename and -before {} copies the table as it was",
+                QualifiedName::of(&harmful.tables[0]),
+                harmful.ddl.commit_ts
+            )),
+        }
+        self.cluster.settings.range.source = usual_source;
+        ttl::conclude(self.cluster, harmful, &mut self.verdict).await
     }
 
     async fn undo_ddl(&mut self, harmful: &HarmfulDdl) -> Result<()> {
@@ -241,7 +262,7 @@ impl Rescue<'_> {
         }
 
         if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
-            let goal = if plan.incident.ddls.is_empty() {
+            let goal = if run.rows.keys().any(|effect| effect.verb != Verb::Insert) {
                 "To take the rescue back, without its counters"
             } else {
                 "To insert the loaded rows again"

@@ -3,9 +3,11 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use binlog_testkit::SqlClient;
+use binlog_testkit::{SqlClient, wait_until};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+
+use crate::site::PATIENCE;
 
 /// `$N` is a number of rows. `$LOOP` repeats the statement before it, with pauses.
 /// `$DUMP` is the output of mysqldump for the words after it, from the shop's start.
@@ -64,4 +66,18 @@ pub(super) fn script(template: &str, client: &SqlClient, rng: &mut SmallRng) -> 
     let output = command.args(tables.split(' ')).output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Lets TiDB run the TTL of a table now, and waits for the job.
+pub(super) fn run_ttl_job(client: &SqlClient, table: &str) -> Result<()> {
+    let port = client.sql("SELECT status_port FROM information_schema.tidb_servers_info")?;
+    let url = format!("http://127.0.0.1:{}/test/ttl/trigger/shop/{table}", port.trim());
+    let output = Command::new("curl").args(["-fsS", "--noproxy", "*", "-XPOST", &url]).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let running = "SELECT 1 FROM mysql.tidb_ttl_job_history WHERE status = 'running'";
+    ensure!(
+        wait_until(PATIENCE, || client.sql(running).is_ok_and(|jobs| jobs.is_empty())),
+        "the TTL's job does not end"
+    );
+    Ok(())
 }

@@ -5,6 +5,7 @@ use binlog_e2e::{Manual, printed_command};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{SqlClient, TidbPart};
 
+use super::accidents::run_ttl_job;
 use super::user::User;
 use crate::site::Site;
 
@@ -192,12 +193,8 @@ pub(super) fn special_definitions(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.run(&command, 0, "TTL_ENABLE='OFF'")?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "the TTL of shop.p was turned off")?;
-    ensure!(case.sql(all)?.contains("TTL_ENABLE='OFF'"), "the TTL is on");
-    case.sql("ALTER TABLE p TTL_ENABLE = 'ON'")?;
-    case.run(&command, 1, "NOT UNDONE")?;
-    ensure!(case.sql(all)?.contains("TTL_ENABLE='ON'"), "a second run turns the TTL off");
-    Ok(())
+    case.run(&command, 0, "The incident is undone")?;
+    case.expect(all, &before)
 }
 
 /// The statements are those of <https://github.com/github/gh-ost/blob/master/doc/cut-over.md>.
@@ -307,4 +304,25 @@ pub(super) fn column_and_then_its_table(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.run(&command, 0, "The incident is undone")?;
     case.expect("SELECT COUNT(*), SUM(v = id), SUM(w) FROM t", "99 99 1")
+}
+
+pub(super) fn shortened_ttl(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, at DATE) TTL = at + INTERVAL 90 YEAR;
+        INSERT t $ROWS i, IF(i > 40, '2100-01-01', '2020-01-01') FROM n";
+    let accident = "DELETE FROM t WHERE id = 1; ALTER TABLE t TTL = at + INTERVAL 90 DAY";
+    let mut case = Case::new(site, tables, accident)?;
+    run_ttl_job(&case.client, "t")?;
+    case.expect("DELETE FROM t WHERE id = 100; SELECT COUNT(*) FROM t", "59")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "the TTL of shop.t was turned off")?;
+    case.expect("SELECT COUNT(*), MIN(id), MAX(id) FROM t", "98 2 99")?;
+    ensure!(case.sql("SHOW CREATE TABLE t")?.contains("TTL_ENABLE='OFF'"), "the TTL is on");
+    case.sql("ALTER TABLE t TTL = at + INTERVAL 90 YEAR TTL_ENABLE = 'ON'")?;
+    case.run(&command, 0, "The incident is undone: 0 rows")?;
+    ensure!(
+        case.sql("SHOW CREATE TABLE t")?.contains("TTL_ENABLE='ON'"),
+        "a second run turns the TTL off"
+    );
+    Ok(())
 }

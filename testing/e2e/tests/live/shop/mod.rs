@@ -26,7 +26,8 @@ use crate::site::{Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 13] = [
+pub(crate) const TESTS: [(&str, Test); 14] = [
+    ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
     ("rescue_of_a_column_and_then_its_table", cases::column_and_then_its_table),
     ("rescue_of_a_dump_without_a_key", cases::keyless_dump),
     ("rescue_by_the_guide", cases::by_the_guide),
