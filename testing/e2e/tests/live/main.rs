@@ -103,6 +103,12 @@ fn main() -> anyhow::Result<ExitCode> {
         if mode == Mode::Capture {
             let needs = Needs { version: TidbVersion(6, 6), program: None };
             trials.push(live.trial(mode, "sharing_pumps", needs, shared_capture::equals_one_pump));
+            trials.push(live.trial(
+                mode,
+                "rescue_seeds_without_a_pump",
+                needs,
+                shop::seeds_without_a_pump,
+            ));
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
         }

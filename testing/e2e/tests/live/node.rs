@@ -51,12 +51,18 @@ impl Node {
         self.folder.path().join("data")
     }
 
+    /// Reads a path of the node's HTTP server.
+    pub(crate) fn get(&self, path: &str) -> anyhow::Result<String> {
+        let url = format!("http://127.0.0.1:{}/{path}", self.port);
+        let answer = Command::new("curl").args(["-fsS", "--max-time", "60", &url]).output()?;
+        ensure!(answer.status.success(), "{url}: {}", String::from_utf8_lossy(&answer.stderr));
+        Ok(String::from_utf8(answer.stdout)?)
+    }
+
     /// The tables that a drainer names as in doubt, as `database.table` in lower case, and its
     /// reasons.
     pub(crate) fn tables_in_doubt(&self) -> anyhow::Result<BTreeMap<String, String>> {
-        let url = format!("http://127.0.0.1:{}/status", self.port);
-        let answer = Command::new("curl").args(["-fsS", "--max-time", "60", &url]).output()?;
-        let status: serde_json::Value = serde_json::from_slice(&answer.stdout)?;
+        let status: serde_json::Value = serde_json::from_str(&self.get("status")?)?;
         let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
         let doubts = status["TablesInDoubt"].as_array().into_iter().flatten();
         Ok(doubts

@@ -84,6 +84,14 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) fn start(programs: &TidbPrograms, mode: Mode) -> anyhow::Result<Self> {
+        Self::with_pumps(programs, mode, 2)
+    }
+
+    pub(crate) fn with_pumps(
+        programs: &TidbPrograms,
+        mode: Mode,
+        count: usize,
+    ) -> anyhow::Result<Self> {
         eprintln!("starting a cluster, for {mode}");
         let mut source = TidbCluster::without_tidb(programs, mode == Mode::Binlogs)?;
         // After each kill of TiDB, the default would hold the pumps for more than three minutes.
@@ -91,7 +99,7 @@ impl Site {
         let pd_url = source.pd_url();
         let config = format!("capture = {}\n{settings}", mode == Mode::Capture);
         let start_pumps = || -> anyhow::Result<Vec<Node>> {
-            (0..2).map(|_| Node::start("pump", &pd_url, &config)).collect()
+            (0..count).map(|_| Node::start("pump", &pd_url, &config)).collect()
         };
         // As users do it: TiDB needs pumps for its binlogs, and a capture joins a running cluster.
         let early_pumps = (mode == Mode::Binlogs).then(start_pumps).transpose()?;

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{SqlClient, wait_until};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
@@ -11,7 +12,8 @@ use crate::site::PATIENCE;
 
 /// `$N` is a number of rows. `$LOOP` repeats the statement before it, with pauses.
 /// `$DUMP` is the output of mysqldump for the words after it, from the shop's start.
-pub(super) const KINDS: [(&str, &str); 22] = [
+/// `$FILE` has the statements of a real tool, in `testdata/accidents`.
+pub(super) const KINDS: [(&str, &str); 32] = [
     ("prices", "UPDATE products SET price = 0 LIMIT $N"),
     ("stock", "UPDATE products SET stock = 0"),
     ("bonus", "UPDATE customers SET balance = balance + 100"),
@@ -44,9 +46,22 @@ pub(super) const KINDS: [(&str, &str); 22] = [
         "relation",
         "ALTER TABLE items DROP FOREIGN KEY of_order; ALTER TABLE items DROP COLUMN order_id",
     ),
+    ("ttl", "ALTER TABLE products TTL = added + INTERVAL 1 DAY"),
+    ("django alter field", "$FILE django-alter-field"),
+    ("django delete model", "$FILE django-delete-model"),
+    ("django flush", "$FILE django-flush"),
+    ("django migrate zero", "$FILE django-migrate-zero"),
+    ("django remove field", "$FILE django-remove-field"),
+    ("laravel migrate fresh", "$FILE laravel-migrate-fresh"),
+    ("prisma migrate reset", "$FILE prisma-migrate-reset"),
+    ("rails schema load", "$FILE rails-schema-load"),
+    ("typeorm synchronize", "$FILE typeorm-synchronize"),
 ];
 
 pub(super) fn script(template: &str, client: &SqlClient, rng: &mut SmallRng) -> Result<String> {
+    if let Some(name) = template.strip_prefix("$FILE ") {
+        return Ok(std::fs::read_to_string(testdata_dir().join(format!("accidents/{name}.sql")))?);
+    }
     let text = template.replace("$N", &rng.random_range(50..250).to_string());
     if let Some((statement, rounds)) = text.split_once("$LOOP ") {
         let rounds: usize = rounds.parse()?;

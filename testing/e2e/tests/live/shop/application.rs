@@ -76,7 +76,22 @@ impl Application {
         Ok(shop)
     }
 
-    pub(super) fn run(&mut self, client: SqlClient, stops: &AtomicBool) -> Result<()> {
+    /// Writes until `work` has ended.
+    pub(super) fn beside<T>(
+        &mut self,
+        client: SqlClient,
+        work: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        let stops = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let running = scope.spawn(|| self.run(client, &stops));
+            let result = work();
+            stops.store(true, Ordering::Relaxed);
+            running.join().expect("the application does not panic").and(result)
+        })
+    }
+
+    fn run(&mut self, client: SqlClient, stops: &AtomicBool) -> Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut connection = runtime.block_on(connect(client))?;
         runtime.block_on(execute(&mut connection, "USE shop"))?;

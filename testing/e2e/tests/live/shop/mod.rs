@@ -8,12 +8,12 @@ mod ledger;
 mod user;
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_testkit::SqlClient;
+use binlog_types::Ts;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -22,11 +22,13 @@ use self::application::Application;
 use self::ledger::Ledger;
 use self::user::User;
 use crate::generator::seeds;
-use crate::site::{Site, Target};
+use crate::node::Node;
+use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 14] = [
+pub(crate) const TESTS: [(&str, Test); 15] = [
+    ("rescue_finds_nothing_in_a_quiet_shop", without_accidents),
     ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
     ("rescue_of_a_column_and_then_its_table", cases::column_and_then_its_table),
     ("rescue_of_a_dump_without_a_key", cases::keyless_dump),
@@ -42,6 +44,47 @@ pub(crate) const TESTS: [(&str, Test); 14] = [
     ("rescue_after_a_swap", cases::swap),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
+
+/// The rescue reads from TiKV. That needs a cluster without the pumps of the site.
+pub(crate) fn seeds_without_a_pump(site: &mut Site) -> Result<()> {
+    judge_seeds(&mut Site::with_pumps(&site.programs, Mode::Capture, 0)?)
+}
+
+/// Runs for `BINLOG_SHOP_MINUTES`, or one minute. Neither the list nor a pump's alert has anything.
+fn without_accidents(site: &mut Site) -> Result<()> {
+    let minutes: u32 = std::env::var("BINLOG_SHOP_MINUTES").map_or(Ok(1), |text| text.parse())?;
+    let client = site.source.client();
+    let start = site.source.now()?;
+    let mut user = User::new(site, start)?;
+    let mut shop = Application::install(&client, 1)?;
+    shop.beside(client, || {
+        for minute in 1..=minutes {
+            client.sql(&format!("ALTER TABLE shop.sessions ADD innocent{minute} INT"))?;
+            sleep(Duration::from_mins(1));
+            for pump in &site.pumps {
+                expect_no_alert(pump, start)?;
+            }
+            if minute.is_power_of_two() || minute == minutes {
+                ensure!(user.list("")?.is_empty(), user.transcript.clone());
+            }
+        }
+        Ok(())
+    })?;
+    eprintln!(
+        "no incident in {minutes} minutes, with {} rows in the log",
+        shop.ledger.tables["log"].len()
+    );
+    check_rows(&client, &shop.ledger, "").map(drop)
+}
+
+fn expect_no_alert(pump: &Node, since: Ts) -> Result<()> {
+    let metrics = pump.get("metrics")?;
+    for line in metrics.lines().filter(|line| line.contains("{accident=")) {
+        let seconds: u64 = line.rsplit(' ').next().unwrap_or_default().parse()?;
+        ensure!(seconds <= since.physical() / 1000, "a false alert: {line}");
+    }
+    Ok(())
+}
 
 fn judge_seeds(site: &mut Site) -> Result<()> {
     let seeds = seeds(0..KINDS.len() as u64)?;
@@ -81,19 +124,17 @@ struct Ending {
 /// Returns how many rows differ from the ledger.
 fn judge(site: &mut Site, templates: &[&str], rng: &mut SmallRng) -> Result<usize> {
     let client = site.source.client();
-    site.start_drainers(&[Target::Mysql], site.source.now()?)?;
+    if !site.pumps.is_empty() {
+        site.start_drainers(&[Target::Mysql], site.source.now()?)?;
+    }
     let mut shop = Application::install(&client, rng.random())?;
     let before = definitions(&client, &shop.ledger)?;
     let scripts: Vec<String> =
         templates.iter().map(|one| accidents::script(one, &client, rng)).collect::<Result<_>>()?;
     let mut user = User::new(site, site.source.now()?)?;
-    let stops = AtomicBool::new(false);
-    let ending = std::thread::scope(|scope| {
-        let running = scope.spawn(|| shop.run(client, &stops));
-        let ending =
-            have_accidents(&client, &scripts, rng).and_then(|()| rescue_all(&mut user, rng));
-        stops.store(true, Ordering::Relaxed);
-        running.join().expect("the application does not panic").and(ending)
+    let ending = shop.beside(client, || {
+        have_accidents(&client, &scripts, rng)?;
+        rescue_all(&mut user, rng)
     });
     let result = ending.and_then(|ending| {
         let rows = check_rows(&client, &shop.ledger, &ending.complaints)?;
@@ -120,6 +161,8 @@ fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) ->
         // A second accident may lack its table, and any may lose a deadlock.
         if let Err(error) = result {
             ensure!(position > 0 || format!("{error:#}").contains("Deadlock"), error);
+        } else if script.contains(" TTL = ") {
+            accidents::run_ttl_job(client, "products")?;
         }
         sleep(Duration::from_millis(rng.random_range(200..2000)));
     }
@@ -129,7 +172,9 @@ fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) ->
 /// The second round is for an incident that had to wait for an older one.
 fn rescue_all(user: &mut User, rng: &mut SmallRng) -> Result<Ending> {
     let mut ending = Ending { commands: user.list("")?, ..Ending::default() };
-    ensure!(!user.transcript.contains("sessions"), "an innocent job is listed");
+    let is_job = |line: &str| line.contains("transaction") && line.contains("shop.sessions");
+    ensure!(!user.transcript.lines().any(is_job), "an innocent job is listed");
+    ensure!(!user.transcript.contains("ADD innocent"), "an innocent ALTER is listed");
     for _ in 0..ending.commands.len().min(2) {
         ending.complaints.clear();
         for command in &mut ending.commands {

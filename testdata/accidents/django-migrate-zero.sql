@@ -1,0 +1,14 @@
+-- Django's `migrate shop zero`.
+-- Recorded from Django 4.2.30 with django-tidb 4.2.6 and PyMySQL 1.2.4: the connection that
+-- makes the change, without its reads and Django's bookkeeping.
+SET NAMES utf8mb4;
+SET AUTOCOMMIT = 0;
+SET AUTOCOMMIT = 1;
+SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
+DROP TABLE `items` CASCADE;
+DROP TABLE `orders` CASCADE;
+DROP TABLE `sessions` CASCADE;
+DROP TABLE `reviews` CASCADE;
+DROP TABLE `products` CASCADE;
+DROP TABLE `log` CASCADE;
+DROP TABLE `customers` CASCADE;
