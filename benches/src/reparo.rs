@@ -44,3 +44,12 @@ async fn usage_at_end(pid: u32) -> anyhow::Result<Usage> {
         tokio::time::sleep(POLL).await;
     }
 }
+
+/// Adds up the binlogs that all passes have read, from a log of the level `debug`.
+pub(crate) fn read_bytes_in(log: &str) -> anyhow::Result<u64> {
+    let passes = log.split("read_bytes=").skip(1);
+    let numbers = passes.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
+    let read_bytes = numbers.map(str::parse::<u64>).sum::<Result<u64, _>>()?;
+    ensure!(read_bytes > 0, "reparo does not say what it has read: {log}");
+    Ok(read_bytes)
+}

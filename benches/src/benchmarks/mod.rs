@@ -17,6 +17,7 @@ mod grpcbare;
 mod grpcpull;
 mod grpcscan;
 mod grpcwrite;
+mod incidents;
 mod index;
 mod lag;
 mod rawappend;
@@ -26,6 +27,7 @@ mod readseq;
 mod readwhilewriting;
 mod reopen;
 mod repair;
+mod rescue;
 mod tail;
 mod upkeep;
 
@@ -145,6 +147,11 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "undo-column", run: growth::dropped_column, baseline: None,
         about: "reparo takes back DROP COLUMN in the real cluster in $BINLOG_CLUSTER; with a tenth \
                 of --num rows, then with all" },
+    Benchmark { name: "rescue", run: rescue::run, baseline: None,
+        about: "a loop deletes --num rows in that cluster twice; undo -batch brings them back, \
+                and then rescue" },
+    Benchmark { name: "incidents", run: incidents::run, baseline: None,
+        about: "reparo finds a loop in a day of --num transactions; shows how much it reads" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
         about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a \
                 MySQL serve them to mysqlbinlog and to a replica" },

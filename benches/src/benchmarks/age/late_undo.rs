@@ -78,10 +78,8 @@ fn run(store: &Path, commit_ts: u64, through: CommitTs) -> anyhow::Result<Run> {
     let file_bytes = crate::process::read_bytes()? - read_before;
     let log = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{command:?} ended with {}: {log}", output.status);
-    let passes = log.split("read_bytes=").skip(1);
-    let numbers = passes.filter_map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
-    let read_bytes = numbers.map(str::parse::<u64>).sum::<Result<u64, _>>()?;
-    ensure!(read_bytes > 0, "reparo does not say what it has read: {log}");
+
+    let read_bytes = crate::reparo::read_bytes_in(&log)?;
     let script = String::from_utf8(output.stdout)?;
     let script = script.lines().filter(|line| !line.starts_with("--")).map(String::from).collect();
     Ok(Run { script, read_bytes, file_bytes, seconds })
