@@ -56,6 +56,7 @@ impl Finder {
                 self.end_transaction();
                 self.detector.add_event(event);
                 self.migrations.add_ddl(ddl);
+                self.runs.add_ddl(ddl);
             }
         }
     }

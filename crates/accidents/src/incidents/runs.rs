@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use binlog_catalog::RowChange;
 use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{Ddl, RowChange, SchemaChange};
 use binlog_types::{CommitTs, Range, RecordId};
 
 use super::incident::Run;
@@ -26,6 +26,8 @@ pub(super) const BULK_ROWS: u64 = MIN_ROWS / MIN_FACTOR;
 const MISSING_TRANSACTIONS: u64 = 16;
 /// How long before or after a loop its odd batches may come, besides its own pauses.
 const SLACK_MILLIS: u64 = 2000;
+/// How long before its record a DDL may hide a table.
+const DDL_MILLIS: u64 = 10_000;
 /// A job that only deletes or updates counts as steady after this time.
 const MIN_JOB_MILLIS: u64 = 1_800_000;
 /// Beyond these limits, only bulk transactions are remembered, up to twice the limits.
@@ -47,6 +49,8 @@ struct Burst {
     /// How many rows its tables had lost in the same ways before it.
     earlier_rows: u64,
     samples: Vec<RowChange>,
+    /// The last DDL on one of its tables, while it could still go on.
+    last_ddl: CommitTs,
 }
 
 fn millis(ts: CommitTs) -> u64 {
@@ -76,6 +80,10 @@ impl Burst {
 
     fn is_bulk(&self) -> bool {
         self.lost_rows >= BULK_ROWS * self.transactions
+    }
+
+    fn has_ended_at_a_ddl(&self) -> bool {
+        millis(self.last_ddl).abs_diff(millis(self.last)) <= self.longest_pause + DDL_MILLIS
     }
 
     fn is_new_since(&self, start: u64) -> bool {
@@ -111,6 +119,23 @@ pub(super) struct Runs {
 impl Runs {
     pub(super) fn observe(&mut self, commit_ts: CommitTs) {
         self.first_event.get_or_insert(commit_ts);
+    }
+
+    pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
+        let tables: BTreeSet<QualifiedName> =
+            ddl.changes.iter().flat_map(SchemaChange::tables).map(QualifiedName::of).collect();
+        for (shape, Bursts { all, open }) in &mut self.shapes {
+            if shape.iter().any(|effect| tables.contains(&effect.table)) {
+                for at in open.iter() {
+                    let burst = &mut all[*at];
+                    if millis(ddl.commit_ts)
+                        <= millis(burst.last) + burst.longest_pause + DDL_MILLIS
+                    {
+                        burst.last_ddl = ddl.commit_ts;
+                    }
+                }
+            }
+        }
     }
 
     pub(super) fn add(&mut self, outline: Outline) {
@@ -150,6 +175,7 @@ impl Runs {
                 rows: outline.rows,
                 lost_rows,
                 earlier_rows,
+                last_ddl: CommitTs::ZERO,
             });
         }
     }
@@ -252,8 +278,10 @@ impl Runs {
                 self.first_event.filter(|event| *event < first.first()).unwrap_or(range.after),
             );
             let busy: u64 = member.similar().map(|one| one.duration() + one.mean_pause()).sum();
-            let is_a_steady_job = !first.is_new_since(start)
-                && 2 * busy >= millis(range.through).saturating_sub(start);
+            let fills_the_range = 2 * busy >= millis(range.through).saturating_sub(start);
+            // An accident may have taken the job's table away.
+            let is_a_steady_job =
+                !first.is_new_since(start) && (fills_the_range || first.has_ended_at_a_ddl());
             // A user who knows when a loop began starts the search just there.
             return !is_a_steady_job || busy < MIN_JOB_MILLIS && !inserts;
         }

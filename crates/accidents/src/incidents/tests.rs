@@ -210,3 +210,12 @@ fn a_job_from_before_a_restart_raises_no_alert_but_a_larger_loop_does() {
     assert_eq!(alerts_of_a_loop(&mut recent, 0, 100), 0);
     assert_eq!(alerts_of_a_loop(&mut recent, 1, 1000), 1);
 }
+
+#[test]
+fn a_steady_job_that_ends_with_its_table_is_no_incident() {
+    let job = (0..HOUR).step_by(20_000).map(|at| delete(at + 1, &[("sessions", 60)]));
+    let events = Vec::from_iter(job.chain([ddl(HOUR, SchemaChange::DropTable(table("sessions")))]));
+    let day = Range { through: ts(24 * HOUR).into(), ..range() };
+    let [incident] = &finder(&events, &[day]).incidents(day)[..] else { panic!("not one") };
+    assert_eq!(incident.ddls.len(), 1);
+}
