@@ -393,15 +393,20 @@ impl FollowedTables {
 }
 
 fn table_that_loses_columns<'a>(change: &'a SchemaChange, ddl: &Ddl) -> Option<&'a TableRef> {
+    // If a range begins with the ALTER, the reader may not know the table before it, or only a
+    // state of the job in which the column is hidden already.
+    let says_drop = matches!(ddl.job_type, DROP_COLUMN | DROP_COLUMNS | MULTI_SCHEMA_CHANGE)
+        && deletes_data(&ddl.query);
+    let visible_ids = |table: &TableRef| -> Vec<i64> {
+        table.table.columns.iter().filter(|one| one.is_visible()).map(|one| one.id).collect()
+    };
     match change {
         SchemaChange::AlterTable { before, after } if before.table.id == after.table.id => {
-            drops_values(&before.table, &after.table, ddl).then_some(before)
+            let was_hidden = says_drop && visible_ids(before) == visible_ids(after);
+            (was_hidden || drops_values(&before.table, &after.table, ddl)).then_some(before)
         }
-        // If a range begins with the ALTER, the reader may not know the table before it.
-        SchemaChange::CreateTable(table) => {
-            let may_drop = matches!(ddl.job_type, DROP_COLUMN | DROP_COLUMNS | MULTI_SCHEMA_CHANGE);
-            (may_drop && deletes_data(&ddl.query)).then_some(table)
-        }
+        SchemaChange::CreateTable(table) => says_drop.then_some(table),
+
         _ => None,
     }
 }

@@ -201,10 +201,14 @@ fn a_selected_drop_is_a_loss_without_selected_rows() {
     let stream = keep_partitions(partitioned(keyed([Type::int()]), "`a`"), &[(13, "30")]);
     assert_eq!(causes(&stream), ["lost partitions"]);
 
-    let mut unknown_before =
+    let unknown_before =
         with_key(Type::int()).ddl(drop_column, |_, after| SchemaChange::CreateTable(after));
-    let Event::Ddl(ddl) = &mut unknown_before.events[0] else { panic!("no DDL") };
-    ddl.job_type = DROP_COLUMN;
-    ddl.query.push_str(" DROP b");
-    assert_eq!(causes(&unknown_before), [LOST_COLUMNS]);
+    let hidden_before = with_key(Type::int())
+        .ddl(drop_column, |_, after| SchemaChange::AlterTable { before: after.clone(), after });
+    for mut stream in [unknown_before, hidden_before] {
+        let Event::Ddl(ddl) = &mut stream.events[0] else { panic!("no DDL") };
+        ddl.job_type = DROP_COLUMN;
+        ddl.query.push_str(" DROP b");
+        assert_eq!(causes(&stream), [LOST_COLUMNS]);
+    }
 }
