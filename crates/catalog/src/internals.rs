@@ -10,7 +10,7 @@ pub use crate::cursor::{Cursor, split_at_commas};
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;
 pub use crate::ddl::text_table::table_of_definition;
-pub use crate::history::ttl::has_ttl;
+pub use crate::history::ttl::{TtlRule, has_ttl};
 pub use crate::later_names::{NameInUse, later_names};
 pub use crate::qualified_name::QualifiedName;
 pub use crate::row::{BufferedRow, Partitioning, RowBuffer, RowKind};

@@ -103,7 +103,7 @@ impl Rescue<'_> {
         }
         Box::pin(self.resume_load()).await?;
         for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.sets_ttl) {
-            announce("The TTL is off. Waiting for its job, and bringing the deleted rows back");
+            announce("Waiting for the job of the TTL, and bringing the deleted rows back");
             Box::pin(self.undo_ttl(harmful)).await?;
         }
         for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.loses_data) {

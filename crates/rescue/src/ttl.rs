@@ -8,14 +8,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_accidents::incidents::{Effect, HarmfulDdl, Run, Verb};
-use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::{ChangeKind, Event, RowChange, TableRef};
+use binlog_catalog::internals::{QualifiedName, TtlRule};
+use binlog_catalog::{ChangeKind, Event, RowChange};
 use binlog_range::{CheckedRange, RangeFeed, Source};
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::reading::read_events::read_events;
 use binlog_types::{Range, RecordId, Ts};
-use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::definitions::{Present, alter, present};
@@ -36,9 +35,11 @@ fn mark_id(harmful: &HarmfulDdl) -> String {
     format!("ttl-{}", harmful.ddl.commit_ts)
 }
 
-fn ttl_of(table: &TableRef) -> Value {
-    let json: Value = serde_json::from_slice(&table.table.json).unwrap_or_default();
-    json["ttl_info"].clone()
+/// Returns the table, unless somebody has corrected its rule.
+async fn with_wrong_rule(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<Option<Present>> {
+    let rule = ttl_set_by(harmful).shown();
+    let table = present(cluster, &harmful.tables[0]).await?;
+    Ok(table.filter(|table| table.shown.split_at_options().1.contains(&rule)))
 }
 
 /// Turns the TTL off. Only the first run does so, because somebody may then set the right one.
@@ -51,7 +52,7 @@ pub(crate) async fn stop(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<
     {
         return Ok(());
     }
-    if let Some(Present { name, shown }) = present(cluster, &harmful.tables[0]).await?
+    if let Some(Present { name, shown }) = with_wrong_rule(cluster, harmful).await?
         && shown.option("TTL_ENABLE") == Some("'ON'")
     {
         let result = alter(cluster, harmful, &name, "TTL_ENABLE = 'OFF'").await;
@@ -68,17 +69,16 @@ pub(crate) async fn conclude(
     harmful: &HarmfulDdl,
     verdict: &mut Verdict,
 ) -> Result<()> {
-    let before = &harmful.tables[0];
-    let Some(Present { name, shown }) = present(cluster, before).await? else { return Ok(()) };
+    let Some(Present { name, shown }) = with_wrong_rule(cluster, harmful).await? else {
+        return Ok(());
+    };
     if shown.option("TTL_ENABLE") != Some("'OFF'") {
         return Ok(());
     }
-    let old = ttl_of(before);
-    let mut new = ttl_set_by(harmful);
-    new["enable"] = false.into();
-    if old.is_null() {
+    let old = TtlRule::of(&harmful.tables[0].table.json);
+    if old.is_none() {
         verdict.differences.extend(alter(cluster, harmful, &name, "REMOVE TTL").await.err());
-    } else if old != new {
+    } else if old != Some(ttl_set_by(harmful)) {
         verdict.differences.push(format!(
             "the TTL of {name} was turned off. Set the right one, with TTL_ENABLE = 'ON'"
         ));
@@ -86,12 +86,12 @@ pub(crate) async fn conclude(
     Ok(())
 }
 
-fn ttl_set_by(harmful: &HarmfulDdl) -> Value {
+fn ttl_set_by(harmful: &HarmfulDdl) -> TtlRule {
     let after = harmful.ddl.changes.iter().find_map(|change| match change {
         binlog_catalog::SchemaChange::AlterTable { after, .. } => Some(after),
         _ => None,
     });
-    after.map(ttl_of).unwrap_or_default()
+    after.and_then(|table| TtlRule::of(&table.table.json)).unwrap_or_default()
 }
 
 /// The source that has the deletes of a TTL. TiDB writes no binlogs for them.
@@ -113,8 +113,7 @@ pub(crate) async fn find_deletes(
     let jobs = ended_jobs(cluster, harmful).await?;
     let Some(first) = jobs.first() else { return Ok(Run::default()) };
     let table = QualifiedName::of(&harmful.tables[0]);
-    let ttl = ttl_set_by(harmful);
-    let column = ttl["column"]["O"].as_str().unwrap_or_default();
+    let column = &ttl_set_by(harmful).column;
     let range = Range {
         after: first.period.after.max(harmful.ddl.commit_ts),
         through: cluster.now().await?,

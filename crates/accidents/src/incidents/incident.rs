@@ -54,7 +54,7 @@ pub struct HarmfulDdl {
     pub tables: Vec<TableRef>,
     /// Whether it has removed rows, columns or parts of values.
     pub loses_data: bool,
-    /// Whether it has turned a TTL on, or changed one.
+    /// Whether it has turned a TTL on, or made one stricter.
     pub sets_ttl: bool,
     /// What the tables still lacked at the end of the incident.
     pub lost_parts: Vec<LostPart>,

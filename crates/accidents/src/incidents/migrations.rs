@@ -2,7 +2,9 @@
 
 use std::collections::{HashMap, HashSet};
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _, has_ttl, new_column_ids, undone_job};
+use binlog_catalog::internals::{
+    QualifiedName, SqlName as _, TtlRule, has_ttl, new_column_ids, undone_job,
+};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Index, SchemaChange, Table, TableRef};
 use binlog_types::CommitTs;
@@ -189,7 +191,8 @@ impl Migration {
         let ddl = &harmful.ddl;
         harmful.loses_data |= drops_columns(&before.table, &after.table, ddl)
             || !narrowed_columns(&before.table, &after.table, ddl).is_empty();
-        harmful.sets_ttl |= ddl.job_type == job_type::ALTER_TTL_INFO && has_ttl(&after.table.json);
+        harmful.sets_ttl |= ddl.job_type == job_type::ALTER_TTL_INFO
+            && may_expire_more(&before.table, &after.table);
         harmful.lost_parts.extend(parts_of(before).filter(|part| !has_part(&after.table, part)));
         harmful.tables.push(before.clone());
     }
@@ -205,6 +208,12 @@ impl Migration {
             .iter_mut()
             .for_each(|harmful| harmful.lost_parts.retain(|part| !is_back(part)));
     }
+}
+
+fn may_expire_more(before: &Table, after: &Table) -> bool {
+    let rules = TtlRule::of(&before.json).zip(TtlRule::of(&after.json));
+    let is_milder = has_ttl(&before.json) && rules.is_some_and(|(old, new)| new.keeps_all_of(&old));
+    has_ttl(&after.json) && !is_milder
 }
 
 fn drops_columns(before: &Table, after: &Table, ddl: &Ddl) -> bool {

@@ -26,3 +26,61 @@ pub fn has_ttl(json: &[u8]) -> bool {
         && serde_json::from_slice::<serde_json::Value>(json)
             .is_ok_and(|table| table["ttl_info"]["enable"] == true)
 }
+
+/// The units from number 1 on, with their seconds. TiDB's compound units follow them:
+/// <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/parser/ast/functions.go>.
+const UNITS: [(&str, f64); 9] = [
+    ("MICROSECOND", 1e-6),
+    ("SECOND", 1.0),
+    ("MINUTE", 60.0),
+    ("HOUR", 3600.0),
+    ("DAY", DAY),
+    ("WEEK", 7.0 * DAY),
+    ("MONTH", 30.5 * DAY),
+    ("QUARTER", 91.5 * DAY),
+    ("YEAR", 366.0 * DAY),
+];
+const DAY: f64 = 86_400.0;
+
+/// The rule by which the rows of a table expire, whether it is on or not.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct TtlRule {
+    /// The column with the time.
+    pub column: String,
+    count: String,
+    unit: usize,
+}
+
+impl TtlRule {
+    /// Reads a TableInfo.
+    pub fn of(json: &[u8]) -> Option<Self> {
+        let table: serde_json::Value = serde_json::from_slice(json).ok()?;
+        let info = &table["ttl_info"];
+        Some(TtlRule {
+            column: info["column"]["O"].as_str()?.to_owned(),
+            count: info["interval_expr"].as_str()?.to_owned(),
+            unit: info["interval_time_unit"].as_u64()? as usize,
+        })
+    }
+
+    /// How SHOW CREATE TABLE prints it. A compound unit is left out.
+    pub fn shown(&self) -> String {
+        let unit = self.simple_unit().map_or("", |(name, _)| name);
+        format!("TTL=`{}` + INTERVAL {} {unit}", self.column.replace('`', "``"), self.count)
+    }
+
+    /// Whether it surely keeps all rows that `other` keeps.
+    pub fn keeps_all_of(&self, other: &TtlRule) -> bool {
+        let is_longer =
+            self.seconds().zip(other.seconds()).is_some_and(|(own, other)| own >= other);
+        self == other || self.column == other.column && is_longer
+    }
+
+    fn simple_unit(&self) -> Option<&(&str, f64)> {
+        UNITS.get(self.unit.checked_sub(1)?)
+    }
+
+    fn seconds(&self) -> Option<f64> {
+        Some(self.count.parse::<f64>().ok()? * self.simple_unit()?.1)
+    }
+}

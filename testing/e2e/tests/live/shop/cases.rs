@@ -326,3 +326,17 @@ pub(super) fn shortened_ttl(site: &mut Site) -> Result<()> {
     );
     Ok(())
 }
+
+pub(super) fn corrected_ttl(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, at DATE);
+        INSERT t $ROWS i, IF(i > 40, '2100-01-01', '2020-01-01') FROM n";
+    let mut case = Case::new(site, tables, "ALTER TABLE t TTL = at + INTERVAL 90 DAY")?;
+    run_ttl_job(&case.client, "t")?;
+    case.sql("ALTER TABLE t TTL = at + INTERVAL 90 YEAR")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "The incident is undone: 40 rows")?;
+    let shown = case.sql("SHOW CREATE TABLE t")?;
+    ensure!(shown.contains("90 YEAR") && shown.contains("TTL_ENABLE='ON'"), shown);
+    Ok(())
+}

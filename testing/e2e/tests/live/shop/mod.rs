@@ -27,9 +27,10 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 15] = [
+pub(crate) const TESTS: [(&str, Test); 16] = [
     ("rescue_finds_nothing_in_a_quiet_shop", without_accidents),
     ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
+    ("rescue_of_a_corrected_ttl", cases::corrected_ttl),
     ("rescue_of_a_column_and_then_its_table", cases::column_and_then_its_table),
     ("rescue_of_a_dump_without_a_key", cases::keyless_dump),
     ("rescue_by_the_guide", cases::by_the_guide),
