@@ -10,7 +10,7 @@ use binlog_proto::binlog::PrewriteValue;
 use binlog_storage::Store;
 use binlog_types::{SchemaVersion, TableId};
 
-use crate::table_names::table_names;
+use crate::table_names::newest_name;
 
 #[derive(Debug)]
 pub(crate) struct RowCounter {
@@ -27,14 +27,9 @@ impl RowCounter {
         RowCounter { store, names: HashMap::new(), version: SchemaVersion(0), counts: None }
     }
 
-    /// The table's newest name, in lower case.
     pub(crate) fn name_of(&mut self, table: TableId) -> Option<QualifiedName> {
         limit_cache(&mut self.names);
-        let name = self.names.entry(table).or_insert_with(|| {
-            let (database, table) = table_names(&self.store, table.0).ok()?.pop()?;
-            Some(QualifiedName { database, table })
-        });
-        name.clone()
+        self.names.entry(table).or_insert_with(|| newest_name(&self.store, table.0)).clone()
     }
 
     pub(crate) fn begin_transaction(&mut self) {

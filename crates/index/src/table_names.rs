@@ -1,5 +1,6 @@
 //! Finds the names of a table in the schema history of a store.
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_storage::{Error, Store};
 use prost::Message as _;
@@ -16,6 +17,8 @@ struct NamedObject {
 struct CaseInsensitiveName {
     #[serde(rename = "L")]
     lower: String,
+    #[serde(rename = "O", default)]
+    original: String,
 }
 
 /// Returns all names that a table ever had, as (database, table) in lower case. Returns an empty
@@ -41,6 +44,16 @@ pub fn table_names(store: &Store, id: i64) -> Result<Vec<(String, String)>, Erro
         }
     }
     Ok(names)
+}
+
+/// The newest name of a table, as its owner has spelled it.
+pub(crate) fn newest_name(store: &Store, id: i64) -> Option<QualifiedName> {
+    let table = find_objects(store, ObjectKind::Table, id).ok()?.pop()?;
+    let database = find_objects(store, ObjectKind::Database, table.parent_id).ok()?.pop()?;
+    let name = |object: SchemaObject| {
+        serde_json::from_slice::<NamedObject>(&object.json).ok().map(|named| named.name.original)
+    };
+    Some(QualifiedName { database: name(database)?, table: name(table)? })
 }
 
 /// The name of a database or a table, in lower case.

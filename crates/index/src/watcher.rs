@@ -105,6 +105,10 @@ impl AccidentWatcher {
         let baseline = Range { after: earlier(start, BASELINE_PERIOD), through: CommitTs::MAX };
         for (table, kind, rows) in largest_changes(&directory, baseline).usual_rows() {
             detector.set_usual(table, kind, rows);
+        }
+        // A loop just before a restart must not count as usual. A summary spans an hour.
+        let before = Range { through: earlier(start, 2 * REPORT_WINDOW), ..baseline };
+        for (table, kind, rows) in largest_changes(&directory, before).usual_rows() {
             if let Some(name) = counter.name_of(table) {
                 let verb = if kind == AccidentKind::Delete { Verb::Delete } else { Verb::Update };
                 incidents.add_earlier_job(name, verb, rows);

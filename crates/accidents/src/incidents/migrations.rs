@@ -29,9 +29,10 @@ pub(super) struct Migrations {
 #[derive(Debug, Default)]
 struct Migration {
     harmful: Vec<HarmfulDdl>,
+    first_millis: Option<u64>,
     /// The time of its last DDL or load.
     last_millis: u64,
-    /// The tables that it has created, and that have got no row yet, in lower case.
+    /// The tables that it has created, and that have got no row yet.
     empty: HashSet<QualifiedName>,
     /// The tables whose rows it has removed.
     emptied: HashMap<QualifiedName, Emptied>,
@@ -60,7 +61,9 @@ impl Migrations {
         if now > self.open.last_millis + MAX_PAUSE_MILLIS {
             self.end_migration();
         }
+        self.open.first_millis.get_or_insert(now);
         self.open.last_millis = now;
+
         self.open.add_ddl(ddl);
     }
 
@@ -71,10 +74,8 @@ impl Migrations {
 
     pub(super) fn add_transaction(&mut self, outline: &Outline) {
         let migration = &mut self.open;
-        if !migration.empty.is_empty() {
-            for effect in &outline.shape {
-                migration.empty.remove(&effect.table.folded());
-            }
+        for effect in &outline.shape {
+            migration.empty.remove(&effect.table);
         }
         let ([effect], [rows]) = (&outline.shape[..], &outline.rows[..]) else { return };
         let Some(emptied) = migration.emptied.get_mut(&effect.table) else { return };
@@ -98,7 +99,8 @@ impl Migrations {
 
     /// Forgets the migrations that have ended before `oldest`.
     pub(super) fn forget(&mut self, oldest: CommitTs) {
-        if self.open.last_millis < oldest.ts().physical() {
+        // An application may send DDLs without a pause.
+        if self.open.first_millis.is_some_and(|first| first < oldest.ts().physical()) {
             self.end_migration();
         }
         self.ended.retain(|ddls| ddls.last().is_some_and(|last| last.ddl.commit_ts > oldest));
@@ -154,7 +156,7 @@ impl Migration {
 
     fn matters(&self, table: &TableRef) -> bool {
         let name = QualifiedName::of(table);
-        !is_scratch(&name) && !self.empty.contains(&name.folded())
+        !is_scratch(&name) && !self.empty.contains(&name)
     }
 
     fn add_creation(&mut self, table: &TableRef) {
@@ -162,7 +164,7 @@ impl Migration {
         if let Some(emptied) = self.emptied.get_mut(&name) {
             emptied.is_loading = true;
         }
-        self.empty.insert(name.folded());
+        self.empty.insert(name);
         self.forget_parts_of(table);
     }
 

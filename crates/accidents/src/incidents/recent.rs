@@ -9,7 +9,7 @@ use binlog_types::{CommitTs, Range, RecordId};
 use super::incident::{Incident, Run};
 use super::migrations::Migrations;
 use super::outline::{Effect, Outline, Verb, is_scratch};
-use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS, Runs};
+use super::runs::{BULK_ROWS, Runs};
 use crate::accident::Accident;
 use crate::detector::MIN_FACTOR;
 
@@ -72,7 +72,15 @@ impl RecentIncidents {
         let mut incidents: Vec<Incident> = runs.into_iter().map(Incident::of_run).collect();
         incidents.extend(self.migrations.incidents());
         let is_accident = |member| accidents.iter().any(|accident| accident.record == member);
-        incidents.retain(|one| !one.members().any(is_accident) && !self.is_rescued(one));
+        incidents.retain(|one| !self.rescued.contains(&one.first()));
+        for incident in &mut incidents {
+            incident.ddls.retain(|one| {
+                let Ddl { commit_ts, start_ts, .. } = one.ddl;
+                !is_accident(RecordId { commit_ts, start_ts })
+            });
+        }
+        incidents.retain(|one| one.members().next().is_some() && !one.members().any(is_accident));
+
         incidents.sort_by_key(Incident::first);
         incidents
     }
@@ -94,12 +102,5 @@ impl RecentIncidents {
             let usual = self.earlier_jobs.get(effect).unwrap_or(&0);
             (BULK_ROWS..MIN_FACTOR * usual).contains(&(rows / transactions))
         })
-    }
-
-    /// Another pump may have got the first member.
-    fn is_rescued(&self, incident: &Incident) -> bool {
-        let through = incident.first();
-        let start = Range { after: through.ts().minus_millis(MAX_PAUSE_MILLIS).into(), through };
-        self.rescued.iter().any(|first| start.contains(*first))
     }
 }

@@ -219,3 +219,16 @@ fn a_steady_job_that_ends_with_its_table_is_no_incident() {
     let [incident] = &finder(&events, &[day]).incidents(day)[..] else { panic!("not one") };
     assert_eq!(incident.ddls.len(), 1);
 }
+
+#[test]
+fn endless_ddls_do_not_keep_an_alert_on() {
+    let mut recent = RecentIncidents::new(ts(0).into());
+    let creations = (1..500).map(|at| ddl(at * 20_000, SchemaChange::CreateTable(table("tmp"))));
+    for event in [ddl(1, SchemaChange::DropTable(table("items")))].into_iter().chain(creations) {
+        let Event::Ddl(ddl) = event else { panic!("no DDL") };
+        recent.add_ddl(&ddl);
+    }
+    assert_eq!(recent.find(range(), &[]).len(), 1);
+    let later = Range { after: ts(2 * HOUR).into(), through: ts(3 * HOUR).into() };
+    assert!(recent.find(later, &[]).is_empty());
+}

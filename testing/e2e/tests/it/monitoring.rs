@@ -265,9 +265,9 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     );
     // On a busy machine, the lag can be above five seconds, and the disk can fill.
     prometheus.wait_for_result(
-        "absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\",table!~\"shop..rders\"})",
+        "absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\",table!=\"shop.Orders\"})",
     );
-    prometheus.wait_for_alert("BinlogAccident", "An unusual loop has hit shop.orders");
+    prometheus.wait_for_alert("BinlogAccident", "An unusual loop has hit shop.Orders");
     prometheus.wait_for_alert("BinlogAccident", "An unusual migration has hit shop.Orders");
 
     make_accident(&cluster);
