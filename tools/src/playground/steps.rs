@@ -250,8 +250,8 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<S
     let command = Command::new(&paths.executable)
         .args(args)
         .current_dir(&paths.dir)
-        // Hide reparo's info logs.
-        .env("Reparo_L", "warn")
+        // Hide reparo's info logs. A rescue has no log by default.
+        .envs((!args.contains(&"rescue")).then_some(("Reparo_L", "warn")))
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();

@@ -110,6 +110,7 @@ struct Member<'a> {
 pub(super) struct Runs {
     shapes: BTreeMap<Vec<Effect>, Bursts>,
     lost_rows: HashMap<(QualifiedName, Verb), u64>,
+    creations: HashMap<QualifiedName, CommitTs>,
     first_event: Option<CommitTs>,
     first_loss: Option<CommitTs>,
     bursts: usize,
@@ -122,6 +123,11 @@ impl Runs {
     }
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
+        for change in &ddl.changes {
+            if let SchemaChange::CreateTable(table) = change {
+                self.creations.entry(QualifiedName::of(table)).or_insert(ddl.commit_ts);
+            }
+        }
         let tables: BTreeSet<QualifiedName> =
             ddl.changes.iter().flat_map(SchemaChange::tables).map(QualifiedName::of).collect();
         for (shape, Bursts { all, open }) in &mut self.shapes {
@@ -285,6 +291,9 @@ impl Runs {
             // A user who knows when a loop began starts the search just there.
             return !is_a_steady_job || busy < MIN_JOB_MILLIS && !inserts;
         }
+        if shape.iter().all(|effect| self.is_first_use(effect, burst)) {
+            return false;
+        }
         // Single rows are the application's daily work, so a loop over them must be new, and fast.
         let start = millis(self.first_loss.filter(|_| self.bursts > 1).unwrap_or(range.after));
         let earlier_pace =
@@ -292,6 +301,13 @@ impl Runs {
         let is_fast = burst.lost_rows as f64 >= factor * earlier_pace * burst.duration() as f64;
 
         first.first() == burst.first() && burst.is_new_since(start) && is_fast && !inserts
+    }
+
+    /// A new application begins to change its rows as soon as it has its tables.
+    fn is_first_use(&self, effect: &Effect, burst: &Burst) -> bool {
+        let created = self.creations.get(&effect.table);
+        let age = created.and_then(|at| millis(burst.first()).checked_sub(millis(*at)));
+        age.is_some_and(|age| age <= MAX_PAUSE_MILLIS)
     }
 
     /// Adds the odd batches of a loop: its last one, and those that met no children.

@@ -51,6 +51,7 @@ fn the_commands_of_the_tour_print_what_it_shows() -> Result<()> {
 
 fn explore(manual: &mut Manual) -> Result<()> {
     let list = manual.follow("tour", "reparo rescue")?;
+    assert_eq!(list.matches(" -incident ").count(), 1, "{list}");
     let rescue = printed_command(&list, "reparo rescue", "-incident")?;
     for rows in [2000, 0] {
         manual.paste(&format!("{rescue} -yes | grep 'is undone: {rows} rows'"))?;
