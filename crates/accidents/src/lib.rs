@@ -11,6 +11,7 @@
 //! [`incidents`] groups all that one action of a person has done.
 
 mod accident;
+pub mod damage;
 mod detector;
 pub mod incidents;
 mod narrowing;

@@ -3,7 +3,7 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! 1. `damage` finds the DDL, and `lineage` follows its tables through later DDLs.
+//! 1. `search` finds the DDL, and `lineage` follows its tables through later DDLs.
 //! 2. `old_rows` copies what is lost into a `side_table` beside each live one.
 //! 3. `rows` or `columns` creates what is missing, and moves the rows back in `batches`.
 //! 4. `verdict` counts what is still in the side tables, for the `report`.
@@ -13,7 +13,6 @@
 mod batches;
 mod binlogs;
 mod columns;
-mod damage;
 mod definition;
 mod join;
 mod journal;
@@ -22,6 +21,7 @@ mod old_rows;
 mod report;
 mod rows;
 mod run;
+mod search;
 mod server;
 mod side_table;
 mod steps;
@@ -76,7 +76,7 @@ async fn check_and_undo(
     if !settings.dry_run {
         server.lock().await?;
     }
-    let found = Box::pin(damage::find(&settings.range, *id)).await?;
+    let found = Box::pin(search::find(&settings.range, *id)).await?;
     Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
     let mut run = Run::new(settings, context, server, found);
     let mut tables = Box::pin(run.open_tables()).await?;

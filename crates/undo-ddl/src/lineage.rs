@@ -5,12 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_accidents::damage::{Damage, lost_partitions};
 use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids, undone_job};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
-
-use super::damage::lost_partitions;
 
 fn undoes(ddl: &Ddl, job: JobId) -> bool {
     undone_job(ddl) == Some(job)
@@ -88,8 +87,7 @@ impl Lineage {
             dropped_by: None,
         };
         let columns: Vec<_> = table.columns.iter().filter(|c| c.is_visible()).map(begin).collect();
-        let is_kept = |column: &Column| column.is_writable() && !dropped_columns.contains(column);
-        let key = table.key_columns_among(|at| table.columns.get(at).is_some_and(is_kept));
+        let key = Damage::kept_key(dropped_columns, table);
         let position = |at| columns.iter().position(|column| column.offset_in(table) == Some(at));
         let mut lineage = Lineage {
             job: ddl.job_id,

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeSet;
 
+use binlog_accidents::damage::{Damage, DamagedTable, damaged_tables};
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{Column, Ddl, Event, TableFilter, TableKind, TableRef};
+use binlog_catalog::{Column, Ddl, Event, TableFilter, TableRef};
 use binlog_task::advice::flashback::full_name;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::{Context, Error};
 use binlog_undo::UndoSettings;
 
 use super::binlogs::{Binlogs, range_of};
-use super::damage::{Damage, DamagedTable, FoundDdl, damaged_tables};
 use super::definition::Definition;
 use super::journal::{Entry, Stage};
 use super::lineage::Lineage;
 use super::report::DdlUndoReport;
+use super::search::FoundDdl;
 use super::server::{Server, quoted};
 use super::side_table::SideTable;
 
@@ -53,11 +54,7 @@ impl TableUndo {
 
     /// Whether the DDL has removed stored values.
     pub(super) fn has_side_table(&self) -> bool {
-        let table = &self.before.table;
-        match &self.damage {
-            Damage::Columns(columns) => columns.iter().any(Column::is_writable),
-            _ => table.kind == TableKind::Table && !table.temporary,
-        }
+        self.damage.has_values(&self.before.table)
     }
 
     /// Returns the old columns that the side table has.

@@ -1,12 +1,12 @@
 //! The order of the steps, and their description for `-dry-run`.
 
+use binlog_accidents::damage::Damage;
 use binlog_catalog::internals::DDL_UNDO_FINISHED;
 use binlog_database::Grants;
 use binlog_snapshot::SCHEMA;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 
-use super::damage::Damage;
 use super::journal::{self, Stage};
 use super::old_rows::OldRows;
 use super::run::{Run, TableUndo};

@@ -1,11 +1,11 @@
 //! Counts what is still in a side table, and accounts for each row that was copied into it.
 
+use binlog_accidents::damage::Damage;
 use binlog_accidents::narrowed_columns;
 use binlog_catalog::SchemaChange;
 use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
-use super::damage::Damage;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::side_table::RowState;

@@ -2,17 +2,16 @@
 
 use std::collections::{HashMap, HashSet};
 
-use binlog_catalog::internals::{
-    QualifiedName, SqlName as _, TtlRule, has_ttl, new_column_ids, undone_job,
-};
+use binlog_catalog::internals::{QualifiedName, SqlName as _, TtlRule, has_ttl, undone_job};
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{Column, Ddl, Index, SchemaChange, Table, TableRef};
+use binlog_catalog::{Ddl, Index, SchemaChange, Table, TableRef};
 use binlog_types::CommitTs;
 
 use super::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
 use super::outline::{Outline, Verb, is_scratch};
 use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS};
 use crate::accident::Undone;
+use crate::damage::dropped_columns;
 use crate::narrowing::narrowed_columns;
 
 /// The INSERTs of a load follow each other within this time.
@@ -191,7 +190,7 @@ impl Migration {
             return;
         }
         let ddl = &harmful.ddl;
-        harmful.loses_data |= drops_columns(&before.table, &after.table, ddl)
+        harmful.loses_data |= !dropped_columns(&before.table, &after.table, ddl).is_empty()
             || !narrowed_columns(&before.table, &after.table, ddl).is_empty();
         harmful.sets_ttl |= ddl.job_type == job_type::ALTER_TTL_INFO
             && may_expire_more(&before.table, &after.table);
@@ -216,15 +215,6 @@ fn may_expire_more(before: &Table, after: &Table) -> bool {
     let rules = TtlRule::of(&before.json).zip(TtlRule::of(&after.json));
     let is_milder = has_ttl(&before.json) && rules.is_some_and(|(old, new)| new.keeps_all_of(&old));
     has_ttl(&after.json) && !is_milder
-}
-
-fn drops_columns(before: &Table, after: &Table, ddl: &Ddl) -> bool {
-    let new_ids = new_column_ids(before, after, Some(ddl));
-    let is_kept = |old: &Column| {
-        new_ids.contains_key(&old.id)
-            || after.columns.iter().any(|new| new.id == old.id && new.is_visible())
-    };
-    before.columns.iter().any(|old| old.is_visible() && !is_kept(old))
 }
 
 fn parts_of(table: &TableRef) -> impl Iterator<Item = LostPart> {

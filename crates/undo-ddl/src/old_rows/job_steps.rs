@@ -1,5 +1,6 @@
 //! Decides what a transaction that committed during the DDL says about the old rows.
 
+use binlog_accidents::damage::Damage;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Transaction};
 use binlog_range::{CheckedRange, RangeFeed};
@@ -7,7 +8,6 @@ use binlog_task::Error;
 use binlog_types::{ClusterId, CommitTs, Range, SchemaVersion};
 
 use super::replay::{new_image, old_image, value_of};
-use crate::damage::Damage;
 use crate::run::TableUndo;
 
 /// DROP COLUMN makes four schema versions. Under the last three, TiDB writes rows without the

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use binlog_accidents::damage::Damage;
 use binlog_catalog::internals::{Partitioning, QualifiedName};
 use binlog_catalog::{Event, Row, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings};
@@ -16,8 +17,8 @@ use binlog_types::{CommitTs, Range, SchemaVersion, TableId, Ts};
 use super::job_steps::{Effect, JobSteps, changes_of};
 use super::replay::{Replay, new_image, old_image};
 use crate::binlogs::{Binlogs, range_of};
-use crate::damage::{Damage, LONG_JOB_MILLIS, partitions_of};
 use crate::run::{Run, TableUndo};
+use crate::search::LONG_JOB_MILLIS;
 
 /// A capture never gives up on a TiKV that it cannot reach.
 const TIKV_TIMEOUT: Duration = Duration::from_secs(120);
@@ -263,13 +264,7 @@ fn latest_commit(run: &Run<'_>, table: &TableUndo) -> CommitTs {
 
 /// Returns the ids under which TiKV stores the lost data.
 fn lost_ids(table: &TableUndo) -> Vec<i64> {
-    let partitions = partitions_of(&table.before.table);
-    if partitions.is_empty() {
-        return vec![table.before.table.id.0];
-    }
-    let names = table.damage.partitions();
-    let lost = partitions.iter().filter(|part| names.is_empty() || names.contains(&part.name));
-    lost.map(|partition| partition.id).collect()
+    table.damage.storage_ids(&table.before.table)
 }
 
 /// Returns a test that is false for the rows that are known to lie in other partitions.

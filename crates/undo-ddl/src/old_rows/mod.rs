@@ -12,6 +12,7 @@ mod last_writes;
 mod replay;
 mod snapshot;
 
+use binlog_accidents::damage::Damage;
 use binlog_database::names::backtick;
 use binlog_range::CheckedRange;
 use binlog_snapshot::SnapshotReader;
@@ -22,7 +23,6 @@ use binlog_types::{CommitTs, Range, local_time};
 use self::backup::BackupSource;
 use self::job_steps::JobSteps;
 use self::last_writes::{LastWrites, settings_of};
-use super::damage::Damage;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::server::{parse, quoted, text_rows};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_accidents::damage::partitions_of;
 use binlog_accidents::narrows;
 use binlog_catalog::Column;
 use binlog_catalog::internals::QualifiedName;
@@ -12,7 +13,6 @@ use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, JobId, Ts};
 
 use crate::binlogs::range_of;
-use crate::damage::partitions_of;
 use crate::definition::Definition;
 use crate::run::{Run, TableUndo};
 

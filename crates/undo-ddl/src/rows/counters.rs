@@ -2,12 +2,12 @@
 
 use std::fmt;
 
+use binlog_accidents::damage::json_of;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, TableKind, flag, tp};
 use binlog_task::Error;
 
-use crate::damage::json_of;
 use crate::definition::Definition;
 use crate::run::{Run, TableUndo};
 use crate::server::quoted;

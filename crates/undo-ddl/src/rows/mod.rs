@@ -10,10 +10,10 @@ mod new_ids;
 mod objects;
 mod partitions;
 
+use binlog_accidents::damage::Damage;
 use binlog_database::names::backtick;
 use binlog_task::Error;
 
-use super::damage::Damage;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 

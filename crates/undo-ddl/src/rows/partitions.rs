@@ -1,5 +1,6 @@
 //! Adds dropped partitions again, unless others have taken their names or their values.
 
+use binlog_accidents::damage::{Damage, json_of, partitions_of};
 use binlog_catalog::Table;
 use binlog_catalog::internals::SqlName as _;
 use binlog_database::definitions;
@@ -7,7 +8,6 @@ use binlog_database::names::backtick;
 use binlog_task::Error;
 use serde_json::Value as Json;
 
-use crate::damage::{Damage, json_of, partitions_of};
 use crate::definition::Definition;
 use crate::journal::Stage;
 use crate::run::{Run, TableUndo};

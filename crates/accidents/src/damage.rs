@@ -1,30 +1,22 @@
-//! Finds the DDL, and what it has removed from each table.
+//! Says what a DDL has removed from each table. A pump saves that, and an undo brings it back.
 
-use binlog_accidents::narrowed_columns;
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{Column, Ddl, Event, SchemaChange, Table, TableFilter, TableRef};
-use binlog_range::{Bounds, CheckedRange, RangeSettings, RequiredNames};
-use binlog_task::Error;
-use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{ClusterId, CommitTs, Ts};
+use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableFilter, TableKind, TableRef};
 use serde_json::Value as Json;
 
-use super::binlogs::Binlogs;
-
-/// How long before `-txn` the first search begins, and the last one. A job may wait for a
-/// transaction, and TiDB limits those to an hour.
-const USUAL_JOB_MILLIS: u64 = 60_000;
-pub(super) const LONG_JOB_MILLIS: u64 = 3_700_000;
+use crate::narrowing::narrowed_columns;
 
 /// What a DDL has removed from one table.
 #[derive(Clone, Debug)]
-pub(super) enum Damage {
+pub enum Damage {
     /// The table, view or sequence itself.
     Dropped,
+    /// All rows.
     Truncated,
+    /// These partitions.
     DroppedPartitions(Vec<String>),
+    /// The rows of these partitions.
     TruncatedPartitions(Vec<String>),
     /// Dropped columns, or else narrowed ones.
     Columns(Vec<Column>),
@@ -32,22 +24,48 @@ pub(super) enum Damage {
 
 impl Damage {
     /// The partitions whose rows are lost. Empty: the damage concerns all rows.
-    pub(super) fn partitions(&self) -> &[String] {
+    pub fn partitions(&self) -> &[String] {
         match self {
             Damage::DroppedPartitions(names) | Damage::TruncatedPartitions(names) => names,
             _ => &[],
         }
     }
 
-    pub(super) fn columns(&self) -> &[Column] {
+    /// Empty: whole rows are lost.
+    pub fn columns(&self) -> &[Column] {
         match self {
             Damage::Columns(columns) => columns,
             _ => &[],
         }
     }
 
+    /// Whether `table` has lost stored values.
+    pub fn has_values(&self, table: &Table) -> bool {
+        match self {
+            Damage::Columns(columns) => columns.iter().any(Column::is_writable),
+            _ => table.kind == TableKind::Table && !table.temporary,
+        }
+    }
+
+    /// The ids under which TiKV stores what `table` has lost.
+    pub fn storage_ids(&self, table: &Table) -> Vec<i64> {
+        let partitions = partitions_of(table);
+        if partitions.is_empty() {
+            return vec![table.id.0];
+        }
+        let names = self.partitions();
+        let lost = partitions.iter().filter(|part| names.is_empty() || names.contains(&part.name));
+        lost.map(|partition| partition.id).collect()
+    }
+
+    /// The positions of the columns of a key that `table` has kept.
+    pub fn kept_key(lost: &[Column], table: &Table) -> Option<Vec<usize>> {
+        let is_kept = |column: &Column| column.is_writable() && !lost.contains(column);
+        table.key_columns_among(|at| table.columns.get(at).is_some_and(is_kept))
+    }
+
     /// Says what the undo does about it.
-    pub(super) fn remedy(&self) -> String {
+    pub fn remedy(&self) -> String {
         let merge = "move the old rows in, unless newer rows have their keys";
         match self {
             Damage::Dropped => "create it again, with all that it had".to_owned(),
@@ -65,76 +83,16 @@ impl Damage {
 }
 
 /// A table as it was before the DDL, and its damage.
-pub(super) struct DamagedTable {
-    pub(super) before: TableRef,
-    pub(super) damage: Damage,
-}
-
-pub(super) struct FoundDdl {
-    pub(super) ddl: Ddl,
-    pub(super) cluster: ClusterId,
-}
-
-/// Finds the DDL `id`.
-///
-/// The search must begin before the DDL's job, or else the schema already lacks what the job drops.
-/// For such a reader, some DDLs move to the first transaction that saw their effect: see
-/// [`binlog_catalog::Interpreter::move_ddls_early`]. `id` may name either position.
-pub(super) async fn find(source: &RangeSettings, id: TransactionId) -> Result<FoundDdl, Error> {
-    let at = Ts::new(id.earliest_commit());
-    let before = |millis| Ts::compose(at.physical().saturating_sub(millis), 0);
-    let is_named = |ddl: &Ddl| id.names(ddl.start_ts, ddl.commit_ts);
-    // The source may not reach back that far. Later steps check the ranges that they need.
-    let lenient = RangeSettings { allow_gaps: true, ..source.clone() };
-    if let Some(found) = search(&lenient, before(USUAL_JOB_MILLIS), at, is_named).await?
-        && !damaged_tables(&found.ddl, &source.tables).is_empty()
-    {
-        return Ok(found);
-    }
-    let job = search(source, at.prev(), at, is_named).await?.map(|found| found.ddl.job_id);
-    let is_wanted = |ddl: &Ddl| is_named(ddl) || Some(ddl.job_id) == job;
-    let found = search(&lenient, before(LONG_JOB_MILLIS), at, is_wanted).await?;
-    found.ok_or_else(|| DdlUndoError::NoSuchDdl { id: id.to_string() }.into())
-}
-
-async fn search(
-    source: &RangeSettings,
-    after: Ts,
-    at: Ts,
-    is_wanted: impl Fn(&Ddl) -> bool,
-) -> Result<Option<FoundDdl>, Error> {
-    let settings = RangeSettings {
-        bounds: Bounds { after: after.into(), ..Bounds::default() },
-        required_names: RequiredNames::default(),
-        ..source.clone()
-    };
-    let checked =
-        Box::pin(CheckedRange::open_for_undo(&settings, Some(CommitTs::from(at)))).await?;
-    let cluster = checked.feed.cluster();
-    let mut binlogs = Binlogs::from_range(checked, &source.tables).await?;
-    while let Some(batch) = binlogs.next().await? {
-        for event in &batch.events {
-            if let Event::Ddl(ddl) = event
-                && is_wanted(ddl)
-                && does_damage(ddl, &source.tables)
-            {
-                return Ok(Some(FoundDdl { ddl: ddl.clone(), cluster }));
-            }
-        }
-    }
-    Ok(None)
-}
-
-fn does_damage(ddl: &Ddl, selected: &TableFilter) -> bool {
-    let drops_database = |change: &SchemaChange| match change {
-        SchemaChange::DropDatabase { database, .. } => selected.allows(&database.name, ""),
-        _ => false,
-    };
-    ddl.changes.iter().any(drops_database) || !damaged_tables(ddl, selected).is_empty()
+#[derive(Debug)]
+pub struct DamagedTable {
+    /// The table.
+    pub before: TableRef,
+    /// What it has lost.
+    pub damage: Damage,
 }
 
 /// Lists the selected tables from which `ddl` has removed something.
-pub(super) fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTable> {
+pub fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTable> {
     let mut damaged = Vec::new();
     let mut add = |before: &TableRef, damage| {
         if selected.allows(&before.schema, &before.table.name) {
@@ -172,7 +130,7 @@ pub(super) fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTa
     damaged
 }
 
-fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
+pub(crate) fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
     let new_ids = new_column_ids(before, after, Some(ddl));
     let is_kept = |old: &Column| {
         new_ids.contains_key(&old.id)
@@ -181,17 +139,22 @@ fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
     before.columns.iter().filter(|old| old.is_visible() && !is_kept(old)).cloned().collect()
 }
 
-pub(super) fn json_of(table: &Table) -> Json {
+/// TiDB's own description of a table.
+pub fn json_of(table: &Table) -> Json {
     serde_json::from_slice(&table.json).unwrap_or_default()
 }
 
-#[derive(PartialEq)]
-pub(super) struct Partition {
-    pub(super) id: i64,
-    pub(super) name: String,
+/// A partition of a table.
+#[derive(Debug, PartialEq)]
+pub struct Partition {
+    /// The id in the keys of its rows.
+    pub id: i64,
+    /// As written in the DDL.
+    pub name: String,
 }
 
-pub(super) fn partitions_of(table: &Table) -> Vec<Partition> {
+/// Empty for a table without partitions.
+pub fn partitions_of(table: &Table) -> Vec<Partition> {
     let json = json_of(table);
     let definitions = json["partition"]["definitions"].as_array().into_iter().flatten();
     let partition = |json: &Json| {
@@ -200,7 +163,8 @@ pub(super) fn partitions_of(table: &Table) -> Vec<Partition> {
     definitions.filter_map(partition).collect()
 }
 
-pub(super) fn lost_partitions(before: &Table, after: &Table) -> Vec<String> {
+/// The names of the partitions that are gone, or have new ids.
+pub fn lost_partitions(before: &Table, after: &Table) -> Vec<String> {
     let kept = partitions_of(after);
     let lost = partitions_of(before).into_iter().filter(|old| !kept.contains(old));
     lost.map(|partition| partition.name).collect()
