@@ -18,6 +18,7 @@ fn main() -> std::io::Result<()> {
                 "proto/pb_binlog.proto",
                 "proto/store.proto",
                 "proto/tables.proto",
+                "proto/saved.proto",
                 "proto/pdpb.proto",
                 "proto/tikvpb.proto",
                 "proto/cdcpb.proto",

@@ -1,5 +1,5 @@
 //! Exports the pairing state machine, which does no I/O, for `testing/simulation`, and the features
-//! that a pump sets in its store.
+//! that a pump sets in its store. Also the database for its saved copies.
 //!
 //! This module is internal: its items may change in any release.
 
@@ -10,3 +10,4 @@ pub use crate::pairing::actions::{
     CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
 };
 pub use crate::pairing::record::{FinishedRecord, PrewriteInfo, RecordKind};
+pub use crate::rocks::copy_db::{CopyDb, CopyId};

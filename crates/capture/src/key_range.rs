@@ -35,12 +35,12 @@ impl KeyRange {
     }
 
     /// TiDB's schema.
-    pub(crate) fn of_schema() -> Self {
+    pub fn of_schema() -> Self {
         KeyRange::between(b"m", b"n")
     }
 
     /// The start and the end without their encoding. `None` if one of them is not an encoded key.
-    pub(crate) fn decode(&self) -> Option<(Vec<u8>, Vec<u8>)> {
+    pub fn decode(&self) -> Option<(Vec<u8>, Vec<u8>)> {
         let decode = |key: &Bytes| decode_bytes_key(&mut Reader::new(key.clone())).ok();
         decode(&self.start).zip(decode(&self.end))
     }

@@ -12,7 +12,9 @@ pub use crate::ddl::literals::string_value;
 pub use crate::ddl::text_table::table_of_definition;
 pub use crate::history::ttl::{TtlRule, has_ttl};
 pub use crate::later_names::{NameInUse, later_names};
+pub use crate::meta::keys::counter_key;
 pub use crate::qualified_name::QualifiedName;
+pub use crate::row::stored_rows::StoredRows;
 pub use crate::row::{BufferedRow, Partitioning, RowBuffer, RowKind};
 pub use crate::sql_name::SqlName;
 pub use crate::undo_marks::{

@@ -1,9 +1,9 @@
 //! Decodes records with the schema history of the store.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-use binlog_catalog::meta::{Job, objects_of_job};
+use binlog_catalog::meta::{Job, job_type, objects_of_job};
 use binlog_catalog::packed::MAX_CACHED_TABLES;
 use binlog_catalog::{
     Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory,
@@ -13,7 +13,7 @@ use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_storage::{SchemaEntry, Store};
-use binlog_types::{CommitTs, JobId, SchemaVersion, TableId};
+use binlog_types::{CommitTs, JobId, RecordId, SchemaVersion, TableId};
 use prost::Message as _;
 
 use crate::error::Error;
@@ -26,7 +26,7 @@ use crate::records::{Payload, StoredRecord};
 ///
 /// The decoder loads a table's definitions on demand, at the first row of that table.
 #[derive(Debug)]
-pub(crate) struct Decoder {
+pub struct Decoder {
     store: Store,
     interpreter: Interpreter,
     /// The version up to which the interpreter has the schema history.
@@ -54,7 +54,7 @@ pub(crate) enum Decoded {
 
 impl Decoder {
     /// Creates a decoder for the records above `after`.
-    pub(crate) fn new(store: Store, after: CommitTs) -> Self {
+    pub fn new(store: Store, after: CommitTs) -> Self {
         let interpreter = Interpreter::new(Start::At(after));
         Decoder {
             store,
@@ -72,44 +72,67 @@ impl Decoder {
     }
 
     /// Returns a DDL job. `None`: the store does not have it yet, or it cannot be read.
-    pub(crate) fn job(&self, id: JobId) -> Result<Option<Job>, Error> {
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn job(&self, id: JobId) -> Result<Option<Job>, Error> {
         let objects = decode_objects(self.store.schema_object(ObjectKind::Job as u8, id.0)?)?;
         Ok(objects.first().and_then(|object| Job::parse(&object.json).ok()))
     }
 
-    /// Decodes a DDL on one table. `None`: the store lacks something that it needs.
+    /// Decodes a DDL. `None`: it has no effect, or the store lacks something that it needs.
     ///
     /// This has an interpreter of its own, because other pumps may have the DDLs before it.
-    pub(crate) fn decode_ddl(
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn decode_ddl(
         &self,
-        record: &StoredRecord,
+        record: RecordId,
         body: &PrewriteBody,
         job: &Job,
     ) -> Result<Option<Ddl>, Error> {
         let mut objects = Vec::new();
-        for (kind, id) in [
-            (ObjectKind::Database, job.schema_id),
-            (ObjectKind::Table, job.table_id),
-            (ObjectKind::Job, job.id),
-        ] {
+        for (kind, id) in [(ObjectKind::Database, job.schema_id), (ObjectKind::Job, job.id)] {
             objects.extend(decode_objects(self.store.schema_object(kind as u8, id)?)?);
+        }
+        for table in self.tables_of(job, &objects)? {
+            objects.extend(self.history_of(table, SchemaVersion(-1))?);
         }
         let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(job.version.0 - 1)));
         interpreter.set_table_filter(|_, _| false);
         if interpreter.add_schema_objects(objects, job.version).is_err() {
             return Ok(None);
         }
-        Ok(match interpreter.interpret(record.id.start_ts, record.id.commit_ts, body) {
+        Ok(match interpreter.interpret(record.start_ts, record.commit_ts, body) {
             Ok(Interpreted::Event(Event::Ddl(ddl))) => Some(ddl),
             _ => None,
         })
+    }
+
+    /// `objects` must have the job. For a dropped database, the result may have other tables, too.
+    fn tables_of(&self, job: &Job, objects: &[SchemaObject]) -> Result<BTreeSet<TableId>, Error> {
+        let jobs = objects.iter().filter(|object| object.kind() == ObjectKind::Job);
+        let described = jobs.flat_map(|job| objects_of_job(&job.json).unwrap_or_default());
+        let described = described.filter(|object| object.kind() == ObjectKind::Table);
+        let mut ids = BTreeSet::from_iter(described.map(|table| TableId(table.id)));
+        ids.insert(TableId(job.table_id));
+        if job.job_type == job_type::DROP_SCHEMA {
+            let all = self.store.schema_ids(SchemaVersion(-1))?.into_iter();
+            for id in all.filter(|id| id.kind == ObjectKind::Table as u8) {
+                let table = decode_objects(Vec::from_iter(self.store.schema_entry(id)?))?.pop();
+                let own = table.filter(|table| [0, job.schema_id].contains(&table.parent_id));
+                ids.extend(own.map(|table| TableId(table.id)));
+            }
+        }
+        Ok(ids)
     }
 
     /// Loads the schema changes that the store has received since the last load.
     ///
     /// # Errors
     /// When the store cannot be read.
-    pub(crate) fn load_schema(&mut self) -> Result<(), Error> {
+    pub fn load_schema(&mut self) -> Result<(), Error> {
         if self.has_newer_schema() {
             self.load_versions(SchemaVersion(0))?;
         }

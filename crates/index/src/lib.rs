@@ -49,6 +49,7 @@ mod table_names;
 mod watcher;
 
 pub use binlog_catalog::equal_keys::fold_text;
+pub use decoder::Decoder;
 pub use directory::IndexDirectory;
 pub use duplicates::{condensed, possible_duplicates};
 pub use error::Error;

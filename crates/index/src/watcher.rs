@@ -244,7 +244,10 @@ impl AccidentWatcher {
             None if record.id.commit_ts > earlier(watermark, MAX_JOB_WAIT) => return Ok(false),
             None => self.detector.add_statement(record.id, "?", &query, &[]),
             Some(job) => {
-                if let Some(ddl) = self.decoder.decode_ddl(record, body, &job)? {
+                // A dropped database is an accident anyway, and has many tables to load.
+                if job.job_type != binlog_catalog::meta::job_type::DROP_SCHEMA
+                    && let Some(ddl) = self.decoder.decode_ddl(record.id, body, &job)?
+                {
                     self.incidents.add_ddl(&ddl);
                 }
                 let names = table_names(&self.store, job.table_id).unwrap_or_default();

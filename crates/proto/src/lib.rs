@@ -82,3 +82,9 @@ generated_module!(
     cdcpb,
     "cdcpb"
 );
+generated_module!(
+    /// A pump's saved copies. This module is internal: its items may change in any release.
+    #[doc(hidden)]
+    saved,
+    "tidb_binlog.saved.v1"
+);

@@ -4,10 +4,11 @@
 //! reads any file, `log_files` and `log_entry` check the write-ahead logs and the MANIFEST, and
 //! `trailer` checks the SST files (the *sorted files*). `flaw` repairs the damage that they find,
 //! while `lock` keeps other writers out. `cursor` iterates over entries, and `sorted_file` exports
-//! and imports standalone SST files.
+//! and imports standalone SST files. `copy_db` is a second, independent database.
 
 mod column_family;
 mod compaction;
+pub(crate) mod copy_db;
 mod cursor;
 mod error;
 mod flaw;

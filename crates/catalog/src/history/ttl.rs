@@ -40,6 +40,19 @@ const UNITS: [(&str, f64); 9] = [
     ("QUARTER", 91.5 * DAY),
     ("YEAR", 366.0 * DAY),
 ];
+const COMPOUND_UNITS: [&str; 11] = [
+    "SECOND_MICROSECOND",
+    "MINUTE_MICROSECOND",
+    "MINUTE_SECOND",
+    "HOUR_MICROSECOND",
+    "HOUR_SECOND",
+    "HOUR_MINUTE",
+    "DAY_MICROSECOND",
+    "DAY_SECOND",
+    "DAY_MINUTE",
+    "DAY_HOUR",
+    "YEAR_MONTH",
+];
 const DAY: f64 = 86_400.0;
 
 /// The rule by which the rows of a table expire, whether it is on or not.
@@ -63,9 +76,10 @@ impl TtlRule {
         })
     }
 
-    /// How SHOW CREATE TABLE prints it. A compound unit is left out.
+    /// How SHOW CREATE TABLE prints it.
     pub fn shown(&self) -> String {
-        let unit = self.simple_unit().map_or("", |(name, _)| name);
+        let mut names = UNITS.iter().map(|(name, _)| *name).chain(COMPOUND_UNITS);
+        let unit = names.nth(self.unit.saturating_sub(1)).unwrap_or_default();
         format!("TTL=`{}` + INTERVAL {} {unit}", self.column.replace('`', "``"), self.count)
     }
 

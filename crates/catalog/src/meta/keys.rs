@@ -104,6 +104,12 @@ pub fn table_key(database_id: i64, table: TableId) -> Bytes {
     hash_key(format!("DB:{database_id}").as_bytes(), format!("Table:{table}").as_bytes())
 }
 
+/// The key of a table's highest reserved id, as text. `kind` is `TID`, `IID` or `TARID`:
+/// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/meta_autoid.go>.
+pub fn counter_key(database_id: i64, kind: &str, table: TableId) -> Bytes {
+    hash_key(format!("DB:{database_id}").as_bytes(), format!("{kind}:{table}").as_bytes())
+}
+
 /// What a key of the schema stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetaKey {

@@ -14,7 +14,7 @@ mod job_row;
 pub mod job_type;
 mod json_keys;
 mod json_types;
-mod keys;
+pub(crate) mod keys;
 mod notice;
 mod parse;
 mod running_ddl;

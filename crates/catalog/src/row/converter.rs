@@ -89,11 +89,21 @@ impl RowConverter {
     /// definition until the DDL is done. So rows still get the columns that the DDL has already
     /// removed.
     pub fn new(table: &Table, before_ddl: Option<&Table>) -> Self {
+        Self::of_columns(table, before_ddl, |_| true)
+    }
+
+    pub(super) fn of_columns(
+        table: &Table,
+        before_ddl: Option<&Table>,
+        is_wanted: impl Fn(&Column) -> bool,
+    ) -> Self {
         let earlier =
             before_ddl.into_iter().flat_map(|table| &table.columns).filter(|column| column.public);
         // For equal ids, the sort keeps the earlier definition first.
         let mut all: Vec<&Column> = earlier.chain(&table.columns).collect();
-        all.retain(|column| !column.is_generated() || column.generated_stored);
+        all.retain(|column| {
+            is_wanted(column) && (!column.is_generated() || column.generated_stored)
+        });
         all.sort_by_key(|column| column.id);
         all.dedup_by_key(|column| column.id);
         let position =

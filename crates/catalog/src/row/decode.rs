@@ -139,7 +139,7 @@ impl Plan {
         Ok(())
     }
 
-    fn read_row(&self, reader: &mut Reader) -> Result<Row, Error> {
+    pub(super) fn read_row(&self, reader: &mut Reader) -> Result<Row, Error> {
         let mut row = self.empty_row();
         if reader.peek() == Some(format2::FORMAT_BYTE) {
             let rest = reader.take(reader.rest().len())?;

@@ -21,6 +21,7 @@ mod partition_loss;
 mod partitioning;
 mod plan;
 mod project;
+pub(crate) mod stored_rows;
 mod text;
 mod usual_form;
 

@@ -1,0 +1,52 @@
+//! Reads some columns of the rows that a scan of TiKV returns.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{Plan, RowBuffer, RowConverter, RowKind};
+use crate::codec::Reader;
+use crate::{Error, Row, Table};
+
+/// A decoder for one version of a table. `handle` is the part of a row's key after `_r`.
+#[derive(Debug)]
+pub struct StoredRows {
+    converter: RowConverter,
+    buffer: RowBuffer,
+    plan: Plan,
+}
+
+impl StoredRows {
+    /// Reads the columns with these ids.
+    ///
+    /// # Errors
+    /// When the table is invalid.
+    pub fn new(table: &Arc<Table>, columns: &[i64]) -> Result<Self, Error> {
+        Ok(StoredRows {
+            converter: RowConverter::of_columns(table, None, |column| columns.contains(&column.id)),
+            buffer: RowBuffer::default(),
+            plan: Plan::new(Arc::clone(table), Arc::clone(table))?,
+        })
+    }
+
+    /// Returns a stored row without the other columns, in TiDB's old row format.
+    ///
+    /// # Errors
+    /// When the row cannot be decoded.
+    pub fn reduce(&mut self, handle: &[u8], value: &[u8]) -> Result<Bytes, Error> {
+        let mut reduced = Vec::new();
+        if let Some(row) = self.buffer.convert(&self.converter, handle, Some(value), None)? {
+            row.encode(RowKind::Delete, &mut reduced);
+        }
+        Ok(reduced.into())
+    }
+
+    /// Returns the values, by the positions of their columns.
+    ///
+    /// # Errors
+    /// When the row cannot be decoded.
+    pub fn decode(&mut self, handle: &[u8], value: &[u8]) -> Result<Row, Error> {
+        let reduced = self.reduce(handle, value)?;
+        self.plan.read_row(&mut Reader::new(reduced))
+    }
+}

@@ -1,0 +1,143 @@
+//! The saved copies of one pump, and their states.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use binlog_proto::saved::{Page, SavedCopy, State};
+use binlog_storage::internals::{CopyDb, CopyId};
+use binlog_types::{CommitTs, JobId, Ts, local_time};
+use parking_lot::Mutex;
+use prost::Message as _;
+
+use crate::error::Error;
+
+/// The name of their folder in the data directory.
+pub const DIRECTORY: &str = "dropped";
+pub(crate) const FORMAT: u32 = 1;
+
+/// All methods may wait for the disk.
+#[derive(Debug)]
+pub struct CopyStore {
+    pub(crate) db: CopyDb,
+    /// The headers in `db`. A writer keeps the lock, so that no page follows a removal.
+    headers: Mutex<BTreeMap<CopyId, SavedCopy>>,
+}
+
+/// The key of a copy.
+pub fn id_of(copy: &SavedCopy) -> CopyId {
+    CopyId { commit_ts: CommitTs::new(copy.commit_ts), job: JobId(copy.job_id) }
+}
+
+/// Continues a sentence that begins with "the copy".
+pub fn describe_state(copy: &SavedCopy) -> String {
+    let time = local_time(Ts::new(copy.ended_ts));
+    match copy.state() {
+        State::Copying => format!("is not complete yet: it has {} rows so far", copy.rows),
+        State::Complete => format!("has {} rows", copy.rows),
+        State::GivenUp => format!("was given up at {time}: {}", copy.problem),
+        State::Evicted => format!("was evicted at {time}, to make room"),
+        State::Removed => format!("was removed by an operator at {time}"),
+    }
+}
+
+#[allow(clippy::missing_errors_doc, reason = "all fail with the disk, or on damaged files")]
+impl CopyStore {
+    /// Opens or creates the copies in `dir`.
+    pub fn open(dir: &Path) -> Result<Self, Error> {
+        Self::of(CopyDb::open(dir)?)
+    }
+
+    /// Opens the copies of a stopped pump.
+    pub fn open_read_only(dir: &Path) -> Result<Self, Error> {
+        Self::of(CopyDb::open_read_only(dir)?)
+    }
+
+    fn of(db: CopyDb) -> Result<Self, Error> {
+        let mut headers = BTreeMap::new();
+        for bytes in db.headers()? {
+            let copy = SavedCopy::decode(&bytes[..]).map_err(Error::damaged)?;
+            if copy.format > FORMAT {
+                return Err(Error::Unusable("a later release has saved copies here".to_owned()));
+            }
+            headers.insert(id_of(&copy), copy);
+        }
+        Ok(CopyStore { db, headers: Mutex::new(headers) })
+    }
+
+    /// All headers, oldest first.
+    pub fn list(&self) -> Vec<SavedCopy> {
+        self.headers.lock().values().cloned().collect()
+    }
+
+    /// The size of all pages.
+    pub fn bytes(&self) -> u64 {
+        self.headers.lock().values().map(|copy| copy.bytes).sum()
+    }
+
+    /// The last time at which a copy got into this state, or 0.
+    pub fn last_ending(&self, state: State) -> Ts {
+        let headers = self.headers.lock();
+        let ended = headers.values().filter(|copy| copy.state() == state);
+        Ts::new(ended.map(|copy| copy.ended_ts).max().unwrap_or(0))
+    }
+
+    pub(crate) fn get(&self, id: CopyId) -> Option<SavedCopy> {
+        self.headers.lock().get(&id).cloned()
+    }
+
+    /// Reads a page of a complete copy.
+    pub fn page(&self, id: CopyId, number: u64) -> Result<Page, Error> {
+        let copy = self.get(id).ok_or_else(|| Error::Unusable("it has expired".to_owned()))?;
+        if copy.state() != State::Complete {
+            return Err(Error::Unusable(format!("it {}", describe_state(&copy))));
+        }
+        let bytes = self.db.page(id, number)?;
+        let bytes = bytes.ok_or_else(|| Error::damaged(format_args!("it lacks page {number}")))?;
+        Page::decode(bytes::Bytes::from(bytes)).map_err(Error::damaged)
+    }
+
+    /// Writes a header, with its newest page if that is new. Does nothing if the copy has ended.
+    pub(crate) fn put(&self, copy: &SavedCopy, page: Option<&Page>) -> Result<(), Error> {
+        let id = id_of(copy);
+        let mut headers = self.headers.lock();
+        if headers.get(&id).is_some_and(|stored| stored.state() != State::Copying) {
+            return Ok(());
+        }
+        let header = copy.encode_to_vec();
+        match page {
+            Some(page) => self.db.put_page(id, &header, page.number, &page.encode_to_vec())?,
+            None => self.db.put_header(id, &header)?,
+        }
+        headers.insert(id, copy.clone());
+        Ok(())
+    }
+
+    /// Deletes the rows of a copy from the disk. Its header says why, until it expires.
+    pub fn discard(&self, id: CopyId, state: State, problem: &str, now: Ts) -> Result<(), Error> {
+        let mut headers = self.headers.lock();
+        let Some(stored) = headers.get_mut(&id) else { return Ok(()) };
+        let copy = SavedCopy {
+            state: state.into(),
+            problem: problem.to_owned(),
+            ended_ts: now.raw(),
+            bytes: 0,
+            next: None,
+            ..stored.clone()
+        };
+        self.db.delete_pages(id, &copy.encode_to_vec())?;
+        *stored = copy;
+        drop(headers);
+        Ok(self.db.erase(id)?)
+    }
+
+    /// Deletes the copies whose DDLs the store no longer has.
+    pub(crate) fn expire(&self, safe_point: CommitTs) -> Result<(), Error> {
+        let mut headers = self.headers.lock();
+        if headers.first_key_value().is_none_or(|(id, _)| id.commit_ts > safe_point) {
+            return Ok(());
+        }
+        headers.retain(|id, _| id.commit_ts > safe_point);
+        drop(headers);
+        Ok(self.db.expire(safe_point)?)
+    }
+}

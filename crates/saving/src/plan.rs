@@ -1,0 +1,116 @@
+//! Decides which columns a copy has, and as of which moment.
+
+use binlog_accidents::damage::{Damage, DamagedTable, json_of};
+use binlog_accidents::narrows;
+use binlog_catalog::Column;
+use binlog_catalog::meta::{job_key, parse_table, table_key};
+use binlog_proto::saved::SavedCopy;
+use binlog_types::{JobId, SchemaVersion, Ts};
+use serde_json::Value;
+
+use crate::ddls::Loss;
+use crate::error::Error;
+use crate::tikv::Tikv;
+
+/// In this state, a dropped column is hidden, but all writers still keep its values: see
+/// `onDropColumn` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/column.go>.
+const WRITE_ONLY: u64 = 2;
+
+/// From before the first step of a job to after its last one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct JobPeriod {
+    pub(crate) start: Ts,
+    pub(crate) end: Ts,
+}
+
+impl JobPeriod {
+    /// `None`: the job still waits for transactions, which may commit into the hidden data.
+    pub(crate) async fn read(tikv: &Tikv, job: JobId, now: Ts) -> Result<Option<Self>, Error> {
+        let Some(json) = tikv.get_meta(&job_key(job), now).await? else { return Ok(None) };
+        let job: Value = serde_json::from_slice(&json).unwrap_or_default();
+        let start = job["start_ts"].as_u64().max(job["real_start_ts"].as_u64());
+        match (start, job["binlog"]["FinishedTS"].as_u64()) {
+            (Some(start), Some(end)) if start <= end => {
+                Ok(Some(JobPeriod { start: Ts::new(start), end: Ts::new(end) }))
+            }
+            _ => Err(Error::Unusable("TiDB's job does not say when it ran".to_owned())),
+        }
+    }
+}
+
+/// Fills in the header. `period` must not begin before TiKV's oldest versions.
+pub(crate) async fn choose(
+    tikv: &Tikv,
+    loss: &Loss,
+    period: JobPeriod,
+    copy: &mut SavedCopy,
+) -> Result<(), Error> {
+    let table = &loss.tables[0];
+    if period.start > period.end {
+        return Err(Error::Collected);
+    }
+    if table.damage.columns().is_empty() {
+        copy.snapshot_ts = period.end.raw();
+        return Ok(());
+    }
+    copy.columns = columns_with_key(table).unwrap_or_default();
+    copy.visible_ts = last_moment(tikv, loss, period, Presence::Visible).await?.raw();
+    copy.snapshot_ts = last_moment(tikv, loss, period, Presence::Kept).await?.raw();
+    Ok(())
+}
+
+/// `None`: without a key, only whole rows tell where a value belongs.
+fn columns_with_key(DamagedTable { before, damage }: &DamagedTable) -> Option<Vec<i64>> {
+    let key = Damage::kept_key(damage.columns(), &before.table)?;
+    let key = key.iter().map(|at| &before.table.columns[*at]);
+    Some(key.chain(damage.columns()).map(|column| column.id).collect())
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Presence {
+    Lost,
+    Kept,
+    Visible,
+}
+
+async fn last_moment(
+    tikv: &Tikv,
+    loss: &Loss,
+    period: JobPeriod,
+    needed: Presence,
+) -> Result<Ts, Error> {
+    if presence(tikv, loss, period.start).await? < needed {
+        return Err(Error::Collected);
+    }
+    let mut last = period.start.raw();
+    let mut too_late = period.end.raw() + 1;
+    while last + 1 < too_late {
+        let middle = last.midpoint(too_late);
+        if presence(tikv, loss, Ts::new(middle)).await? < needed {
+            too_late = middle;
+        } else {
+            last = middle;
+        }
+    }
+    Ok(Ts::new(last))
+}
+
+/// That of the lost column which the job has taken furthest.
+async fn presence(tikv: &Tikv, loss: &Loss, at: Ts) -> Result<Presence, Error> {
+    let DamagedTable { before, damage } = &loss.tables[0];
+    let key = table_key(loss.database, before.table.id);
+    let Some(json) = tikv.get_meta(&key, at).await? else { return Ok(Presence::Lost) };
+    let table = parse_table(&json, SchemaVersion(0))?;
+    let json = json_of(&table);
+    let is_write_only = |old: &Column| {
+        let mut columns = json["cols"].as_array().into_iter().flatten();
+        columns.any(|column| column["id"] == old.id && column["state"] == WRITE_ONLY)
+    };
+    // A replaced column gets another name, and from then on the values of its successor.
+    let presence = |old: &Column| match table.columns.iter().find(|now| now.id == old.id) {
+        Some(now) if now.public && !narrows(&old.ty, &now.ty) => Presence::Visible,
+        Some(now) if now.name == old.name && is_write_only(old) => Presence::Kept,
+        _ => Presence::Lost,
+    };
+    Ok(damage.columns().iter().map(presence).min().unwrap_or(Presence::Lost))
+}

@@ -1,0 +1,373 @@
+//! Takes each copy from its DDL to its end. Several copies advance in turns, page by page.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use binlog_accidents::deletes_data;
+use binlog_catalog::TableFilter;
+use binlog_cluster::PdClient;
+use binlog_index::Decoder;
+use binlog_proto::saved::{SavedCopy, State};
+use binlog_storage::Store;
+use binlog_storage::internals::CopyId;
+use binlog_types::{ByteSize, CommitTs, JobId, Range, Ts};
+use tokio::time::Instant;
+
+use crate::copy_store::{CopyStore, FORMAT, id_of};
+use crate::ddls::{self, DdlRecord, Finding};
+use crate::error::Error;
+use crate::gc::{GcHolds, age};
+use crate::plan::{self, JobPeriod};
+use crate::room;
+use crate::scan::{Scan, ScannedPage};
+use crate::tikv::Tikv;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const PAGE_BYTES: u64 = 1 << 20;
+
+/// The limits of a [`Saver`].
+#[derive(Clone, Copy, Debug)]
+pub struct SavingSettings {
+    /// The bytes for all copies. 0: only keep the old ones until they expire.
+    pub room: u64,
+    /// The bytes per second from TiKV. 0: no limit.
+    pub rate: u64,
+    /// How long one copy, or a pump that does not advance, holds TiKV's GC.
+    pub gc_ttl: Duration,
+    /// When an expired lock counts as abandoned.
+    pub rollback_after: Duration,
+}
+
+/// What a [`Saver`] needs from its pump.
+pub trait Host {
+    /// The pump's store.
+    fn store(&self) -> &Store;
+    /// The pump's name.
+    fn name(&self) -> &str;
+    /// The tables that the pump records at this commit_ts.
+    fn selection(&self, at: CommitTs) -> TableFilter;
+    /// Asks for a job that the schema history lacks.
+    fn request_job(&self, job: JobId);
+    /// Whether the binlogs need the rest of the disk.
+    fn is_short_of_disk(&self) -> bool;
+    /// Whether an operator has told the pumps to delete nothing.
+    fn is_held(&self) -> impl Future<Output = Result<bool, binlog_cluster::Error>>;
+}
+
+/// Makes the copies of one pump.
+#[derive(Debug)]
+pub struct Saver<H> {
+    host: H,
+    settings: SavingSettings,
+    copies: Arc<CopyStore>,
+    tikv: Tikv,
+    holds: GcHolds,
+    decoder: Decoder,
+    /// Each DDL through here has a header, is in `unexamined`, or needs no copy.
+    position: CommitTs,
+    unexamined: Vec<DdlRecord>,
+    running: VecDeque<RunningCopy>,
+    /// The time of the first poll. The schema history may then still lack older jobs.
+    first_poll: Option<Ts>,
+    next_poll: Instant,
+    next_renewal: Instant,
+    next_page: Instant,
+}
+
+#[derive(Debug)]
+struct RunningCopy {
+    id: CopyId,
+    scan: Scan,
+    next_attempt: Instant,
+    /// What to say if time runs out.
+    delay: String,
+}
+
+enum Progress {
+    Page,
+    Waiting(String),
+    Ended,
+}
+
+impl<H: Host> Saver<H> {
+    /// Continues where the last saver of these copies has ended.
+    ///
+    /// # Errors
+    /// When the store or the copies cannot be read or written.
+    pub fn new(
+        host: H,
+        settings: SavingSettings,
+        copies: Arc<CopyStore>,
+        pd: PdClient,
+    ) -> Result<Self, Error> {
+        let store = host.store().clone();
+        let holds = GcHolds::new(pd.clone(), host.name(), settings.gc_ttl);
+        let mut position = copies.db.position()?;
+        if position == CommitTs::ZERO {
+            position = holds.with_margin(store.watermark()).into();
+        }
+        copies.expire(store.safe_point())?;
+        let mut unexamined = Vec::new();
+        for copy in copies.list().iter().filter(|copy| copy.state() == State::Copying) {
+            let through = id_of(copy).commit_ts;
+            let after = through.ts().prev().into();
+            if settings.room == 0 {
+                give_up(&copies, copy, "-save-dropped was turned off", store.watermark().ts())?;
+            } else if through <= store.watermark() {
+                ddls::read(&store, Range { after, through }, &mut unexamined)?;
+            } else {
+                // After a crash, a capture repeats its last minutes.
+                position = position.min(after);
+            }
+        }
+        // Once it is turned on again, the DDLs in between must not count as missed.
+        copies.db.set_position(if settings.room == 0 { CommitTs::ZERO } else { position })?;
+        let now = Instant::now();
+        Ok(Saver {
+            tikv: Tikv::new(pd, settings.rollback_after),
+            decoder: Decoder::new(store, position),
+            running: VecDeque::new(),
+            first_poll: None,
+            next_poll: now,
+            next_renewal: now,
+            next_page: now,
+            host,
+            settings,
+            copies,
+            holds,
+            position,
+            unexamined,
+        })
+    }
+
+    /// Waits at most a second, and then looks for DDLs or copies a page. This blocks its thread.
+    ///
+    /// # Errors
+    /// When PD or the disk fails. Go on with a new saver.
+    pub async fn step(&mut self) -> Result<(), Error> {
+        let next_attempt = self.running.iter().map(|copy| copy.next_attempt).min();
+        let due =
+            next_attempt.map_or(self.next_poll, |at| at.max(self.next_page).min(self.next_poll));
+        tokio::time::sleep_until(due).await;
+        if self.next_poll <= Instant::now() {
+            self.poll().await?;
+        }
+        let is_due = |copy: &RunningCopy| copy.next_attempt.max(self.next_page) <= Instant::now();
+        let position = self.running.iter().position(is_due);
+        match position.and_then(|position| self.running.remove(position)) {
+            Some(copy) => self.give_turn(copy).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn poll(&mut self) -> Result<(), Error> {
+        let store = self.host.store().clone();
+        self.copies.expire(store.safe_point())?;
+        self.next_poll = Instant::now() + POLL_INTERVAL;
+        if self.settings.room == 0 {
+            return Ok(());
+        }
+        let now = self.tikv.pd.ts().await?;
+        self.first_poll.get_or_insert(now);
+        if self.next_renewal <= Instant::now() {
+            self.renew(now).await?;
+        }
+        let range =
+            Range { after: self.position.max(store.safe_point()), through: store.watermark() };
+        self.position = ddls::read(&store, range, &mut self.unexamined)?;
+        for ddl in std::mem::take(&mut self.unexamined) {
+            self.examine(ddl, now).await?;
+        }
+        Ok(())
+    }
+
+    async fn renew(&mut self, now: Ts) -> Result<(), Error> {
+        let before_ddls = self.unexamined.iter().map(|ddl| ddl.id().commit_ts.ts().prev().into());
+        let examined = before_ddls.fold(self.position, CommitTs::min);
+        self.copies.db.set_position(examined)?;
+        self.holds.renew(&self.tikv, examined, now).await?;
+        self.next_renewal = Instant::now() + self.holds.renewal();
+        Ok(())
+    }
+
+    /// The last quarter is for the person who hears that a copy was given up.
+    fn is_overdue(&self, began: Ts, now: Ts) -> bool {
+        age(began, now) > self.settings.gc_ttl / 4 * 3
+    }
+
+    async fn examine(&mut self, ddl: DdlRecord, now: Ts) -> Result<(), Error> {
+        let id = ddl.id();
+        let mut copy = self.copies.get(id).unwrap_or_else(|| SavedCopy {
+            format: FORMAT,
+            commit_ts: id.commit_ts.raw(),
+            job_id: id.job.0,
+            began_ts: now.raw(),
+            ..SavedCopy::default()
+        });
+        if copy.state() != State::Copying || self.running.iter().any(|one| one.id == id) {
+            return Ok(());
+        }
+        let selected = self.host.selection(id.commit_ts);
+        match ddl.examine(self.host.store(), &mut self.decoder, &selected)? {
+            Finding::Loss(loss) => {
+                copy.subject.clone_from(&loss.subject);
+                self.copies.put(&copy, None)?;
+                self.holds.keep(&copy, self.holds.with_margin(id.commit_ts), now).await?;
+                tracing::info!(
+                    copy.subject,
+                    copy.commit_ts,
+                    copy.rows,
+                    "saving what a DDL has removed"
+                );
+                let delay = "the pump was down".to_owned();
+                self.running.push_back(RunningCopy {
+                    id,
+                    scan: Scan::new(loss),
+                    next_attempt: Instant::now(),
+                    delay,
+                });
+            }
+            Finding::Unknown
+                if !self.is_overdue(id.commit_ts.ts().max(self.first_poll.unwrap_or(now)), now) =>
+            {
+                self.host.request_job(id.job);
+                self.unexamined.push(ddl);
+            }
+            Finding::Unknown if deletes_data(&ddl.query()) => {
+                copy.subject = ddl.query().chars().take(100).collect();
+                self.copies.put(&copy, None)?;
+                give_up(
+                    &self.copies,
+                    &copy,
+                    "its job has not ended in time, or cannot be read",
+                    now,
+                )?;
+            }
+            Finding::Harmless | Finding::Unknown => {}
+        }
+        Ok(())
+    }
+
+    async fn give_turn(&mut self, mut running: RunningCopy) -> Result<(), Error> {
+        let copy = self.copies.get(running.id).filter(|copy| copy.state() == State::Copying);
+        let Some(mut copy) = copy else { return Ok(()) };
+        let now = self.tikv.pd.ts().await?;
+        if self.is_overdue(Ts::new(copy.began_ts), now) {
+            let why = format!("the time of save-dropped-gc-ttl has run out: {}", running.delay);
+            return give_up(&self.copies, &copy, &why, now);
+        }
+        let progress = match self.advance(&mut running.scan, &mut copy, now).await {
+            Ok(progress) => progress,
+            Err(Error::Cluster(error)) => Progress::Waiting(error.to_string()),
+            Err(error @ Error::Store(_)) => return Err(error),
+            Err(error) => return give_up(&self.copies, &copy, &error.to_string(), now),
+        };
+        match progress {
+            Progress::Ended => return Ok(()),
+            Progress::Page => {
+                "the table is too large for save-dropped-rate".clone_into(&mut running.delay)
+            }
+            Progress::Waiting(why) => {
+                if running.delay != why {
+                    tracing::info!(copy.subject, copy.commit_ts, why, "a copy waits");
+                }
+                running.delay = why;
+                running.next_attempt = Instant::now() + POLL_INTERVAL;
+            }
+        }
+        self.running.push_back(running);
+        Ok(())
+    }
+
+    async fn advance(
+        &mut self,
+        scan: &mut Scan,
+        copy: &mut SavedCopy,
+        now: Ts,
+    ) -> Result<Progress, Error> {
+        if scan.job_start == Ts::ZERO && !self.prepare(scan, copy, now).await? {
+            return Ok(Progress::Waiting("the DDL waits for an open transaction".to_owned()));
+        }
+        if self.host.is_short_of_disk() {
+            return Err(Error::Unusable("the binlogs need the rest of the disk".to_owned()));
+        }
+        let rate = Some(self.settings.rate).filter(|rate| *rate > 0).unwrap_or(u64::MAX);
+        let began = Instant::now();
+        let earlier_bytes = copy.bytes;
+        let scanned = scan.next(&self.tikv, copy, PAGE_BYTES.min(rate) as usize).await?;
+        let Some(ScannedPage { page, read_bytes }) = scanned else {
+            self.complete(copy, now).await?;
+            return Ok(Progress::Ended);
+        };
+        self.next_page = began + Duration::from_secs_f64(read_bytes as f64 / rate as f64);
+        self.make_room(copy, copy.bytes - earlier_bytes, now).await?;
+        self.copies.put(copy, Some(&page))?;
+        Ok(Progress::Page)
+    }
+
+    /// Returns false while the DDL's job runs.
+    async fn prepare(&self, scan: &mut Scan, copy: &mut SavedCopy, now: Ts) -> Result<bool, Error> {
+        let Some(mut period) = JobPeriod::read(&self.tikv, JobId(copy.job_id), now).await? else {
+            return Ok(false);
+        };
+        period.start = self.holds.keep(copy, period.start, now).await?;
+        if copy.snapshot_ts == 0 {
+            plan::choose(&self.tikv, &scan.loss, period, copy).await?;
+            self.copies.put(copy, None)?;
+        }
+        if period.start.raw() > copy.snapshot_ts {
+            return Err(Error::Collected);
+        }
+        scan.job_start = period.start;
+        Ok(true)
+    }
+
+    /// TiKV would not report a destroyed range: a scan just finds no rows there.
+    async fn complete(&self, copy: &mut SavedCopy, now: Ts) -> Result<(), Error> {
+        let snapshot = Ts::new(copy.snapshot_ts);
+        if self.holds.keep(copy, snapshot, now).await? > snapshot {
+            return Err(Error::Collected);
+        }
+        copy.set_state(State::Complete);
+        copy.ended_ts = now.raw();
+        copy.next = None;
+        self.copies.put(copy, None)?;
+        tracing::info!(copy.subject, copy.commit_ts, copy.rows, copy.bytes, "a copy is complete");
+        self.holds.release(copy).await
+    }
+
+    /// Fails if `copy` itself has to go.
+    async fn make_room(&self, copy: &SavedCopy, bytes: u64, now: Ts) -> Result<(), Error> {
+        while self.copies.bytes() + bytes > self.settings.room {
+            let all = self.copies.list();
+            let why = format!("the {} of -save-dropped are full", ByteSize(self.settings.room));
+            if let Some(repeated) = room::repeated_copy(&all)
+                && !self.host.is_held().await?
+            {
+                self.copies.discard(id_of(repeated), State::Evicted, "", now)?;
+                let SavedCopy { subject, commit_ts, rows, .. } = repeated;
+                tracing::warn!(subject, commit_ts, rows, "evicted a repeated copy, because {why}");
+            } else if let Some(larger) =
+                room::largest_unfinished(&all).filter(|other| other.bytes > copy.bytes)
+            {
+                give_up(&self.copies, larger, &why, now)?;
+            } else {
+                return Err(Error::Unusable(why));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The copy's service safe point stays until it expires, so that a rescue can still read TiKV.
+fn give_up(copies: &CopyStore, copy: &SavedCopy, why: &str, now: Ts) -> Result<(), Error> {
+    tracing::error!(
+        copy.subject,
+        copy.commit_ts,
+        why,
+        "gave up a copy. If the DDL was a mistake, \
+        run `reparo rescue` now: TiKV may still have the data"
+    );
+    copies.discard(id_of(copy), State::GivenUp, why, now)
+}
