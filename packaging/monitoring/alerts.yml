@@ -135,6 +135,17 @@ groups:
             If it was a mistake, run `reparo rescue -live mysql://USER@HOST:PORT` now, with the address of your TiDB.
             It keeps TiKV from deleting the old rows, shows what has happened, and asks before it changes anything.
 
+      - alert: BinlogDropNotSaved
+        expr: |
+          (binlog_pump_unsaved_timestamp_seconds > 0) > time() - 3600
+          unless on (job, instance) binlog:stopped_pushing
+        labels: { severity: warning }
+        annotations:
+          summary: Pump {{ $labels.instance }} has not saved what a DDL has removed.
+          description: >-
+            binlogctl doctor names the table and the reason. If the DDL was a mistake, run
+            `reparo rescue -live mysql://USER@HOST:PORT` now. TiKV deletes the data within the hour.
+
       - alert: BinlogTableInDoubt
         expr: max by (cluster_id, node_id) (last_over_time(binlog_drainer_tables_in_doubt[10m])) > 0
         labels: { severity: warning }

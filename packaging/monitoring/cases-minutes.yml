@@ -219,3 +219,19 @@ tests:
       - eval_time: 6m
         expr: ALERTS{alertname="BinlogAccident"}
         exp_samples: []
+
+  - name: a copy that was given up fires at once, and for an hour
+    interval: 1m
+    input_series:
+      - series: 'binlog_pump_unsaved_timestamp_seconds{instance="a"}'
+        values: 0 0 120x70
+    promql_expr_test:
+      - eval_time: 1m
+        expr: ALERTS{alertname="BinlogDropNotSaved"}
+        exp_samples: []
+      - eval_time: 2m
+        expr: count by (instance) (ALERTS{alertname="BinlogDropNotSaved",alertstate="firing"})
+        exp_samples: [{ labels: '{instance="a"}', value: 1 }]
+      - eval_time: 65m
+        expr: ALERTS{alertname="BinlogDropNotSaved"}
+        exp_samples: []

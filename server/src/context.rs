@@ -8,6 +8,7 @@ use std::time::Duration;
 use binlog_archive::History;
 use binlog_cluster::{JobRequests, NodeState, Registry, RunningNode};
 use binlog_monitor::{Disk, Peer, Sample, StoreReport};
+use binlog_saving::CopyStore;
 use binlog_storage::Store;
 use binlog_types::{ClockHandle, ClusterId, CommitTs, JobId, SchemaVersion, Ts};
 use parking_lot::Mutex;
@@ -40,6 +41,7 @@ pub(crate) struct Context {
     /// The store with its index and its archive. Readers use this.
     pub(crate) history: History,
     pub(crate) archive: ArchiveControl,
+    pub(crate) saving: Mutex<SavingState>,
     pub(crate) registry: Registry,
     /// Restores entries that the registry has lost. Read drainers and the hold through this copy
     /// when deciding whether binlogs are still needed.
@@ -204,6 +206,14 @@ pub(crate) struct Samples {
     pub(crate) store: Sample<StoreReport>,
     pub(crate) disk: Sample<Disk>,
     pub(crate) peers: Sample<Vec<Peer>>,
+}
+
+/// What [`crate::retention::saving`] shares with the readers of its copies.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SavingState {
+    /// None: the pump has never saved any, or cannot open them.
+    pub(crate) copies: Option<Arc<CopyStore>>,
+    pub(crate) problem: Option<String>,
 }
 
 /// Counts for the status line in the log.

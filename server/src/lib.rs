@@ -26,6 +26,7 @@
 //! the watermark.
 
 mod allocator;
+mod background_thread;
 mod context;
 mod data_dir;
 mod error;

@@ -35,7 +35,7 @@ use crate::reporting::{accidents, report, status_log};
 use crate::retention::archive::control::ArchiveControl;
 use crate::retention::archive::uploads;
 use crate::retention::run_time::RunTime;
-use crate::retention::{disk_monitor, gc, hold};
+use crate::retention::{disk_monitor, gc, hold, saving};
 use crate::serving::budget::Budget;
 use crate::serving::serve::Services;
 use crate::serving::sockets::{bind, listen_on_socket};
@@ -226,8 +226,10 @@ async fn start_unless_shutdown(
         store,
         history,
         archive: ArchiveControl::default(),
+        saving: Mutex::default(),
         settings,
     });
+    saving::open(&context).await;
     // Listen only now, when the pump can answer. Before that, connections are refused, so TiDB uses
     // another pump instead of waiting.
     let listener = tcp_socket
@@ -319,6 +321,7 @@ impl Pump {
         }
         self.tasks.spawn(crate::serving::grpc::schema::keep_outline_current(context.clone()));
         self.tasks.spawn(hold::run(context.clone()));
+        self.tasks.spawn(saving::run(context.clone()));
         self.tasks.spawn(known_pumps::run(context.clone()));
         if let Some(MetricsPush { address, interval }) = context.settings.metrics_push.clone() {
             let context = context.clone();

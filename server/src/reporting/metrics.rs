@@ -32,6 +32,9 @@ pub(crate) struct Metrics {
     pub(crate) hold_end: IntGauge,
     pub(crate) accidents: IntGaugeVec,
     pub(crate) incidents: IntGaugeVec,
+    pub(crate) saved_bytes: IntGauge,
+    pub(crate) last_unsaved: IntGauge,
+    pub(crate) last_eviction: IntGauge,
     pub(crate) archive_lag: IntGauge,
     pub(crate) archive_errors: IntCounter,
     pub(crate) max_commit_ts: IntGauge,
@@ -120,6 +123,15 @@ impl Metrics {
                 ),
                 &ACCIDENT_LABELS,
             )?,
+            saved_bytes: gauge("binlog_pump_saved_bytes", "The size of the saved copies.")?,
+            last_unsaved: gauge(
+                "binlog_pump_unsaved_timestamp_seconds",
+                "When the pump last gave up a copy, or now if it cannot save any. 0: never.",
+            )?,
+            last_eviction: gauge(
+                "binlog_pump_eviction_timestamp_seconds",
+                "When the pump last evicted a saved copy. 0: never.",
+            )?,
             archive_lag: gauge(
                 "binlog_pump_archive_lag_seconds",
                 "How far the archive is behind the watermark. 0 without an archive.",
@@ -167,7 +179,10 @@ impl Metrics {
             )
             .buckets(exponential_buckets(0.001, 2.0, 22)?),
         )?;
-        let all: [Box<dyn Collector>; 20] = [
+        let all: [Box<dyn Collector>; 23] = [
+            Box::new(metrics.saved_bytes.clone()),
+            Box::new(metrics.last_unsaved.clone()),
+            Box::new(metrics.last_eviction.clone()),
             Box::new(metrics.incidents.clone()),
             Box::new(metrics.accidents.clone()),
             Box::new(metrics.archive_lag.clone()),

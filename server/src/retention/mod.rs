@@ -2,7 +2,8 @@
 //!
 //! `gc` deletes old binlogs, and measures their age with `run_time`. It pauses during an operator's
 //! `hold`, and waits until `archive` has uploaded the binlogs. `disk_monitor` checks the disk
-//! through `free_space`, and triggers GC when space is low.
+//! through `free_space`, and triggers GC when space is low. `saving` keeps copies of what DDLs have
+//! removed.
 
 pub(crate) mod archive;
 pub(crate) mod disk_monitor;
@@ -10,3 +11,4 @@ pub(crate) mod free_space;
 pub(crate) mod gc;
 pub(crate) mod hold;
 pub(crate) mod run_time;
+pub(crate) mod saving;

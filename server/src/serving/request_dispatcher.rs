@@ -11,6 +11,7 @@ use axum::Router;
 use axum::http::{HeaderName, Request, Response};
 use binlog_cli::tls::Caller;
 use binlog_proto::binlog::pump_server::PumpServer;
+use binlog_proto::saved::saved_copies_server::SavedCopiesServer;
 use binlog_proto::store::selections_server::SelectionsServer;
 use binlog_proto::store::store_server::StoreServer;
 use binlog_proto::store::tables_server::TablesServer;
@@ -43,6 +44,7 @@ pub(crate) struct RequestDispatcher {
     store: StoreServer<StoreService>,
     tables: TablesServer<StoreService>,
     selections: SelectionsServer<StoreService>,
+    saved: SavedCopiesServer<StoreService>,
     http: Router,
     /// The largest gRPC message that is accepted, in bytes.
     max_message_bytes: usize,
@@ -73,6 +75,7 @@ impl RequestDispatcher {
             .max_encoding_message_size(usize::MAX);
         let tables = TablesServer::new(StoreService::new(context.clone()));
         let selections = SelectionsServer::new(StoreService::new(context.clone()));
+        let saved = SavedCopiesServer::new(StoreService::new(context.clone()));
         let client = Client::default();
         let http = http::router(context).with_state(());
         RequestDispatcher {
@@ -82,6 +85,7 @@ impl RequestDispatcher {
             store,
             tables,
             selections,
+            saved,
             http,
             max_message_bytes,
             budget,
@@ -166,6 +170,8 @@ impl hyper::service::Service<Request<Incoming>> for RequestDispatcher {
             self.call_grpc(self.store.clone().max_decoding_message_size(limit), request)
         } else if is_method_of(&self.tables, path) {
             self.call_grpc(self.tables.clone(), request)
+        } else if is_method_of(&self.saved, path) {
+            self.call_grpc(self.saved.clone(), request)
         } else if is_method_of(&self.selections, path) {
             self.call_grpc(self.selections.clone(), request)
         } else {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
+use binlog_saving::SavingSettings;
 use binlog_types::{CommitTs, NodeId, Retention, TlsConfig, capped_seconds, parse_retention};
 
 use super::config::{Config, PurgedPull};
@@ -35,6 +36,7 @@ pub(crate) struct Settings {
     /// How long GC keeps binlogs that a drainer has not read. None: no limit.
     pub(crate) retention_limit: Option<Retention>,
     pub(crate) archive: Option<ArchiveSettings>,
+    pub(crate) saving: SavingSettings,
     pub(crate) purged_pull: PurgedPull,
     /// How long a closing pump waits for drainers. None: no limit.
     pub(crate) drain_timeout: Option<Duration>,
@@ -65,12 +67,19 @@ pub(crate) struct MetricsPush {
 }
 
 impl Config {
-    fn rollback_after(&self) -> Result<Duration, String> {
-        // Refuse a bare number, because `parse_retention` would read it as days.
-        match self.rollback_after.trim().parse::<u64>() {
-            Ok(number) => Err(format!("add a unit, such as {number}s")),
-            Err(_) => parse_retention(&self.rollback_after).map_err(|error| error.to_string()),
+    fn saving(&self, rollback_after: Duration) -> Result<SavingSettings, String> {
+        let room = self.save_dropped.0;
+        if room > 0 && !self.cluster_dir.is_empty() {
+            return Err("save-dropped reads from TiKV, so it needs pd-urls, not cluster-dir".into());
         }
+        if (1..1 << 20).contains(&room) {
+            return Err(format!("save-dropped is only {room} bytes: add a unit, as in 50GiB"));
+        }
+        let gc_ttl = parse_duration("save-dropped-gc-ttl", &self.save_dropped_gc_ttl)?;
+        if !(Duration::from_secs(10)..=Duration::from_hours(7 * 24)).contains(&gc_ttl) {
+            return Err("save-dropped-gc-ttl must be between 10s and 168h".to_owned());
+        }
+        Ok(SavingSettings { room, rate: self.save_dropped_rate.0, gc_ttl, rollback_after })
     }
 
     /// Runs the same checks as pump startup.
@@ -162,6 +171,8 @@ impl Config {
             if self.heartbeat_interval == 0 { 2 } else { self.heartbeat_interval };
         let slow_write_seconds =
             Some(self.storage.slow_write_threshold).filter(|seconds| *seconds > 0.0);
+        let rollback_after =
+            parse_duration("rollback-after", &self.rollback_after).map_err(invalid)?;
         Ok(Settings {
             node_id,
             addr,
@@ -194,9 +205,8 @@ impl Config {
             .map_err(invalid)?,
             purged_pull: self.purged_pull,
             drain_timeout,
-            rollback_after: self
-                .rollback_after()
-                .map_err(|why| invalid(format!("rollback-after: {why}")))?,
+            rollback_after,
+            saving: self.saving(rollback_after).map_err(invalid)?,
             accepted_loss,
             service_threads: service_threads(self.service_threads)?,
             fake_binlog_interval: positive_seconds(
@@ -259,6 +269,14 @@ impl Config {
                 interval: capped_seconds(interval),
             })),
         }
+    }
+}
+
+fn parse_duration(name: &str, text: &str) -> Result<Duration, String> {
+    // Refuse a bare number, because `parse_retention` would read it as days.
+    match text.trim().parse::<u64>() {
+        Ok(number) => Err(format!("{name}: add a unit, such as {number}s")),
+        Err(_) => parse_retention(text).map_err(|error| format!("{name}: {error}")),
     }
 }
 

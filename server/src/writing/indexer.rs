@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use binlog_index::{Indexer, Progress};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+
 use tokio_util::sync::CancellationToken;
 
+use crate::background_thread;
 use crate::context::SharedContext;
 
 /// How long to wait for new binlogs.
@@ -17,25 +18,12 @@ const LOWEST_PRIORITY: i32 = 19;
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
-    let (ended, has_ended) = oneshot::channel::<()>();
     let runtime = Handle::current();
-    // If this task is aborted, the thread has to stop, too.
-    let stop = context.stop.child_token();
-    let _stop_guard = stop.clone().drop_guard();
-    // Use a dedicated thread, because the nice value applies to the whole thread.
-    let thread = std::thread::Builder::new().name("indexer".to_owned()).spawn(move || {
-        build_index(&context, &runtime, &stop);
-        drop(ended);
-    });
-    match thread {
-        // The channel closes when the thread ends.
-        Ok(_) => {
-            let _ = has_ended.await;
-        }
-        Err(error) => {
-            tracing::warn!(%error, "cannot start the indexer; commands that look for single rows \
-                or tables read all binlogs")
-        }
+    let stop = context.stop.clone();
+    let work = move |stop| build_index(&context, &runtime, &stop);
+    if let Err(error) = background_thread::run("indexer", LOWEST_PRIORITY, &stop, work).await {
+        tracing::warn!(%error, "cannot start the indexer; commands that look for single rows or \
+            tables read all binlogs");
     }
 }
 
@@ -49,9 +37,6 @@ fn has_full_disk(context: &SharedContext) -> bool {
 }
 
 fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationToken) {
-    if let Err(error) = rustix::process::nice(LOWEST_PRIORITY) {
-        tracing::warn!(%error, "cannot lower the priority of the indexer");
-    }
     let is_stopped = || stop.is_cancelled();
     let mut indexer = None;
     while !is_stopped() {

@@ -12,6 +12,7 @@ mod plain_write;
 mod pull;
 mod pump;
 mod reader;
+mod saved;
 mod scan;
 pub(crate) mod schema;
 mod status;

@@ -28,7 +28,7 @@ const MAX_LISTED_UNRESOLVED: usize = 1000;
 /// Serves one pump's store. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct StoreService {
-    context: SharedContext,
+    pub(super) context: SharedContext,
 }
 
 impl StoreService {
@@ -38,7 +38,7 @@ impl StoreService {
 
     /// Refuses a request for another cluster. Accepts 0, which clients send until they know their
     /// cluster.
-    fn check_cluster(&self, requested: u64) -> Result<(), Status> {
+    pub(super) fn check_cluster(&self, requested: u64) -> Result<(), Status> {
         if requested == 0 || requested == self.context.cluster.0 {
             Ok(())
         } else {

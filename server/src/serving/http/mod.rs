@@ -7,6 +7,7 @@
 
 mod debug;
 mod health;
+mod saved;
 mod state;
 mod status;
 mod text;
@@ -14,7 +15,7 @@ mod text;
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post, put};
+use axum::routing::{delete, get, post, put};
 
 use crate::context::SharedContext;
 use crate::serving::http::text::TEXT_TYPE;
@@ -30,6 +31,8 @@ pub(crate) fn router(context: SharedContext) -> Router {
         .route("/debug/gc/trigger", post(debug::trigger_gc));
     let protected = Router::new()
         .route("/debug/binlog/{ts}", get(debug::binlog))
+        .route("/saved", get(saved::list))
+        .route("/saved/{commit_ts}", delete(saved::remove))
         .route("/debug/drain", get(state::drain));
     Router::new()
         .route("/metrics", get(health::metrics))
