@@ -46,6 +46,8 @@ mod named_sources;
 mod names;
 mod reader;
 mod renames;
+#[doc(hidden)]
+pub mod saved;
 mod scan_totals;
 mod settings;
 

@@ -12,9 +12,10 @@ use binlog_database::definitions;
 use binlog_database::names::mysql_table;
 use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_types::server_message_without_values;
+use binlog_undo_ddl::parts;
 
 use crate::cluster::Cluster;
-use crate::parts;
+
 use crate::verdict::Verdict;
 
 /// A table as the database has it now.

@@ -7,7 +7,7 @@
 //! 2. `listing` searches for incidents.
 //! 3. `plan` orders the steps for one of them, and `narrowing` applies `-table` and `-where`.
 //! 4. `steps` runs the undos of rows and of DDLs. `left_rows` saves what they leave, with the help
-//!    of `counters`. `definitions` and `parts` bring indexes and constraints back. `ttl` stops a
+//!    of `counters`. `definitions` brings indexes and constraints back. `ttl` stops a
 //!    wrong TTL, and finds its deletes.
 //! 5. `orphans` checks the foreign keys, and `verdict` says what still differs.
 //!
@@ -21,7 +21,7 @@ mod left_rows;
 mod listing;
 mod narrowing;
 mod orphans;
-mod parts;
+
 mod plan;
 mod preview;
 mod settings;

@@ -13,10 +13,11 @@ use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, RescueRules};
 use binlog_types::{CommitTs, Range, RecordId};
 use binlog_undo::UndoSettings;
+use binlog_undo_ddl::parts;
 
 use crate::cluster::Cluster;
 use crate::listing::Listing;
-use crate::{narrowing, parts};
+use crate::narrowing;
 
 /// The selected part of an incident.
 #[derive(Debug)]

@@ -124,7 +124,9 @@ impl Rescue<'_> {
                 Err(error)
                     if matches!(
                         error.downcast_ref(),
-                        Some(Error::UndoDdl(DdlUndoError::NoOldRows { .. }))
+                        Some(Error::UndoDdl(
+                            DdlUndoError::NoOldRows { .. } | DdlUndoError::NoUsableCopy { .. }
+                        ))
                     ) =>
                 {
                     self.verdict.differences.push(format!("{statement}: {error}"))

@@ -13,7 +13,8 @@ use crate::error::Error;
 
 /// The name of their folder in the data directory.
 pub const DIRECTORY: &str = "dropped";
-pub(crate) const FORMAT: u32 = 1;
+/// The newest format of a copy that this release reads.
+pub const FORMAT: u32 = 1;
 
 /// All methods may wait for the disk.
 #[derive(Debug)]

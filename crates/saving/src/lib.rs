@@ -25,7 +25,7 @@ mod tikv;
 
 pub use binlog_proto::saved::{Page, SavedCopy, State};
 pub use binlog_storage::internals::CopyId;
-pub use copy_store::{CopyStore, DIRECTORY, describe_state, id_of};
+pub use copy_store::{CopyStore, DIRECTORY, FORMAT, describe_state, id_of};
 pub use error::Error;
 pub use page::{check_page, rows_of};
 pub use saver::{Host, Saver, SavingSettings};

@@ -63,10 +63,12 @@ pub use binlog_formats::files::UploadOptions;
 // The settings of reparo's library have these types, and its users name them here.
 pub use binlog_database::{Destination, MySqlDestination};
 pub use checkpoint::checkpoint_of_row;
+pub use ddl::partition::definition::partition_clause_with;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::refused_text::execute_fitted_ddl;
 pub use ddl::scope::DdlScope;
 pub use ddl::statement_text::with_ttl_off;
+pub use ddl::tidb_column_definition;
 pub use doubts::Doubts;
 pub use error::{Error, ErrorLocation};
 pub use files::FileDestination;

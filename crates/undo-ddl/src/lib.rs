@@ -14,6 +14,7 @@ mod batches;
 mod binlogs;
 mod columns;
 mod definition;
+mod described;
 mod join;
 mod journal;
 mod lineage;
@@ -39,6 +40,7 @@ use self::old_rows::OldRows;
 use self::run::Run;
 use self::server::Server;
 
+pub use described::parts;
 pub use report::DdlUndoReport;
 pub use rows::is_orphan;
 

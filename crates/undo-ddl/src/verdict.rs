@@ -6,6 +6,7 @@ use binlog_catalog::SchemaChange;
 use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
+use super::described;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::side_table::RowState;
@@ -35,6 +36,8 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
 
 /// Somebody else has created the table or the column. The rescue adds missing indexes later.
 async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    // The old definition may be in the words of `described`, which needs the present table.
+    run.catch_up(std::slice::from_mut(table)).await?;
     let live = run.server.show_create(&table.lineage.table).await?;
     let Some((old, live)) =
         ShownTable::parse(&table.entry.definition).zip(ShownTable::parse(&live))
@@ -49,7 +52,9 @@ async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     {
         let is_missing =
             || part.kind == Kind::Column && table.lineage.present_name(&part.name).is_none();
-        if live.find(part.kind, &part.name).map_or_else(is_missing, |now| now.text != part.text) {
+        if live.find(part.kind, &part.name).map_or_else(is_missing, |now| now.text != part.text)
+            && !described::has_part(&table.lineage.table, &part.text)
+        {
             table.problems.push(format!("its definition differs. It had {}", part.text));
         }
     }

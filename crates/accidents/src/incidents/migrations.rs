@@ -217,7 +217,8 @@ fn may_expire_more(before: &Table, after: &Table) -> bool {
     has_ttl(&after.json) && !is_milder
 }
 
-fn parts_of(table: &TableRef) -> impl Iterator<Item = LostPart> {
+/// The indexes and constraints of a table.
+pub fn parts_of(table: &TableRef) -> impl Iterator<Item = LostPart> {
     let part =
         |kind| move |name: &String| LostPart { table: table.clone(), kind, name: name.clone() };
     let indexes = table.table.indexes.iter().filter(|index| index.public).map(|index| &index.name);

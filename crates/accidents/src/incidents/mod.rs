@@ -24,6 +24,7 @@ use binlog_types::{CommitTs, Range, RecordId};
 
 pub use self::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
 use self::migrations::Migrations;
+pub use self::migrations::parts_of;
 use self::outline::OpenOutline;
 pub use self::outline::{Effect, Verb};
 use self::peaks::Minutes;

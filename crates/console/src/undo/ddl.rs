@@ -112,11 +112,12 @@ impl Offer<'_> {
             p { "Bring it back, and keep what was written since:" }
             (parts::command(command))
             p.dim {
-                "Reparo reads TiKV's old versions. Once TiKV has deleted them, it "
+                "Reparo reads TiKV's old versions, or a pump's saved copy. Without these, it "
                 @if backup.is_some() {
                     "reads this backup and the binlogs after it."
                 } @else {
-                    "needs " code { "-full-backup DIR" } " from before the DDL. "
+                    "needs the binlogs since the CREATE TABLE, or "
+                    code { "-full-backup DIR" } " from before the DDL. "
                     a href="/window" { "See which one you can use." }
                 }
             }

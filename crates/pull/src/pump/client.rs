@@ -324,7 +324,10 @@ impl PumpClient {
         StoreClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
     }
 
-    async fn call<T>(&self, call: impl Future<Output = CallResult<T>>) -> Result<T, Error> {
+    pub(super) async fn call<T>(
+        &self,
+        call: impl Future<Output = CallResult<T>>,
+    ) -> Result<T, Error> {
         self.call_with_timeout(CALL_TIMEOUT, CommitTs::ZERO, call).await
     }
 

@@ -19,5 +19,6 @@ pub(crate) mod member;
 pub(crate) mod original_pump;
 pub(crate) mod pull_task;
 pub(crate) mod receiver;
+mod saved_calls;
 pub(crate) mod schema_calls;
 pub(crate) mod spool;

@@ -40,7 +40,7 @@ pub struct PumpInfo {
     /// The UUID of the pump's store. None for an original pump.
     pub(super) store: Option<StoreUuid>,
     /// The connection. None for an original pump.
-    pub(super) client: Option<PumpClient>,
+    pub(crate) client: Option<PumpClient>,
     pub(super) captured: binlog_catalog::CapturedTables,
 }
 

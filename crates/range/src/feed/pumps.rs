@@ -27,6 +27,7 @@ use tempfile::TempDir;
 use super::duplicates::find_duplicates;
 use super::pump_info::{PumpInfo, UnreachablePump};
 use super::replicas::{Replicas, Wanted};
+use super::store_dir::StoreDir;
 use super::stores::Stores;
 use crate::error::Error;
 use crate::holding::Holding;
@@ -89,6 +90,11 @@ pub struct Pumps {
 impl Pumps {
     fn members(&self) -> Vec<Member> {
         self.running.iter().map(|pump| pump.member.clone()).collect()
+    }
+
+    /// The stores of stopped pumps.
+    pub(crate) fn directories(&self) -> impl Iterator<Item = &StoreDir> {
+        self.stores.dirs.iter().filter(|dir| !dir.is_archive() && self.temporary_store.is_none())
     }
 
     /// The names of the pumps and stores.

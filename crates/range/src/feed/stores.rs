@@ -30,7 +30,7 @@ use crate::missing_binlogs::{
 /// The stores of several pumps of one cluster. There may be none.
 #[derive(Debug, Default)]
 pub(crate) struct Stores {
-    dirs: Vec<StoreDir>,
+    pub(super) dirs: Vec<StoreDir>,
     /// Archives that are listed, but not opened yet.
     archives: Vec<Archive>,
     /// The temporary directory for the downloads from the archives. It is deleted on drop.

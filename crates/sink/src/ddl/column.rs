@@ -76,6 +76,19 @@ pub(super) fn column_definition(
     out
 }
 
+/// Writes a column for a TiDB, which needs no adjustments.
+pub fn tidb_column_definition(column: &Column) -> String {
+    let dialect = Dialect::new(DbKind::TiDb, Default::default());
+    column_definition(
+        &dialect,
+        column,
+        "",
+        Adjustments::default(),
+        DefaultFor::NewRows,
+        &mut WarnOnce::silent(),
+    )
+}
+
 fn current_timestamp(column: &Column) -> String {
     match column.ty.fsp() {
         0 => "CURRENT_TIMESTAMP".to_owned(),

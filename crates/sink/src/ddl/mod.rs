@@ -43,6 +43,7 @@ mod zone_shift;
 pub(crate) mod zoned_columns;
 
 pub(crate) use column::stored_type;
+pub use column::tidb_column_definition;
 pub(crate) use planner::plan;
 pub(crate) use sql_modes::defined_columns;
 pub use sqlite::sqlite_rename;

@@ -8,7 +8,7 @@
 //! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot
 //!   compute.
 
-pub(super) mod definition;
+pub(crate) mod definition;
 
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};

@@ -13,10 +13,9 @@ pub enum DdlUndoError {
     )]
     NoSuchDdl { id: String },
     #[error(
-        "the binlog of a DDL does not have the old rows, and {why}. Add -full-backup DIR, with \
-         a backup from before the DDL. If the binlogs reach back to the CREATE TABLE, `reparo \
-         restore` with -table, -before and -rename copies the old table without one. Nothing \
-         was changed"
+        "the binlog of a DDL does not have the old rows, and {why}. No pump with -save-dropped has \
+         a copy, and the binlogs do not reach back to the CREATE TABLE. Add -full-backup DIR, with \
+         a backup from before the DDL. Nothing was changed"
     )]
     NoOldRows { why: &'static str },
     #[error("cannot get the old rows from the full backup: {why}")]
@@ -52,4 +51,9 @@ pub enum DdlUndoError {
          sessions. Name it with -app-zone server or -app-zone utc. Nothing was changed"
     )]
     UnknownZone { table: String },
+    #[error(
+        "the binlog of a DDL does not have the old rows, and {why}; {copies}. Add -full-backup \
+         DIR, with a backup from before the DDL. Nothing was changed"
+    )]
+    NoUsableCopy { why: &'static str, copies: String },
 }

@@ -15,6 +15,7 @@ use binlog_task::Error;
 
 use self::reshaping::definition_of;
 use super::definition::{Definition, uses_column, with_column_names};
+use super::described;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use crate::definition::{split_after_type, without_default};
@@ -178,6 +179,7 @@ async fn add_indexes(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Err
         }
         let refusal = match with_column_names(index, |name| table.lineage.present_name(name)) {
             Some(index) if present.contains(&index.as_str()) => None,
+            Some(index) if described::has_part(&table.lineage.table, &index) => None,
             Some(index) => run.alter(table, &format!("ADD {index}")).await?,
             None => Some("it uses a column that was dropped later".to_owned()),
         };

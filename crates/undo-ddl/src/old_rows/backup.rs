@@ -1,10 +1,11 @@
-//! Restores the tables into scratch databases, from a full backup and the binlogs after it.
+//! Restores the tables into scratch databases, from a full backup and the binlogs after it, or from
+//! the binlogs alone.
 
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::internals::{QualifiedName, SCRATCH_PREFIX, SqlName as _};
-use binlog_catalog::{Ddl, Event, SchemaChange, TableKind};
+use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableKind};
 use binlog_database::names::backtick;
 use binlog_database::{Destination, definitions};
 use binlog_formats::backup::{Backup, BackupKind};
@@ -19,11 +20,14 @@ use binlog_task::bookkeeping::own_tables::without_backslashes;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, Range, local_time};
 
+use super::creation::Creation;
 use super::fill;
 use super::job_steps::{Effect, JobSteps};
 use super::last_writes::{LastWrites, settings_of};
 use crate::binlogs::{Binlogs, range_of};
+use crate::described::describe;
 use crate::journal::Stage;
+use crate::rows::create_database;
 use crate::run::{Run, TableUndo};
 use crate::server::failed;
 
@@ -34,6 +38,8 @@ pub(crate) struct BackupSource {
     restore: RestoreSettings,
     moment: CommitTs,
     steps: JobSteps,
+    /// Without a backup: the defaults of the scratch databases.
+    defaults: Option<Database>,
     /// The first one has the tables in the end. The others are for their earlier databases.
     pub(super) scratch_databases: Vec<String>,
 }
@@ -64,7 +70,7 @@ impl BackupSource {
         let writes = Box::pin(SinceBackup::read(run, tables, metadata.tso)).await?;
         let histories: Vec<NameHistory> =
             tables.iter().map(|table| NameHistory::trace_back(table, &writes.ddls)).collect();
-        let mut source = Self::new(run, &histories, &writes, backup)?;
+        let mut source = Self::new(run, &histories, &writes, Some(backup))?;
         source.restore.range.bounds.cluster = metadata.cluster;
         // Without a key, the check for live data takes a second copy of a row for a foreign change.
         source.restore.overwrite_live = tables
@@ -79,11 +85,37 @@ impl BackupSource {
         Ok(source)
     }
 
+    /// The last resort.
+    pub(super) async fn since(
+        run: &mut Run<'_>,
+        tables: &[&TableUndo],
+        creation: Creation,
+    ) -> Result<Self, Error> {
+        let after = creation.commit_ts.ts().prev().into();
+        let writes = Box::pin(SinceBackup::read(run, tables, after)).await?;
+        let histories =
+            Vec::from_iter(tables.iter().map(|table| NameHistory::trace_back(table, &writes.ddls)));
+        let mut source = Self::new(run, &histories, &writes, None)?;
+        source.defaults = Some(creation.database(&run.ddl));
+        source.restore.overwrite_live = true;
+        let unseen = if writes.steps.is_captured {
+            "a physical import or a restore by BR"
+        } else {
+            "a physical import, BR, a TTL, sql_log_bin = 0, or a TiDB without binlogs"
+        };
+        run.report.warn(format!(
+            "NOTE: the old rows are rebuilt from the binlogs since the CREATE TABLE at {}. They \
+             lack any change by {unseen}",
+            local_time(creation.commit_ts.ts())
+        ));
+        Ok(source)
+    }
+
     fn new(
         run: &Run<'_>,
         histories: &[NameHistory],
         writes: &SinceBackup,
-        backup: &BackupToLoad,
+        backup: Option<&BackupToLoad>,
     ) -> Result<Self, Error> {
         let all_names = || histories.iter().flat_map(|history| &history.names);
         let names: BTreeSet<QualifiedName> = all_names().cloned().collect();
@@ -100,7 +132,7 @@ impl BackupSource {
         let listed: Vec<String> = names.iter().map(ToString::to_string).collect();
         let destination = Box::new(Destination::MySql(run.server.address.clone()));
         let restore = RestoreSettings {
-            backup: Some(backup.clone()),
+            backup: backup.cloned(),
             restart: run.settings.restart,
             memory: run.settings.memory.clone(),
             workers: WORKERS,
@@ -111,11 +143,17 @@ impl BackupSource {
             ),
             ..RestoreSettings::new(range, DestinationSettings::Database(destination))
         };
-        Ok(BackupSource { restore, moment, steps: writes.steps.clone(), scratch_databases })
+        Ok(BackupSource {
+            restore,
+            moment,
+            steps: writes.steps.clone(),
+            defaults: None,
+            scratch_databases,
+        })
     }
 
     pub(super) async fn copy(
-        self,
+        mut self,
         run: &mut Run<'_>,
         mut tables: Vec<&mut TableUndo>,
     ) -> Result<(), Error> {
@@ -139,6 +177,9 @@ impl BackupSource {
             Box::pin(last_writes.apply(run, table)).await?;
             let old_name = |name: &str| renames.old_name(name).map(str::to_owned);
             table.entry.definition = rename_databases(&table.entry.definition, old_name);
+            if table.entry.definition.is_empty() && self.defaults.is_some() {
+                table.entry.definition = describe(&table.before, 0).statement;
+            }
             fill::finish(run, table, last_writes.range.through).await?;
         }
         reader.close().await;
@@ -158,14 +199,27 @@ impl BackupSource {
             || load.is_some_and(|last| !last.is_complete && last.identity.ends_with(&own_text)))
     }
 
-    async fn restore(&self, run: &mut Run<'_>) -> Result<(), Error> {
+    async fn restore(&mut self, run: &mut Run<'_>) -> Result<(), Error> {
         if self.restore.restart || !Box::pin(self.can_resume()).await? {
             drop_scratch_databases(run).await?;
+            if let Some(defaults) = &self.defaults {
+                for name in self.scratch_databases.iter().cloned() {
+                    run.server
+                        .execute(&create_database(&Database { name, ..defaults.clone() }))
+                        .await?;
+                }
+                self.restore.is_newly_loaded = true;
+            }
         }
         let mut no_log = ActionLog::new(None);
         let summary =
             Box::pin(restore_with_backup(&self.restore, run.context, &mut no_log)).await?;
         match summary.tables_in_doubt().next() {
+            Some(doubt) if self.defaults.is_some() => {
+                let why =
+                    format!("the binlogs lack some of its changes, so add -full-backup: {doubt}");
+                Err(DdlUndoError::InexactCopy { table: "the table".to_owned(), why }.into())
+            }
             Some(doubt) => Err(unusable(format!("the restored table is in doubt: {doubt}"))),
             None => Ok(()),
         }

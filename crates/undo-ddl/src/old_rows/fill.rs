@@ -45,15 +45,25 @@ pub(super) async fn fill(
     let described = reader.describe(schema, &name).await?;
     let columns = described.and_then(|found| saved_columns(table, &found.table));
     let columns = columns.ok_or_else(|| inexact(table, "their source has other columns".into()))?;
-    let mut parts = column_definitions(&table.entry.definition, &columns)?;
+    create_side_table(run, table, &columns, is_searched).await?;
+    copy_rows(run, table, reader, &table_of(schema, &name, with_json_as_text(columns))).await
+}
+
+/// Replaces the side table by an empty one. The entry must have the old definition.
+pub(super) async fn create_side_table(
+    run: &mut Run<'_>,
+    table: &mut TableUndo,
+    columns: &[Column],
+    is_searched: bool,
+) -> Result<(), Error> {
+    let mut parts = column_definitions(&table.entry.definition, columns)?;
     if is_searched || !table.damage.columns().is_empty() {
         parts.extend(key_definition(table));
     }
     table.entry.copied_rows = 0;
     table.entry.save(&mut run.server).await?;
     table.entry.side.remove(&mut run.server).await?;
-    table.entry.side.create(&mut run.server, &parts).await?;
-    copy_rows(run, table, reader, &table_of(schema, &name, columns)).await
+    table.entry.side.create(&mut run.server, &parts).await
 }
 
 /// Checks the number of rows, and records that the side table has those of `moment`.
@@ -102,13 +112,18 @@ fn key_definition(table: &TableUndo) -> Option<String> {
     (!names.is_empty()).then(|| format!("KEY old_key ({})", names.join(", ")))
 }
 
-/// Describes a table for reading and writing. JSON stays the text that the server prints.
+/// JSON stays the text that the server prints.
+fn with_json_as_text(mut columns: Vec<Column>) -> Vec<Column> {
+    for column in columns.iter_mut().filter(|column| column.ty.tp == tp::JSON) {
+        column.ty = ColumnType::text();
+    }
+    columns
+}
+
+/// Describes a table for reading and writing.
 fn table_of(schema: &str, name: &str, mut columns: Vec<Column>) -> TableRef {
     for (offset, column) in columns.iter_mut().enumerate() {
         column.offset = offset;
-        if column.ty.tp == tp::JSON {
-            column.ty = ColumnType::text();
-        }
     }
     let table = Table { name: name.to_owned(), columns, ..Table::default() };
     TableRef { schema: schema.into(), table: Arc::new(table) }
@@ -120,47 +135,71 @@ async fn copy_rows(
     reader: &mut SnapshotReader,
     source: &TableRef,
 ) -> Result<(), Error> {
-    let mut columns = source.table.columns.clone();
-    let ty = ColumnType::bigint();
-    columns.push(Column { name: ROW.to_owned(), ty, public: true, ..Column::default() });
-    let side = table_of(&table.entry.side.schema, &table.entry.side.name, columns);
     let size = reader.table_size(&source.schema, &source.table.name).await?;
-    let mut progress = Progress::start(0, size.rows);
+    let mut writer =
+        SideWriter::new(table, source.table.columns.clone(), Progress::start(0, size.rows));
     let mut rows = reader.rows_in(source, table.damage.partitions());
-    let mut batch = Vec::new();
-    let mut bytes = 0;
-    while let Some(mut row) = rows.next().await? {
+    while let Some(row) = rows.next().await? {
+        writer.add(run, table, row).await?;
+    }
+    writer.flush(run, table).await
+}
+
+/// Numbers rows, and writes them into a side table in batches.
+pub(super) struct SideWriter {
+    side: TableRef,
+    batch: Vec<Row>,
+    bytes: usize,
+    progress: Progress,
+}
+
+impl SideWriter {
+    pub(super) fn new(table: &TableUndo, mut columns: Vec<Column>, progress: Progress) -> Self {
+        let ty = ColumnType::bigint();
+        columns.push(Column { name: ROW.to_owned(), ty, public: true, ..Column::default() });
+        let side = table_of(&table.entry.side.schema, &table.entry.side.name, columns);
+        SideWriter { side, batch: Vec::new(), bytes: 0, progress }
+    }
+
+    pub(super) async fn add(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+        mut row: Row,
+    ) -> Result<(), Error> {
         table.entry.copied_rows += 1;
         row.push(Some(Value::UInt(table.entry.copied_rows)));
-        bytes += row_size(&row);
-        batch.push(row);
-        if bytes >= BATCH_BYTES {
-            write(run, table, &side, &std::mem::take(&mut batch)).await?;
-            bytes = 0;
+        self.bytes += row_size(&row);
+        self.batch.push(row);
+        if self.bytes >= BATCH_BYTES {
+            self.flush(run, table).await?;
             let text = format!("{}: {} old rows are copied", table.name(), table.entry.copied_rows);
-            if let Some(time_left) = progress.update(table.entry.copied_rows, || text.clone()) {
+            if let Some(time_left) = self.progress.update(table.entry.copied_rows, || text.clone())
+            {
                 tracing::info!("{text}{time_left}");
             }
         }
+        Ok(())
     }
-    write(run, table, &side, &batch).await
+
+    pub(super) async fn flush(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &mut TableUndo,
+    ) -> Result<(), Error> {
+        let rows = std::mem::take(&mut self.batch);
+        self.bytes = 0;
+        let columns: Vec<usize> = (0..self.side.table.columns.len()).collect();
+        table.entry.begin(&mut run.server).await?;
+        let written =
+            Box::pin(insert_rows(&mut run.server.session, &self.side, &columns, &rows)).await;
+        if let Some(warning) = written.map_err(|source| Error::CopyFailed { source })? {
+            return Err(inexact(table, warning));
+        }
+        table.entry.commit(&mut run.server).await
+    }
 }
 
-async fn write(
-    run: &mut Run<'_>,
-    table: &mut TableUndo,
-    side: &TableRef,
-    rows: &[Row],
-) -> Result<(), Error> {
-    let columns: Vec<usize> = (0..side.table.columns.len()).collect();
-    table.entry.begin(&mut run.server).await?;
-    let written = Box::pin(insert_rows(&mut run.server.session, side, &columns, rows)).await;
-    if let Some(warning) = written.map_err(|source| Error::CopyFailed { source })? {
-        return Err(inexact(table, warning));
-    }
-    table.entry.commit(&mut run.server).await
-}
-
-fn inexact(table: &TableUndo, why: String) -> Error {
+pub(super) fn inexact(table: &TableUndo, why: String) -> Error {
     DdlUndoError::InexactCopy { table: table.name(), why }.into()
 }

@@ -248,7 +248,7 @@ pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Re
     Ok(())
 }
 
-fn transactions(events: &[Event]) -> Vec<&Transaction> {
+pub(super) fn transactions(events: &[Event]) -> Vec<&Transaction> {
     let transactions = events.iter().filter_map(|event| match event {
         Event::Transaction(txn) => Some(txn),
         Event::Ddl(_) => None,

@@ -1,15 +1,18 @@
 //! Copies what the DDL has removed into the side tables.
 //!
-//! The rows come from a `snapshot` of TiKV's old versions, or else from a `backup`, which is first
-//! restored into a scratch database. `fill` copies them from either. `last_writes` deals with the
+//! The rows come from a `snapshot` of TiKV's old versions, or from a pump's `saved` copy. Otherwise
+//! a `backup`, or the binlogs since the table's `creation`, are first restored into a scratch
+//! database. `fill` writes the side tables. `last_writes` deals with the
 //! transactions that committed while the DDL was running: `job_steps` judges them, and `replay`
 //! repeats them.
 
 mod backup;
+mod creation;
 mod fill;
 mod job_steps;
 mod last_writes;
 mod replay;
+mod saved;
 mod snapshot;
 
 use binlog_accidents::damage::Damage;
@@ -23,6 +26,7 @@ use binlog_types::{CommitTs, Range, local_time};
 use self::backup::BackupSource;
 use self::job_steps::JobSteps;
 use self::last_writes::{LastWrites, settings_of};
+use self::saved::SavedSource;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::server::{parse, quoted, text_rows};
@@ -32,6 +36,7 @@ pub(super) enum OldRows {
     /// In the side tables already.
     Copied,
     Tikv(Box<TikvSource>),
+    Saved(SavedSource),
     Backup(Box<BackupSource>),
 }
 
@@ -60,11 +65,31 @@ impl OldRows {
             }
             why = "TiKV no longer has their old versions, or the account may not read them";
         }
-        let context = run.context;
-        let backup = context.full_backup.as_ref().ok_or(DdlUndoError::NoOldRows { why })?;
-        let path = backup.path.display();
-        run.report.say(format!("the old rows come from {path} and the binlogs after it"));
-        Ok(OldRows::Backup(Box::new(Box::pin(BackupSource::open(run, &tables, backup)).await?)))
+        let backup = run.context.full_backup.as_ref();
+        let mut saved = SavedSource::default();
+        if !wants_backup {
+            saved = Box::pin(SavedSource::open(run, &tables)).await?;
+        }
+        // A view or a virtual column needs only its definition.
+        if saved.lacks(&tables).is_none() && (!saved.is_empty() || backup.is_none()) {
+            return Ok(OldRows::Saved(saved));
+        }
+        saved.problems.iter().for_each(|problem| run.report.say(problem.clone()));
+        if let Some(backup) = backup {
+            let path = backup.path.display();
+            run.report.say(format!("the old rows come from {path} and the binlogs after it"));
+            return Ok(OldRows::Backup(Box::new(
+                Box::pin(BackupSource::open(run, &tables, backup)).await?,
+            )));
+        }
+        let Some(creation) = Box::pin(creation::find(run, &tables)).await? else {
+            let copies = saved.problems.join("; ");
+            return Err(match copies.is_empty() {
+                true => DdlUndoError::NoOldRows { why }.into(),
+                false => DdlUndoError::NoUsableCopy { why, copies }.into(),
+            });
+        };
+        Ok(OldRows::Backup(Box::new(Box::pin(BackupSource::since(run, &tables, creation)).await?)))
     }
 
     pub(super) fn scratch_databases(&self) -> &[String] {
@@ -76,7 +101,11 @@ impl OldRows {
 
     /// Counts the old rows of a table, if that needs no restore.
     pub(super) async fn count(&mut self, table: &TableUndo) -> Result<Option<u64>, Error> {
-        let OldRows::Tikv(source) = self else { return Ok(None) };
+        let source = match self {
+            OldRows::Tikv(source) => source,
+            OldRows::Saved(source) => return Ok(source.count(table)),
+            _ => return Ok(None),
+        };
         let mut sql = format!("SELECT COUNT(*) FROM {}", quoted(&table.before));
         let names: Vec<String> = table.damage.partitions().iter().map(|p| backtick(p)).collect();
         if !names.is_empty() {
@@ -93,6 +122,7 @@ impl OldRows {
         match self {
             OldRows::Copied => {}
             OldRows::Tikv(source) => Box::pin(source.copy(run, tables)).await?,
+            OldRows::Saved(source) => Box::pin(source.copy(run, tables)).await?,
             OldRows::Backup(source) => Box::pin(source.copy(run, tables)).await?,
         }
         for table in all {

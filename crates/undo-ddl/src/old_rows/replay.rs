@@ -118,6 +118,16 @@ impl<'a> Replay<'a> {
         format!("{WRITTEN} = '{}'", ids.join(","))
     }
 
+    /// Like [`Replay::keep_defaults`], for a new row that the side table has already.
+    pub(super) async fn mark_unseen(&mut self, change: &RowChange, row: &Row) -> Result<(), Error> {
+        let rows = self.find(change, row).await?;
+        let dropped = self.table.damage.columns().iter().filter(|column| column.is_writable());
+        let ids = dropped
+            .map(|column| format!("IF({} IS NULL, {}, NULL)", backtick(&column.name), column.id));
+        let assignment = format!("{WRITTEN} = CONCAT_WS(',', {})", Vec::from_iter(ids).join(", "));
+        self.table.entry.side.update(self.server, &assignment, &among(&rows)).await
+    }
+
     async fn insert(&mut self, assignments: &[String]) -> Result<(), Error> {
         self.last_row += 1;
         let side = self.table.entry.side.quoted();

@@ -21,7 +21,7 @@ pub(super) use self::counters::advance_sequences;
 pub(super) use self::foreign_keys::check_foreign_keys;
 pub use self::foreign_keys::is_orphan;
 
-pub(super) use self::objects::{create_databases, sort_for_creation};
+pub(super) use self::objects::{create_database, create_databases, sort_for_creation};
 
 /// Returns the reason why no row can return.
 pub(super) async fn obstacle(

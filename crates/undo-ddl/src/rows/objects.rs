@@ -35,7 +35,7 @@ pub(crate) async fn create_databases(run: &mut Run<'_>, tables: &[TableUndo]) ->
     Ok(())
 }
 
-fn create_database(database: &Database) -> String {
+pub(crate) fn create_database(database: &Database) -> String {
     let mut sql = format!("CREATE DATABASE IF NOT EXISTS {}", backtick(&database.name));
     for (option, value) in [("CHARACTER SET", &database.charset), ("COLLATE", &database.collate)] {
         if !value.is_empty() {

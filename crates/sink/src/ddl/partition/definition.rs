@@ -97,6 +97,12 @@ impl PartitionText {
 /// The JSON has each value as SQL: see `AppendPartitionDefs` in
 /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/partition.go>.
 pub(crate) fn partition_clause(table: &Table) -> Option<String> {
+    partition_clause_with(table, |_| String::new())
+}
+
+/// Writes ` PARTITION BY …`. `options` gets the position of a partition, and returns what follows
+/// its values.
+pub fn partition_clause_with(table: &Table, options: impl Fn(usize) -> String) -> Option<String> {
     if !table.partitioned {
         return None;
     }
@@ -113,8 +119,12 @@ pub(crate) fn partition_clause(table: &Table) -> Option<String> {
         _ => return None,
     };
     let over = if columns.is_empty() { info.expr.clone() } else { columns.join(",") };
-    let partitions: Vec<String> =
-        info.definitions().iter().map(|partition| partition.sql(info.kind)).collect();
+    let partitions: Vec<String> = info
+        .definitions()
+        .iter()
+        .enumerate()
+        .map(|(at, one)| one.sql(info.kind) + &options(at))
+        .collect();
     Some(format!(" PARTITION BY {method} ({over}) ({})", partitions.join(", ")))
 }
 

@@ -88,7 +88,7 @@ async fn refusals_change_nothing_and_rows_wait_for_a_taken_name() {
     let mut arguments = shop.arguments("anna", ddl, &[]);
     reparo(&arguments).ends(1, ";").has("GRANT ALTER, CREATE, DELETE, DROP");
     arguments.pop();
-    reparo(&arguments).ends(1, "Nothing was changed").has("Add -full-backup");
+    reparo(&arguments).ends(1, ";").has("GRANT ALTER, CREATE, DELETE, DROP");
     shop.undo(ddl + 1, &[]).ends(1, "leave out -with-ddl");
     shop.undo(ddl, &["-dry-run"]).ends(1, "cannot be undone completely").has("would copy");
     assert_eq!(shop.sql(objects), before);
@@ -195,4 +195,32 @@ async fn an_undo_in_format_1_resumes_and_misses_a_removed_row() {
     shop.undo(ddl, &[]).ends(1, "3 rows came back, 1 are left").has("has removed 1 old rows");
     assert_eq!(shop.sql("SELECT * FROM t"), "1 10,2 20,3 30");
     shop.undo(ddl, &[]).ends(0, "0 are left").has("the last 1 old rows were removed");
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test"]
+async fn binlogs_since_the_creation_replace_a_backup() {
+    let mut shop = Shop::open().await;
+    shop.create("t", PLAIN).await;
+    shop.write("t", ">1,10 >2,20").await;
+    shop.rename("t", "u").await;
+    shop.write("u", "2,20>2,21").await;
+    let ddl = shop.ddl(job_type::DROP_TABLE, "u", "DROP TABLE u", |_| {}).await;
+    let mut without_backup = shop.arguments("root", ddl, &[]);
+    without_backup.pop();
+    reparo(&without_backup).ends(0, "2 rows came back, 0 are left").has("They lack any change by");
+    assert_eq!(shop.sql("SELECT * FROM u; SHOW DATABASES LIKE '_reparo%'"), "1 10,2 21");
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test"]
+async fn without_a_source_of_the_old_rows_nothing_changes() {
+    let mut shop = Shop::open().await;
+    shop.create_as(job_type::RECOVER_TABLE, "t", PLAIN).await;
+    let ddl = shop.ddl(job_type::DROP_TABLE, "t", "DROP TABLE t", |_| {}).await;
+    let mut without_backup = shop.arguments("root", ddl, &[]);
+    without_backup.pop();
+    let before = shop.sql("SHOW DATABASES; SHOW TABLES");
+    reparo(&without_backup).ends(1, "Nothing was changed").has("Add -full-backup");
+    assert_eq!(shop.sql("SHOW DATABASES; SHOW TABLES"), before);
 }

@@ -96,6 +96,10 @@ impl Shop {
 
     /// Creates a table. For the binlogs, all columns are integers, and `id` is the primary key.
     pub(super) async fn create(&mut self, name: &str, definition: &str) {
+        self.create_as(job_type::CREATE_TABLE, name, definition).await;
+    }
+
+    pub(super) async fn create_as(&mut self, kind: u8, name: &str, definition: &str) {
         let sql = format!("CREATE TABLE `{name}` {definition}");
         self.sql(&sql);
         self.last_id += 1;
@@ -112,7 +116,7 @@ impl Shop {
                 table = table.primary_key(&["id"]);
             }
         }
-        self.publish(job_type::CREATE_TABLE, TableId(self.last_id), table.build(), &sql).await;
+        self.publish(kind, TableId(self.last_id), table.build(), &sql).await;
     }
 
     /// Creates a table with rows, and moves the full backup to this moment.

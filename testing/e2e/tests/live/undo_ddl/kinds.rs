@@ -152,7 +152,10 @@ pub(super) fn by_the_guide(site: &mut Site) -> Result<()> {
     manual.replace("470641433747128323", &ddl);
     manual.run("undo-ddl", "-dry-run", "would copy 2 old rows")?;
     without_old_versions(shop, || {
-        shop.undo(&ddl, "Nothing was changed")?;
+        let mut plan = shop.start_undo("pd", &ddl, &["-dry-run"])?;
+        plan.wait(PATIENCE)?;
+        ensure!(plan.output().contains("rebuilt from the binlogs"), plan.output());
+
         shop.expect("SHOW TABLES", "t")?;
         manual.run("undo-ddl", "-full-backup", "2 rows came back, 0 are left")
     })?;

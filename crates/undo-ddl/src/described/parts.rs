@@ -12,7 +12,7 @@ const ACTIONS: [&str; 5] = ["RESTRICT", "CASCADE", "SET NULL", "NO ACTION", "SET
 
 /// Returns what follows ADD in an ALTER TABLE. `None`: TiDB has not enforced this foreign key, or
 /// the index is of a kind that needs more than its columns.
-pub(crate) fn definition(part: &LostPart) -> Option<String> {
+pub fn definition(part: &LostPart) -> Option<String> {
     let table = &part.table.table;
     let json: Value = serde_json::from_slice(&table.json).ok()?;
     let find = |list: &str, field: &str| {
@@ -88,7 +88,7 @@ fn foreign_key(json: &Value) -> Option<String> {
 }
 
 /// The tables to which the foreign keys of `child` refer, as `DB.TABLE`.
-pub(crate) fn parents(child: &Table) -> Vec<String> {
+pub fn parents(child: &Table) -> Vec<String> {
     let json: Value = serde_json::from_slice(&child.json).unwrap_or_default();
     let name = |key: &Value| {
         Some(format!("{}.{}", key["ref_schema"]["O"].as_str()?, key["ref_table"]["O"].as_str()?))

@@ -1,0 +1,173 @@
+//! Writes the CREATE statement of an object that no server shows any more, from TiDB's JSON. It has
+//! what `ConstructResultOfShowCreateTable` prints, partly in other words:
+//! <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/executor/show.go>.
+
+pub mod parts;
+
+use binlog_accidents::damage::json_of;
+use binlog_accidents::incidents::{PartKind, parts_of};
+use binlog_catalog::internals::TtlRule;
+use binlog_catalog::{Column, Table, TableKind, TableRef};
+use binlog_database::literal;
+use binlog_database::names::backtick;
+use binlog_sink::{partition_clause_with, tidb_column_definition};
+use serde_json::Value as Json;
+
+#[derive(Default)]
+pub(crate) struct Described {
+    /// Empty: the JSON does not describe this view or sequence.
+    pub(crate) statement: String,
+    /// What the statement leaves out.
+    pub(crate) omissions: Vec<String>,
+}
+
+/// `next_id` is the table's counter, or 0.
+pub(crate) fn describe(table: &TableRef, next_id: u64) -> Described {
+    let json = json_of(&table.table);
+    let statement = match table.table.kind {
+        TableKind::Table => return create_table(table, &json, next_id),
+        TableKind::View => create_view(&table.table, &json["view"]),
+        TableKind::Sequence => create_sequence(&table.table, &json["sequence"]),
+    };
+    Described { statement: statement.unwrap_or_default(), ..Described::default() }
+}
+
+fn positive(json: &Json) -> Option<u64> {
+    json.as_u64().filter(|number| *number > 0)
+}
+
+fn text(json: &Json) -> Option<&str> {
+    json.as_str().filter(|text| !text.is_empty())
+}
+
+fn create_table(named: &TableRef, json: &Json, next_id: u64) -> Described {
+    let table = &*named.table;
+    let mut omissions = Vec::new();
+    let columns = table.columns.iter().filter(|column| column.is_visible());
+    let mut lines = Vec::from_iter(columns.map(|column| column_line(table, json, column)));
+    for part in parts_of(named) {
+        let key =
+            table.primary_key().filter(|key| part.kind == PartKind::Index && key.name == part.name);
+        match (key, parts::definition(&part)) {
+            (Some(key), line) => {
+                // The JSON has no index for an integer that is the handle.
+                let line = line
+                    .unwrap_or_else(|| format!("PRIMARY KEY ({})", backtick(&key.columns[0].name)));
+                let is_clustered = table.pk_is_handle || table.is_common_handle;
+                let kind = if is_clustered { "CLUSTERED" } else { "NONCLUSTERED" };
+                lines.push(format!("{line} /*T![clustered_index] {kind} */"));
+            }
+            (None, Some(line)) => lines.push(line),
+            // TiDB has never enforced it.
+            (None, None) if part.kind == PartKind::ForeignKey => {}
+            (None, None) => omissions.push(format!("the index {}", part.name)),
+        }
+    }
+    let kind = if table.temporary { "GLOBAL TEMPORARY TABLE" } else { "TABLE" };
+    let name = backtick(&table.name);
+    let options = table_options(table, json, next_id);
+    let mut statement = format!("CREATE {kind} {name} (\n  {}\n){options}", lines.join(",\n  "));
+    match partition_clause_with(table, |at| {
+        comment_and_placement(&json["partition"]["definitions"][at])
+    }) {
+        Some(clause) => statement += &format!("\n{}", clause.trim_start()),
+        None if table.partitioned => omissions.push("its partitions".to_owned()),
+        None => {}
+    }
+    Described { statement, omissions }
+}
+
+fn column_line(table: &Table, json: &Json, column: &Column) -> String {
+    let line = tidb_column_definition(column);
+    let first_of_key = table.primary_key().and_then(|key| key.columns.first());
+    let is_first = first_of_key.is_some_and(|first| first.offset == column.offset);
+    let Some(bits) = positive(&json["auto_random_bits"]).filter(|_| is_first) else { return line };
+    match positive(&json["auto_random_range_bits"]).filter(|range| *range < 64) {
+        Some(range) => format!("{line} /*T![auto_rand] AUTO_RANDOM({bits}, {range}) */"),
+        None => format!("{line} /*T![auto_rand] AUTO_RANDOM({bits}) */"),
+    }
+}
+
+fn table_options(table: &Table, json: &Json, next_id: u64) -> String {
+    let mut sql = String::new();
+    for (option, field) in
+        [("DEFAULT CHARSET", "charset"), ("COLLATE", "collate"), ("COMPRESSION", "compression")]
+    {
+        sql.extend(text(&json[field]).map(|value| format!(" {option}={}", literal::text(value))));
+    }
+    match next_id {
+        0 => {}
+        _ if table.auto_increment => sql += &format!(" AUTO_INCREMENT={next_id}"),
+        _ => sql += &format!(" /*T![auto_rand_base] AUTO_RANDOM_BASE={next_id} */"),
+    }
+    for (option, field) in [
+        ("AUTO_ID_CACHE", "auto_id_cache"),
+        ("SHARD_ROW_ID_BITS", "ShardRowIDBits"),
+        ("PRE_SPLIT_REGIONS", "pre_split_regions"),
+    ] {
+        sql.extend(positive(&json[field]).map(|value| format!(" /*T! {option}={value} */")));
+    }
+    sql += &comment_and_placement(json);
+    if let Some(rule) = TtlRule::of(&table.json) {
+        let state = if json["ttl_info"]["enable"] == true { "ON" } else { "OFF" };
+        sql += &format!(" /*T![ttl] {} TTL_ENABLE='{state}' */", rule.shown());
+        let interval = text(&json["ttl_info"]["job_interval"]).map(literal::text);
+        sql.extend(interval.map(|interval| format!(" /*T![ttl] TTL_JOB_INTERVAL={interval} */")));
+    }
+    if table.temporary {
+        sql += " ON COMMIT DELETE ROWS";
+    }
+    sql
+}
+
+/// Of a table or a partition.
+fn comment_and_placement(json: &Json) -> String {
+    let comment = text(&json["comment"]).map(|text| format!(" COMMENT={}", literal::text(text)));
+    let policy = text(&json["policy_ref_info"]["name"]["O"]).map(backtick);
+    let policy = policy.map(|name| format!(" /*T![placement] PLACEMENT POLICY={name} */"));
+    comment.into_iter().chain(policy).collect()
+}
+
+fn create_view(view: &Table, json: &Json) -> Option<String> {
+    let algorithm =
+        ["UNDEFINED", "MERGE", "TEMPTABLE"].get(json["view_algorithm"].as_u64()? as usize)?;
+    let security = ["DEFINER", "INVOKER"].get(json["view_security"].as_u64()? as usize)?;
+    let definer = &json["view_definer"];
+    let user = backtick(text(&definer["AuthUsername"]).or(definer["Username"].as_str())?);
+    let host = backtick(text(&definer["AuthHostname"]).or(definer["Hostname"].as_str())?);
+    let columns = Vec::from_iter(view.columns.iter().map(|column| backtick(&column.name)));
+    Some(format!(
+        "CREATE ALGORITHM={algorithm} DEFINER={user}@{host} SQL SECURITY {security} VIEW {} ({}) \
+         AS {}",
+        backtick(&view.name),
+        columns.join(", "),
+        text(&json["view_select"])?
+    ))
+}
+
+fn create_sequence(sequence: &Table, json: &Json) -> Option<String> {
+    let mut sql = format!("CREATE SEQUENCE {}", backtick(&sequence.name));
+    for (option, field) in [
+        ("START WITH", "start"),
+        ("MINVALUE", "min_value"),
+        ("MAXVALUE", "max_value"),
+        ("INCREMENT BY", "increment"),
+    ] {
+        sql += &format!(" {option} {}", json[format!("sequence_{field}")].as_i64()?);
+    }
+    match positive(&json["sequence_cache_value"]).filter(|_| json["sequence_cache"] == true) {
+        Some(size) => sql += &format!(" CACHE {size}"),
+        None => sql += " NOCACHE",
+    }
+    sql += if json["sequence_cycle"] == true { " CYCLE" } else { " NOCYCLE" };
+    sql.extend(
+        text(&json["sequence_comment"]).map(|text| format!(" COMMENT={}", literal::text(text))),
+    );
+    Some(sql)
+}
+
+/// Whether [`describe`] gives a column, an index or a constraint of `table` these words.
+pub(crate) fn has_part(table: &TableRef, text: &str) -> bool {
+    let described = binlog_database::shown_table::ShownTable::parse(&describe(table, 0).statement);
+    described.is_some_and(|described| described.parts.iter().any(|part| part.text == text))
+}
