@@ -20,6 +20,14 @@ const ACCESS_DENIED: u32 = 1045;
 pub struct Cluster {
     pub(crate) settings: RescueSettings,
     pub(crate) session: Session,
+    pub(crate) held: Option<HeldVersions>,
+}
+
+/// What [`Cluster::hold_gc`] has kept in TiKV.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HeldVersions {
+    pub(crate) since: Ts,
+    pub(crate) until: Ts,
 }
 
 /// Whether [`Cluster::connect`] has failed for its account or password.
@@ -43,7 +51,7 @@ impl Cluster {
                  cluster"
             );
             ensure!(path.is_file(), "-live: there is no file {live}");
-            return Ok(Cluster { session: Session::open(live).await?, settings });
+            return Ok(Cluster { session: Session::open(live).await?, settings, held: None });
         }
         let mut session = Session::open(live).await?;
         ensure!(session.is_tidb(), "-live {live} is no TiDB. For a replica, use `reparo undo`");
@@ -58,19 +66,21 @@ impl Cluster {
             "TiDB does not name its PD to this account. Grant it PROCESS, or add -from \
              pd://HOST:PORT"
         );
-        Ok(Cluster { settings, session })
+        Ok(Cluster { settings, session, held: None })
     }
 
     /// Keeps TiKV's GC from deleting old versions. Returns a sentence for the user.
     ///
     /// # Errors
     /// If PD does not answer.
-    pub async fn hold_gc(&self) -> Result<String> {
+    pub async fn hold_gc(&mut self) -> Result<String> {
         let pd = self.settings.range.cluster.pd().await.context(
             "cannot reach PD. Name it with -from pd://HOST:PORT, and give -ssl-ca if it needs TLS",
         )?;
-        let since = match pd.keep_old_versions(GC_SERVICE, Duration::from_hours(HOLD_HOURS)).await?
-        {
+        let since = pd.keep_old_versions(GC_SERVICE, Duration::from_hours(HOLD_HOURS)).await?;
+        let until = Ts::compose(pd.ts().await?.physical() + HOLD_HOURS * 3_600_000, 0);
+        self.held = Some(HeldVersions { since, until });
+        let since = match since {
             Ts::ZERO => String::new(),
             oldest => format!(" since {}", local_time(oldest)),
         };

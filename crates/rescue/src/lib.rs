@@ -15,13 +15,14 @@
 
 mod cluster;
 mod counters;
+mod deadline;
 mod definitions;
+mod earlier_drops;
 mod embedded;
 mod left_rows;
 mod listing;
 mod narrowing;
 mod orphans;
-
 mod plan;
 mod preview;
 mod settings;

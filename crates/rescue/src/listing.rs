@@ -6,19 +6,26 @@ use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
 use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS};
 use binlog_catalog::TableFilter;
+use binlog_catalog::internals::{DDL_UNDO_FINISHED, RESCUE_FINISHED, RESCUE_PREFIX};
 use binlog_inspect::incidents::{SEARCH_MILLIS, details, incident_json, search, title};
 use binlog_inspect::{Authorship, who_ran};
-use binlog_range::{CheckedRange, RangeSettings};
+use binlog_range::saved::SavedCopies;
+use binlog_range::{CheckedRange, RangeSettings, Source};
 use binlog_task::Context;
+use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;
 use binlog_task::source_cluster::is_source;
 use binlog_types::{CommitTs, Range, local_time};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
+use crate::deadline::Deadline;
+use crate::earlier_drops;
 
 /// The text shows so many incidents, and so many small changes.
 const MAX_SHOWN: usize = 20;
+/// Each period before the last day costs a search.
+const MAX_EARLIER_PERIODS: usize = 10;
 
 /// The incidents, newest first. With `-table`, the table's small changes follow them.
 #[derive(Debug)]
@@ -28,12 +35,15 @@ pub struct Listing {
     notes: Vec<String>,
     command: String,
     masks: Masks,
+    copies: SavedCopies,
 }
 
 #[derive(Debug)]
 struct Entry {
     incident: Incident,
     author: Option<String>,
+    deadline: Option<Deadline>,
+    command: String,
 }
 
 impl Listing {
@@ -97,10 +107,67 @@ impl Listing {
                 );
             }
         }
-        let entries =
-            incidents.into_iter().map(|incident| Entry { incident, author: None }).collect();
-        let command = format!("{} -stop {}", settings.command, source.requested_range.through);
-        Ok(Listing { entries, range: source.range, notes, command, masks: context.masks.clone() })
+        let mut listing = Listing {
+            entries: Vec::new(),
+            range: source.range,
+            notes,
+            command: format!("{} -stop {}", settings.command, source.requested_range.through),
+            masks: context.masks.clone(),
+            copies: SavedCopies::of(&source.feed).await,
+        };
+        for incident in incidents {
+            let has_ttl = incident.ddls.iter().any(|harmful| harmful.sets_ttl);
+            let needs_tikv =
+                settings.range.source == Source::Tikv || has_ttl && !source.feed.is_captured();
+            let deadline = cluster
+                .held
+                .and_then(|held| Deadline::of(&incident, &listing.copies, held, needs_tikv));
+            let command = listing.command_for(&incident);
+            listing.entries.push(Entry { incident, author: None, deadline, command });
+        }
+        Ok(listing)
+    }
+
+    /// Without `-start`, adds the open incidents before the range whose data a pump has saved.
+    ///
+    /// # Errors
+    /// If the changes cannot be read.
+    pub async fn add_earlier_drops(
+        &mut self,
+        cluster: &mut Cluster,
+        context: &Context,
+    ) -> Result<()> {
+        if cluster.settings.range.bounds.after != CommitTs::ZERO || self.copies.all.is_empty() {
+            return Ok(());
+        }
+        // The account may still lack the right to read the marks.
+        let is_finished = format!("WHERE state IN ('{DDL_UNDO_FINISHED}', '{RESCUE_FINISHED}')");
+        let finished =
+            UNDO.select_column(&mut cluster.session, "id", &is_finished).await.unwrap_or_default();
+        let periods = earlier_drops::periods(&self.copies, self.range.after, &finished);
+        if !periods.is_empty() {
+            self.notes.push(
+                "Of earlier days, only some saved drops are listed. -start lists all.".to_owned(),
+            );
+        }
+        for period in periods.into_iter().take(MAX_EARLIER_PERIODS) {
+            let mut settings = cluster.settings.clone();
+            settings.range.bounds.after = period.after;
+            settings.range.bounds.through = Some(period.through);
+            settings.range.required_names = Default::default();
+            settings.command += &format!(" -start {}", period.after.ts().next());
+            let asked = std::mem::replace(&mut cluster.settings, settings);
+            let earlier = Box::pin(Listing::search(cluster, context)).await;
+            cluster.settings = asked;
+            self.entries.extend(earlier?.entries.into_iter().filter(
+                |Entry { incident, .. }| {
+                    incident.first() <= self.range.after
+                        && incident.ddls.iter().any(|harmful| harmful.loses_data)
+                        && !finished.contains(&format!("{RESCUE_PREFIX}{}", incident.id()))
+                },
+            ));
+        }
+        Ok(())
     }
 
     /// Asks TiDB's slow log who ran the open incidents.
@@ -171,7 +238,8 @@ impl Listing {
         let incidents = self.entries.iter().map(|entry| {
             let mut object = incident_json(&entry.incident, &self.masks);
             object["author"] = json!(entry.author);
-            object["rescue"] = json!(entry.is_open().then(|| self.command_for(&entry.incident)));
+            object["rescue"] = json!(entry.is_open().then_some(&entry.command));
+            object["undoable_until"] = json!(entry.deadline.and_then(Deadline::time));
             object
         });
         json!({
@@ -217,7 +285,10 @@ impl fmt::Display for Listing {
                 if let Some(author) = &entry.author {
                     writeln!(f, "  run by {author}")?;
                 }
-                writeln!(f, "    {}", self.command_for(&entry.incident))?;
+                if let Some(deadline) = entry.deadline {
+                    writeln!(f, "  {deadline}")?;
+                }
+                writeln!(f, "    {}", entry.command)?;
             }
             writeln!(f)?;
         }
@@ -225,7 +296,10 @@ impl fmt::Display for Listing {
             writeln!(f, "{more} more are not shown. Give -stop, -table or -format json.")?;
         }
         self.notes.iter().try_for_each(|note| writeln!(f, "{note}"))?;
-        let range = self.range_text();
+        let mut range = self.range_text();
+        if self.entries.iter().any(|entry| entry.incident.first() <= self.range.after) {
+            range += ", or earlier";
+        }
         match self.entries.iter().filter(|entry| entry.is_open()).count() {
             0 => write!(
                 f,

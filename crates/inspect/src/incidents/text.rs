@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::statement_text::one_line;
 
 /// With the title, the author and the command, an incident takes at most ten lines.
-const MAX_DETAILS: usize = 7;
+const MAX_DETAILS: usize = 6;
 const MAX_CHARS: usize = 200;
 const MAX_NAMED_TABLES: usize = 3;
 
