@@ -220,6 +220,12 @@ pub struct Pump {
     pub retention_limit: Option<Duration>,
     /// How far its archive is behind. 0 without an archive.
     pub archive_lag: Duration,
+    /// The copies that it has saved, or tried to save.
+    pub saved_copies: Vec<binlog_saving::SavedCopy>,
+    /// Whether it runs with `-save-dropped`.
+    pub saves_dropped: bool,
+    /// Why it cannot save any now.
+    pub saving_problem: Option<String>,
     /// The transactions that it has recorded since its start.
     pub transactions: Option<u64>,
     /// The bytes of these transactions.

@@ -67,6 +67,7 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
     }
     let stats = client.stats().await.map_err(Failure::other)?;
     let captured = client.captured_tables(&hello).await.map_err(Failure::other)?;
+    let saved = client.saved_copies().await.map_err(Failure::other)?;
     // Only an online pump has to be ready. During a shutdown, it refuses prewrites on purpose.
     let is_online = hello.state == NodeState::Online.as_str();
     let paths: &[&str] = if is_online { &["/health", "/ready"] } else { &["/health"] };
@@ -122,6 +123,9 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
             metrics.value("binlog_pump_archive_lag_seconds").unwrap_or(0),
         ),
         last_undecodable: number("last_undecodable_ts").map(CommitTs::new),
+        saved_copies: saved.copies,
+        saves_dropped: saved.room_bytes > 0,
+        saving_problem: Some(saved.problem).filter(|text| !text.is_empty()),
         transactions: number("settled_records"),
         bytes: number("settled_bytes"),
     })

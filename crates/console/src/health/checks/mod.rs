@@ -7,6 +7,7 @@
 mod cluster;
 mod drainer;
 mod pump;
+mod saving;
 mod server;
 mod tables;
 #[cfg(test)]

@@ -88,6 +88,7 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
     }
     check_watermark(state, pump, severity, findings);
     check_gaps(state, node, pump, findings);
+    super::saving::check(state, pump, findings);
     if pump.archive_lag > MAX_ARCHIVE_LAG {
         let text = format!(
             "Its archive is {} behind. GC waits for it, so the disk fills up.",

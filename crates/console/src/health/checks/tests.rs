@@ -440,3 +440,12 @@ fn a_move_in_the_wrong_order_leaves_the_binlogs_incomplete() {
         assert_eq!(text.contains("But no pump has"), verdict == Verdict::Partly, "{text}");
     }
 }
+
+#[test]
+fn with_binlogs_all_pumps_must_save() {
+    for (mut state, findings) in [(healthy(), &[(Warning, "saved-copies")][..]), (capturing(), &[])]
+    {
+        answer(&mut state.pumps[0]).saves_dropped = true;
+        expect(&state, Verdict::Yes, findings);
+    }
+}
