@@ -22,7 +22,7 @@ pump:
   # Without -capture, TiDB must send binlogs: set `spec.tidb.binlogEnabled: true` in the TidbCluster. By default, that is on only while the
   # Operator runs pumps of its own:
   # https://github.com/pingcap/tidb-operator/blob/v1.6.1/pkg/apis/pingcap/v1alpha1/tidbcluster.go#L1076
-  args: [-capture, -gc=7]
+  args: [-capture, -gc=7, -save-dropped=20GiB]
   storage: 100Gi
   storageClassName: null
   # A Secret whose keys become variables, such as AWS_ACCESS_KEY_ID.
