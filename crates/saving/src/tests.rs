@@ -1,4 +1,4 @@
-//! The stored copies. `testing/e2e/tests/live/saving` has the tests with a TiKV.
+//! The stored copies. The live tests `saved_…` make them from a real TiKV.
 
 use std::path::Path;
 

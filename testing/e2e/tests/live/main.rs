@@ -30,6 +30,7 @@ mod recipe;
 mod record;
 mod replay;
 mod replicate;
+mod saving_site;
 mod scenario;
 mod sessions;
 mod shared_capture;
@@ -103,12 +104,8 @@ fn main() -> anyhow::Result<ExitCode> {
         if mode == Mode::Capture {
             let needs = Needs { version: TidbVersion(6, 6), program: None };
             trials.push(live.trial(mode, "sharing_pumps", needs, shared_capture::equals_one_pump));
-            trials.push(live.trial(
-                mode,
-                "rescue_seeds_without_a_pump",
-                needs,
-                shop::seeds_without_a_pump,
-            ));
+            let test = shop::seeds_without_a_pump;
+            trials.push(live.with_own_cluster(mode, "rescue_seeds_without_a_pump", test));
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
         }
@@ -122,6 +119,12 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         for (name, test) in undo_ddl::TESTS.into_iter().chain(shop::TESTS) {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
+        }
+        trials.push(live.with_own_cluster(mode, "saved_seeds", shop::saved_seeds));
+        for (name, test) in undo_ddl::saved::TESTS {
+            trials.push(live.with_own_cluster(mode, name, move |programs, mode| {
+                saving_site::run(programs, mode, test)
+            }));
         }
         for (name, test) in whole_accident::tests(mode) {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
@@ -350,6 +353,25 @@ struct Live {
 }
 
 impl Live {
+    /// The test needs foreign keys.
+    fn with_own_cluster(
+        &self,
+        mode: Mode,
+        name: &str,
+        test: impl FnOnce(&TidbPrograms, Mode) -> anyhow::Result<()> + Send + 'static,
+    ) -> Trial {
+        let programs = self.programs.clone();
+        let run = move || {
+            let programs = programs.context(NEEDS_CLUSTER)?;
+            match lack(&programs, mode, Needs { version: TidbVersion(6, 6), program: None }) {
+                Some(reason) => Ok(Completion::ignored_with(reason)),
+                None => test(&programs, mode).map(|()| Completion::Completed),
+            }
+        };
+        Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure))
+            .with_ignored_flag(true)
+    }
+
     fn trial(
         &self,
         mode: Mode,

@@ -129,7 +129,7 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
 }
 
 /// The type of a column, and values of it.
-const TYPES: [(&str, [&str; 3]); 20] = [
+pub(crate) const TYPES: [(&str, [&str; 3]); 20] = [
     ("BIGINT", ["-9223372036854775808", "9223372036854775807", "0"]),
     ("BIGINT UNSIGNED", ["18446744073709551615", "9223372036854775807", "1"]),
     (

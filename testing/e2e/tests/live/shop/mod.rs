@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_testkit::SqlClient;
+use binlog_testkit::{SqlClient, TidbPrograms};
 use binlog_types::Ts;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -23,6 +23,7 @@ use self::ledger::Ledger;
 use self::user::User;
 use crate::generator::seeds;
 use crate::node::Node;
+use crate::saving_site;
 use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
@@ -47,8 +48,8 @@ pub(crate) const TESTS: [(&str, Test); 16] = [
 ];
 
 /// The rescue reads from TiKV. That needs a cluster without the pumps of the site.
-pub(crate) fn seeds_without_a_pump(site: &mut Site) -> Result<()> {
-    judge_seeds(&mut Site::with_pumps(&site.programs, Mode::Capture, 0)?)
+pub(crate) fn seeds_without_a_pump(programs: &TidbPrograms, mode: Mode) -> Result<()> {
+    judge_seeds(&mut Site::with_pumps(programs, mode, 0)?)
 }
 
 /// Runs for `BINLOG_SHOP_MINUTES`, or one minute. Neither the list nor a pump's alert has anything.
@@ -135,21 +136,84 @@ fn judge(site: &mut Site, templates: &[&str], rng: &mut SmallRng) -> Result<usiz
     let mut user = User::new(site, site.source.now()?)?;
     let ending = shop.beside(client, || {
         have_accidents(&client, &scripts, rng)?;
-        rescue_all(&mut user, rng)
+        let commands = user.list("")?;
+        rescue_all(&mut user, commands, rng)
     });
-    let result = ending.and_then(|ending| {
-        let rows = check_rows(&client, &shop.ledger, &ending.complaints)?;
-        for line in before.symmetric_difference(&definitions(&client, &shop.ledger)?) {
-            let name = line.split('`').nth(1).unwrap_or(line);
-            ensure!(ending.complaints.contains(name), "a definition differs in silence: {line}");
-        }
-        let first = shop.ledger.differences(&client)?;
-        for command in &ending.commands {
-            user.run(&format!("{command} -yes"))?;
-        }
-        ensure!(shop.ledger.differences(&client)? == first, "a second run changes rows");
-        site.expect_replicas()?;
-        Ok(rows)
+    let result =
+        ending.and_then(|ending| check_ending(site, &shop.ledger, &before, &mut user, &ending));
+    result.with_context(|| format!("\n{}", user.transcript))
+}
+
+/// `before` has the definitions before the accidents.
+fn check_ending(
+    site: &mut Site,
+    ledger: &Ledger,
+    before: &BTreeSet<String>,
+    user: &mut User,
+    ending: &Ending,
+) -> Result<usize> {
+    let client = site.source.client();
+    let rows = check_rows(&client, ledger, &ending.complaints)?;
+    for line in before.symmetric_difference(&definitions(&client, ledger)?) {
+        let name = line.split('`').nth(1).unwrap_or(line);
+        ensure!(ending.complaints.contains(name), "a definition differs in silence: {line}");
+    }
+    let first = ledger.differences(&client)?;
+    for command in &ending.commands {
+        user.run(&format!("{command} -yes"))?;
+    }
+    ensure!(ledger.differences(&client)? == first, "a second run changes rows");
+    site.expect_replicas()?;
+    Ok(rows)
+}
+
+/// Each seed has one of the DDL accidents on a Friday, in a new cluster. The rescue comes after GC.
+pub(crate) fn saved_seeds(programs: &TidbPrograms, mode: Mode) -> Result<()> {
+    let removes_data = |(_, text): &(&str, &str)| {
+        ["TRUNCATE", "DROP TABLE", "DROP COLUMN", "MODIFY", "$DUMP", "$FILE"]
+            .iter()
+            .any(|word| text.contains(word))
+    };
+    let kinds = Vec::from_iter(KINDS.into_iter().filter(removes_data));
+    let mut faults = Vec::new();
+    for seed in seeds(0..kinds.len() as u64)? {
+        let (name, template) = kinds[seed as usize % kinds.len()];
+        let result = saving_site::run(programs, mode, |site| {
+            let rows = judge_on_monday(site, template, &mut SmallRng::seed_from_u64(seed));
+            let rows = rows.context(format!("seed {seed}, {name}: FAULT"))?;
+            eprintln!("seed {seed}, {name}: {rows} rows differ");
+            Ok(())
+        });
+        faults.extend(result.is_err().then_some(seed));
+    }
+    ensure!(faults.is_empty(), "these seeds have faults: {faults:?}");
+    Ok(())
+}
+
+fn judge_on_monday(site: &mut Site, template: &str, rng: &mut SmallRng) -> Result<usize> {
+    let client = site.source.client();
+    let mut shop = Application::install(&client, rng.random())?;
+    let before = definitions(&client, &shop.ledger)?;
+    let script = accidents::script(template, &client, rng)?;
+    site.begin_saving("save-dropped = '1GiB'\nsave-dropped-rate = '100B'")?;
+    shop.beside(client, || have_accidents(&client, &[script], rng))?;
+    site.wait_for_copies(|list| {
+        list.lines().any(|copy| copy.contains("so far") && !copy.contains(" 0 rows"))
+    })?;
+    site.pumps[0].restart_with(&saving_site::config(site.mode, "save-dropped = '1GiB'"))?;
+    // The pump takes the DDLs in order, so it knows all others once it has this one.
+    client.sql("CREATE TABLE test.last (id INT); DROP TABLE test.last")?;
+    site.wait_for_copies(|list| {
+        list.contains("test.last") && list.lines().all(|copy| copy.ends_with(" rows"))
+    })?;
+    site.pass_a_weekend()?;
+
+    let mut user = User::new(site, Ts::ZERO)?;
+    user.first_command = format!("reparo rescue -live {}", client.url());
+    let result = user.list("").and_then(|commands| {
+        ensure!(user.transcript.contains("from a saved copy"), "the list has no deadline");
+        let ending = shop.beside(client, || rescue_all(&mut user, commands, rng))?;
+        check_ending(site, &shop.ledger, &before, &mut user, &ending)
     });
     result.with_context(|| format!("\n{}", user.transcript))
 }
@@ -171,8 +235,8 @@ fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) ->
 }
 
 /// The second round is for an incident that had to wait for an older one.
-fn rescue_all(user: &mut User, rng: &mut SmallRng) -> Result<Ending> {
-    let mut ending = Ending { commands: user.list("")?, ..Ending::default() };
+fn rescue_all(user: &mut User, commands: Vec<String>, rng: &mut SmallRng) -> Result<Ending> {
+    let mut ending = Ending { commands, ..Ending::default() };
     let is_job = |line: &str| line.contains("transaction") && line.contains("shop.sessions");
     ensure!(!user.transcript.lines().any(is_job), "an innocent job is listed");
     ensure!(!user.transcript.contains("ADD innocent"), "an innocent ALTER is listed");

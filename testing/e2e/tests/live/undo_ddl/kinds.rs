@@ -8,7 +8,8 @@ use super::shop::{PATIENCE, Shop, finish};
 use crate::node::Node;
 use crate::site::{Mode, Site, Target, expect_contents, reparo};
 
-const MANY_TYPES: &str = r#"CREATE TABLE t (id INT, name VARCHAR(9) COLLATE utf8mb4_general_ci,
+pub(super) const MANY_TYPES: &str = r#"CREATE TABLE t (id INT,
+    name VARCHAR(9) COLLATE utf8mb4_general_ci,
     f FLOAT DEFAULT 1.5 COMMENT 'a,b', e ENUM('x', 'it''s') NOT NULL, j JSON, b BIT(9), raw BLOB,
     s SET('a', 'b'), d DECIMAL(30, 9), g INT AS (id + 1), y YEAR, span TIME(2),
     at TIMESTAMP(3) NULL ON UPDATE CURRENT_TIMESTAMP(3), PRIMARY KEY (id, name), KEY k (f))
@@ -175,15 +176,17 @@ pub(super) fn without_old_versions(
     shop: Shop<'_>,
     work: impl FnOnce() -> Result<String>,
 ) -> Result<String> {
+    // The shop may be dropped.
+    let client = shop.0.source.client();
     const ROW: &str = "WHERE variable_name = 'tikv_gc_safe_point'";
     let set =
-        |value: &str| shop.sql(&format!("UPDATE mysql.tidb SET variable_value = {value} {ROW}"));
-    shop.sql("DO SLEEP(1)")?;
-    let old = shop.sql(&format!("SELECT variable_value FROM mysql.tidb {ROW}"))?;
+        |value: &str| client.sql(&format!("UPDATE mysql.tidb SET variable_value = {value} {ROW}"));
+    client.sql("DO SLEEP(1)")?;
+    let old = client.sql(&format!("SELECT variable_value FROM mysql.tidb {ROW}"))?;
     // Without the fraction, TiDB may round up to a time in the future.
     set("DATE_FORMAT(UTC_TIMESTAMP(6), '%Y%m%d-%H:%i:%s +0000')")?;
     let result = work();
-    set(&format!("'{old}'"))?;
+    set(&format!("'{}'", old.trim_end()))?;
     result
 }
 

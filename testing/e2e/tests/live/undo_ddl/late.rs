@@ -9,14 +9,14 @@ use super::kinds::without_old_versions;
 use super::shop::{PATIENCE, Shop, finish};
 use crate::site::{Mode, Site, reparo};
 
-const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, c INT DEFAULT 7, d INT)";
-const PARTITIONS: &str = "PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (10), PARTITION q \
-                          VALUES LESS THAN (20))";
-const RESET: &str = "DELETE FROM t; INSERT t (id, c) VALUES (1, 10), (2, 20)";
-const ROWS: &str = "SELECT id, c FROM t ORDER BY id";
+pub(super) const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, c INT DEFAULT 7, d INT)";
+pub(super) const PARTITIONS: &str = "PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (10), \
+    PARTITION q VALUES LESS THAN (20))";
+pub(super) const RESET: &str = "DELETE FROM t; INSERT t (id, c) VALUES (1, 10), (2, 20)";
+pub(super) const ROWS: &str = "SELECT id, c FROM t ORDER BY id";
 
 /// Runs `ddl` while a transaction is open. A newer one inserts the row 4 before that one commits.
-fn accident(site: &Site, shop: Shop<'_>, ddl: &str) -> Result<String> {
+pub(super) fn accident(site: &Site, shop: Shop<'_>, ddl: &str) -> Result<String> {
     let client = site.source.client();
     let late = std::thread::spawn(move || {
         client.sql(

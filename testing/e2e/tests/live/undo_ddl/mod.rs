@@ -3,6 +3,7 @@
 mod busy;
 mod kinds;
 mod late;
+pub(crate) mod saved;
 mod shop;
 
 use crate::site::Site;

@@ -11,7 +11,7 @@ use crate::site::Site;
 pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 
 #[derive(Clone, Copy)]
-pub(super) struct Shop<'a>(&'a Site);
+pub(super) struct Shop<'a>(pub(super) &'a Site);
 
 impl<'a> Shop<'a> {
     /// Creates the database with `tables`, and the account of the manual.
