@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use binlog_testkit::{Process, SqlClient, TidbCluster, TidbPart, TidbPrograms, free_port};
 use tempfile::TempDir;
 
+const PATIENCE: Duration = Duration::from_secs(600);
 const INSERT_ROWS: u64 = 20_000;
 
 /// The primary key of `sb.t`.
@@ -19,7 +20,9 @@ pub(crate) enum Key {
 /// Dropping it stops the processes.
 pub(crate) struct LiveSource {
     pub(crate) cluster: TidbCluster,
-    _pump: Process,
+    pub(crate) pump: Process,
+    pub(crate) pump_address: String,
+    pump_flags: Vec<String>,
     pub(crate) programs: TidbPrograms,
     /// Has the pump's store, and room for other files.
     pub(crate) folder: TempDir,
@@ -33,22 +36,38 @@ impl LiveSource {
         )?;
         let folder = tempfile::tempdir()?;
         let mut cluster = TidbCluster::without_tidb(&programs, programs.has_binlogs())?;
-        let flags = [
-            format!("-addr=127.0.0.1:{}", free_port()),
+        let pump_address = format!("127.0.0.1:{}", free_port());
+        let pump_flags = vec![
+            format!("-addr={pump_address}"),
             format!("-pd-urls={}", cluster.pd_url()),
             format!("-data-dir={}", folder.path().join("pump").display()),
             format!("-capture={}", !programs.has_binlogs()),
         ];
-        let mut pump = Process::start(std::env::current_exe()?.with_file_name("pump"), flags)?;
-        pump.wait_for_output("pump is online", Duration::from_secs(600))?;
+        let pump = start_pump(&pump_flags)?;
         cluster.start(TidbPart::Tidb)?;
         fill(cluster.client(), rows, key)?;
-        Ok(LiveSource { cluster, _pump: pump, programs, folder })
+        Ok(LiveSource { cluster, pump, pump_address, pump_flags, programs, folder })
+    }
+
+    /// `config` is the text of its configuration file.
+    pub(crate) fn restart_pump(&mut self, config: &str) -> anyhow::Result<()> {
+        let file = self.folder.path().join("pump.toml");
+        std::fs::write(&file, config)?;
+        self.pump.stop(PATIENCE)?;
+        self.pump =
+            start_pump(&[&self.pump_flags[..], &[format!("-config={}", file.display())]].concat())?;
+        Ok(())
     }
 
     pub(crate) fn client(&self) -> SqlClient {
         self.cluster.client()
     }
+}
+
+fn start_pump(flags: &[String]) -> anyhow::Result<Process> {
+    let mut pump = Process::start(std::env::current_exe()?.with_file_name("pump"), flags)?;
+    pump.wait_for_output("pump is online", PATIENCE)?;
+    Ok(pump)
 }
 
 fn fill(client: SqlClient, rows: u64, key: Key) -> anyhow::Result<()> {

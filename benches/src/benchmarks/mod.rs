@@ -28,6 +28,7 @@ mod readwhilewriting;
 mod reopen;
 mod repair;
 mod rescue;
+mod saving;
 mod tail;
 mod upkeep;
 
@@ -150,6 +151,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "rescue", run: rescue::run, baseline: None,
         about: "a loop deletes --num rows in that cluster twice; undo -batch brings them back, \
                 and then rescue" },
+    Benchmark { name: "saving", run: saving::run, baseline: None,
+        about: "a pump saves a dropped table of --num rows in that cluster: at full speed, and at \
+                the default rate beside a writer" },
     Benchmark { name: "incidents", run: incidents::run, baseline: None,
         about: "reparo finds a loop in a day of --num transactions; shows how much it reads" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
