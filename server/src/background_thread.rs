@@ -19,9 +19,7 @@ pub(crate) async fn run(
             tracing::warn!(%error, "cannot lower the priority of the {name}");
         }
         work(stop);
-        drop(ended);
+        let _ = ended.send(());
     })?;
-    // The channel closes when the thread ends.
-    let _ = has_ended.await;
-    Ok(())
+    has_ended.await.map_err(|_| std::io::Error::other("its thread has panicked"))
 }

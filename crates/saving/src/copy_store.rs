@@ -128,7 +128,22 @@ impl CopyStore {
         self.db.delete_pages(id, &copy.encode_to_vec())?;
         *stored = copy;
         drop(headers);
-        Ok(self.db.erase(id)?)
+        self.erase_discarded()
+    }
+
+    /// A discarded copy counts its pages until they have left the files, so a restart goes on.
+    pub(crate) fn erase_discarded(&self) -> Result<(), Error> {
+        let is_discarded =
+            |copy: &SavedCopy| !matches!(copy.state(), State::Copying | State::Complete);
+        for id in self.list().iter().filter(|copy| is_discarded(copy) && copy.pages > 0).map(id_of)
+        {
+            self.db.erase(id)?;
+            if let Some(copy) = self.headers.lock().get_mut(&id) {
+                copy.pages = 0;
+                self.db.put_header(id, &copy.encode_to_vec())?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the copies whose DDLs the store no longer has.

@@ -1,14 +1,14 @@
-//! Holds TiKV's GC with service safe points: one for the DDLs to come, and one for each copy. PD
-//! ends each by itself, so a dead pump holds nothing for long.
+//! Holds TiKV's GC with service safe points: one for the DDLs to come, one for the running ones,
+//! and one for each copy. PD ends each by itself, so a dead pump holds nothing for long.
 
-use std::collections::VecDeque;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use binlog_capture::Capture;
 use binlog_catalog::meta::Job;
 use binlog_cluster::PdClient;
 use binlog_proto::saved::SavedCopy;
-use binlog_types::{CommitTs, Ts};
+use binlog_types::{CommitTs, JobId, Ts};
 
 use crate::ddls::may_remove_data;
 use crate::error::Error;
@@ -24,7 +24,8 @@ pub(crate) struct GcHolds {
     service: String,
     limit: Duration,
     /// These jobs may have ended, but the pump has not read that far.
-    running: VecDeque<RunningJob>,
+    running: HashMap<JobId, RunningJob>,
+    is_new: bool,
 }
 
 #[derive(Debug)]
@@ -43,7 +44,13 @@ fn before(ts: Ts, time: Duration) -> Ts {
 
 impl GcHolds {
     pub(crate) fn new(pd: PdClient, node: &str, limit: Duration) -> Self {
-        GcHolds { pd, service: format!("binlog-saving-{node}"), limit, running: VecDeque::new() }
+        GcHolds {
+            pd,
+            service: format!("binlog-saving-{node}"),
+            limit,
+            running: HashMap::new(),
+            is_new: true,
+        }
     }
 
     pub(crate) fn renewal(&self) -> Duration {
@@ -61,24 +68,36 @@ impl GcHolds {
         position: CommitTs,
         now: Ts,
     ) -> Result<(), Error> {
-        // A dropped column loses its values long before a slow job ends.
-        match Capture::read_jobs(&self.pd, now.into(), tikv.rollback_after).await {
-            Ok(mut jobs) => {
-                jobs.retain(|step| {
-                    Job::parse(&step.json).map_or(true, |job| may_remove_data(job.job_type))
-                });
-                let start = jobs.iter().map(|job| job.start_ts()).min();
-                self.running.extend(start.map(|start| RunningJob { start, seen: now }));
-            }
-            Err(error) => tracing::warn!(%error, "cannot see which DDLs are running"),
+        if std::mem::take(&mut self.is_new) {
+            // This stands for the jobs that have ended while the pump was down.
+            self.running.insert(JobId(0), RunningJob { start: Ts::ZERO, seen: now });
         }
-        let oldest = before(now, self.limit);
-        let unread = self.with_margin(position).max(oldest);
-        self.running.retain(|job| job.seen > unread);
-        let wanted = self.running.iter().map(|job| job.start).fold(unread, Ts::min).max(oldest);
+        let jobs = Capture::read_jobs(&self.pd, now.into(), tikv.rollback_after).await;
+        let jobs = jobs.inspect_err(|error| tracing::warn!(%error, "cannot see the running DDLs"));
+        for step in jobs.unwrap_or_default() {
+            if Job::parse(&step.json).map_or(true, |job| may_remove_data(job.job_type)) {
+                self.running
+                    .insert(JobId(step.id), RunningJob { start: step.start_ts(), seen: now });
+            }
+        }
+        let unread = self.with_margin(position).max(before(now, self.limit));
+        self.running.retain(|_, job| job.seen > unread);
+        // A dropped column loses its values long before a slow job ends.
+        let first_start = self.running.values().map(|job| job.start).fold(unread, Ts::min);
+        self.keep_within_limit(&format!("{}-running", self.service), first_start, now).await?;
+        self.keep_within_limit(&self.service, unread, now).await
+    }
+
+    async fn keep_within_limit(&self, service: &str, wanted: Ts, now: Ts) -> Result<(), Error> {
+        let wanted = wanted.max(before(now, self.limit));
         let ttl = self.limit.saturating_sub(age(wanted, now)).max(3 * self.renewal());
-        self.pd.keep_versions_from(&self.service, ttl, wanted).await?;
+        self.pd.keep_versions_from(service, ttl, wanted).await?;
         Ok(())
+    }
+
+    /// Whether a job runs, or has only just ended.
+    pub(crate) fn is_running(&self, job: JobId, now: Ts) -> bool {
+        self.running.get(&job).is_some_and(|job| age(job.seen, now) < MARGIN)
     }
 
     /// Returns the timestamp from which TiKV has all versions: `wanted`, or a later one.

@@ -16,7 +16,12 @@ pub(crate) fn repeated_copy(oldest_first: &[SavedCopy]) -> Option<&SavedCopy> {
     copies.into_iter().find(|copy| copy.job_id != largest)
 }
 
-/// One huge table must not cost the small ones beside it their copies.
-pub(crate) fn largest_unfinished(copies: &[SavedCopy]) -> Option<&SavedCopy> {
-    copies.iter().filter(|copy| copy.state() == State::Copying).max_by_key(|copy| copy.bytes)
+/// Prefers a repeat, and then the largest one: a huge table must not cost small ones their copies.
+pub(crate) fn unfinished_copy(copies: &[SavedCopy]) -> Option<&SavedCopy> {
+    let is_repeat = |copy: &SavedCopy| {
+        let mut complete = copies.iter().filter(|other| other.state() == State::Complete);
+        complete.any(|other| other.subject == copy.subject && other.bytes >= copy.bytes)
+    };
+    let unfinished = copies.iter().filter(|copy| copy.state() == State::Copying && copy.bytes > 0);
+    unfinished.max_by_key(|copy| (is_repeat(copy), copy.bytes))
 }

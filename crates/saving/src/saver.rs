@@ -24,6 +24,7 @@ use crate::scan::{Scan, ScannedPage};
 use crate::tikv::Tikv;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const NO_DISK: &str = "the binlogs need the rest of the disk";
 const PAGE_BYTES: u64 = 1 << 20;
 
 /// The limits of a [`Saver`].
@@ -108,6 +109,7 @@ impl<H: Host> Saver<H> {
             position = holds.with_margin(store.watermark()).into();
         }
         copies.expire(store.safe_point())?;
+        copies.erase_discarded()?;
         let mut unexamined = Vec::new();
         for copy in copies.list().iter().filter(|copy| copy.state() == State::Copying) {
             let through = id_of(copy).commit_ts;
@@ -175,7 +177,20 @@ impl<H: Host> Saver<H> {
         }
         let range =
             Range { after: self.position.max(store.safe_point()), through: store.watermark() };
-        self.position = ddls::read(&store, range, &mut self.unexamined)?;
+        self.position = match ddls::read(&store, range, &mut self.unexamined) {
+            // One damaged binlog must not cost all later DDLs their copies.
+            Err(Error::Store(error @ binlog_storage::Error::Corrupt { .. })) => {
+                let mut copy = new_header(CopyId { commit_ts: range.through, job: JobId(0) }, now);
+                copy.subject = format!("any DDL in {range}");
+                self.copies.put(&copy, None)?;
+                give_up(&self.copies, &copy, &error.to_string(), now)?;
+                range.through
+            }
+            position => position?,
+        };
+        if self.host.is_short_of_disk() {
+            self.evict(NO_DISK, now).await?;
+        }
         for ddl in std::mem::take(&mut self.unexamined) {
             self.examine(ddl, now).await?;
         }
@@ -198,13 +213,7 @@ impl<H: Host> Saver<H> {
 
     async fn examine(&mut self, ddl: DdlRecord, now: Ts) -> Result<(), Error> {
         let id = ddl.id();
-        let mut copy = self.copies.get(id).unwrap_or_else(|| SavedCopy {
-            format: FORMAT,
-            commit_ts: id.commit_ts.raw(),
-            job_id: id.job.0,
-            began_ts: now.raw(),
-            ..SavedCopy::default()
-        });
+        let mut copy = self.copies.get(id).unwrap_or_else(|| new_header(id, now));
         if copy.state() != State::Copying || self.running.iter().any(|one| one.id == id) {
             return Ok(());
         }
@@ -213,7 +222,8 @@ impl<H: Host> Saver<H> {
             Finding::Loss(loss) => {
                 copy.subject.clone_from(&loss.subject);
                 self.copies.put(&copy, None)?;
-                self.holds.keep(&copy, self.holds.with_margin(id.commit_ts), now).await?;
+                // `prepare` raises this. PD would refuse to lower it.
+                self.holds.keep(&copy, Ts::ZERO, now).await?;
                 tracing::info!(
                     copy.subject,
                     copy.commit_ts,
@@ -229,20 +239,18 @@ impl<H: Host> Saver<H> {
                 });
             }
             Finding::Unknown
-                if !self.is_overdue(id.commit_ts.ts().max(self.first_poll.unwrap_or(now)), now) =>
+                if self.holds.is_running(id.job, now)
+                    || !self
+                        .is_overdue(id.commit_ts.ts().max(self.first_poll.unwrap_or(now)), now) =>
             {
                 self.host.request_job(id.job);
                 self.unexamined.push(ddl);
             }
             Finding::Unknown if deletes_data(&ddl.query()) => {
                 copy.subject = ddl.query().chars().take(100).collect();
+                self.holds.keep(&copy, Ts::ZERO, now).await?;
                 self.copies.put(&copy, None)?;
-                give_up(
-                    &self.copies,
-                    &copy,
-                    "its job has not ended in time, or cannot be read",
-                    now,
-                )?;
+                give_up(&self.copies, &copy, "the pump cannot read its job", now)?;
             }
             Finding::Harmless | Finding::Unknown => {}
         }
@@ -250,8 +258,12 @@ impl<H: Host> Saver<H> {
     }
 
     async fn give_turn(&mut self, mut running: RunningCopy) -> Result<(), Error> {
-        let copy = self.copies.get(running.id).filter(|copy| copy.state() == State::Copying);
-        let Some(mut copy) = copy else { return Ok(()) };
+        let Some(mut copy) = self.copies.get(running.id) else { return Ok(()) };
+        match copy.state() {
+            State::Copying => {}
+            State::Removed => return self.holds.release(&copy).await,
+            _ => return Ok(()),
+        }
         let now = self.tikv.pd.ts().await?;
         if self.is_overdue(Ts::new(copy.began_ts), now) {
             let why = format!("the time of save-dropped-gc-ttl has run out: {}", running.delay);
@@ -290,7 +302,7 @@ impl<H: Host> Saver<H> {
             return Ok(Progress::Waiting("the DDL waits for an open transaction".to_owned()));
         }
         if self.host.is_short_of_disk() {
-            return Err(Error::Unusable("the binlogs need the rest of the disk".to_owned()));
+            return Err(Error::Unusable(NO_DISK.to_owned()));
         }
         let rate = Some(self.settings.rate).filter(|rate| *rate > 0).unwrap_or(u64::MAX);
         let began = Instant::now();
@@ -309,6 +321,11 @@ impl<H: Host> Saver<H> {
     /// Returns false while the DDL's job runs.
     async fn prepare(&self, scan: &mut Scan, copy: &mut SavedCopy, now: Ts) -> Result<bool, Error> {
         let Some(mut period) = JobPeriod::read(&self.tikv, JobId(copy.job_id), now).await? else {
+            // GC cannot take whole rows before the job's end, so their time has not begun.
+            if scan.loss.tables[0].damage.columns().is_empty() {
+                copy.began_ts = now.raw();
+                self.copies.put(copy, None)?;
+            }
             return Ok(false);
         };
         period.start = self.holds.keep(copy, period.start, now).await?;
@@ -340,23 +357,40 @@ impl<H: Host> Saver<H> {
     /// Fails if `copy` itself has to go.
     async fn make_room(&self, copy: &SavedCopy, bytes: u64, now: Ts) -> Result<(), Error> {
         while self.copies.bytes() + bytes > self.settings.room {
-            let all = self.copies.list();
             let why = format!("the {} of -save-dropped are full", ByteSize(self.settings.room));
-            if let Some(repeated) = room::repeated_copy(&all)
-                && !self.host.is_held().await?
-            {
-                self.copies.discard(id_of(repeated), State::Evicted, "", now)?;
-                let SavedCopy { subject, commit_ts, rows, .. } = repeated;
-                tracing::warn!(subject, commit_ts, rows, "evicted a repeated copy, because {why}");
-            } else if let Some(larger) =
-                room::largest_unfinished(&all).filter(|other| other.bytes > copy.bytes)
-            {
-                give_up(&self.copies, larger, &why, now)?;
-            } else {
-                return Err(Error::Unusable(why));
+            if self.evict(&why, now).await? {
+                continue;
+            }
+            match room::unfinished_copy(&self.copies.list()) {
+                Some(other) if id_of(other) != id_of(copy) => {
+                    give_up(&self.copies, other, &why, now)?
+                }
+                _ => return Err(Error::Unusable(why)),
             }
         }
         Ok(())
+    }
+
+    /// Returns false if all complete copies have to stay.
+    async fn evict(&self, why: &str, now: Ts) -> Result<bool, Error> {
+        let all = self.copies.list();
+        let Some(copy) = room::repeated_copy(&all) else { return Ok(false) };
+        if self.host.is_held().await? {
+            return Ok(false);
+        }
+        self.copies.discard(id_of(copy), State::Evicted, "", now)?;
+        tracing::warn!(copy.subject, copy.commit_ts, copy.rows, why, "evicted a repeated copy");
+        Ok(true)
+    }
+}
+
+fn new_header(id: CopyId, now: Ts) -> SavedCopy {
+    SavedCopy {
+        format: FORMAT,
+        commit_ts: id.commit_ts.raw(),
+        job_id: id.job.0,
+        began_ts: now.raw(),
+        ..SavedCopy::default()
     }
 }
 

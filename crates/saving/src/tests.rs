@@ -19,6 +19,7 @@ fn header(job: i64, subject: &str, bytes: u64, state: State) -> SavedCopy {
         commit_ts: job as u64,
         job_id: job,
         subject,
+        pages: 1,
         rows: 1,
         bytes,
         state: state.into(),
@@ -143,4 +144,9 @@ fn a_nightly_truncate_goes_first_and_each_table_keeps_its_largest_copy() {
         copies.retain(|copy| copy.job_id != job);
     }
     assert_eq!(evicted, [3, 5, 1, 6]);
+
+    for (job, subject, given_up) in [(9, "small", 8), (10, "log", 10)] {
+        copies.push(header(job, subject, 1, State::Copying));
+        assert_eq!(room::unfinished_copy(&copies).unwrap().job_id, given_up);
+    }
 }

@@ -22,7 +22,7 @@ pub(crate) async fn run(context: SharedContext) {
     let stop = context.stop.clone();
     let work = move |stop| build_index(&context, &runtime, &stop);
     if let Err(error) = background_thread::run("indexer", LOWEST_PRIORITY, &stop, work).await {
-        tracing::warn!(%error, "cannot start the indexer; commands that look for single rows or \
+        tracing::warn!(%error, "cannot run the indexer; commands that look for single rows or \
             tables read all binlogs");
     }
 }
