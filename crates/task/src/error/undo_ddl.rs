@@ -52,8 +52,8 @@ pub enum DdlUndoError {
     )]
     UnknownZone { table: String },
     #[error(
-        "the binlog of a DDL does not have the old rows, and {why}; {copies}. Add -full-backup \
-         DIR, with a backup from before the DDL. Nothing was changed"
+        "the binlog of a DDL does not have the old rows, and {why}; {copies}. A backup from \
+         before the DDL would do, with -full-backup DIR. Nothing was changed"
     )]
     NoUsableCopy { why: &'static str, copies: String },
 }

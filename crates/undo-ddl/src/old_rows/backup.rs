@@ -20,7 +20,7 @@ use binlog_task::bookkeeping::own_tables::without_backslashes;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, Range, local_time};
 
-use super::creation::Creation;
+use super::creation::{self, Creation};
 use super::fill;
 use super::job_steps::{Effect, JobSteps};
 use super::last_writes::{LastWrites, settings_of};
@@ -98,16 +98,7 @@ impl BackupSource {
         let mut source = Self::new(run, &histories, &writes, None)?;
         source.defaults = Some(creation.database(&run.ddl));
         source.restore.overwrite_live = true;
-        let unseen = if writes.steps.is_captured {
-            "a physical import or a restore by BR"
-        } else {
-            "a physical import, BR, a TTL, sql_log_bin = 0, or a TiDB without binlogs"
-        };
-        run.report.warn(format!(
-            "NOTE: the old rows are rebuilt from the binlogs since the CREATE TABLE at {}. They \
-             lack any change by {unseen}",
-            local_time(creation.commit_ts.ts())
-        ));
+        creation::note(run);
         Ok(source)
     }
 
@@ -157,6 +148,9 @@ impl BackupSource {
         run: &mut Run<'_>,
         mut tables: Vec<&mut TableUndo>,
     ) -> Result<(), Error> {
+        if self.defaults.is_some() {
+            creation::remember(run).await?;
+        }
         if run.settings.restart {
             set_stages(run, &mut tables, Stage::Copying).await?;
         }

@@ -6,11 +6,13 @@ use binlog_catalog::meta::job_type;
 use binlog_catalog::{Database, Ddl, Event, SchemaChange, TableRef};
 use binlog_range::{CheckedRange, Source};
 use binlog_task::Error;
+use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_types::{CommitTs, Range, TableId};
 
 use super::last_writes::settings_of;
 use crate::binlogs::Binlogs;
 use crate::run::{Run, TableUndo};
+use crate::server::failed;
 
 /// The CREATE TABLE of the oldest table.
 #[derive(Clone)]
@@ -90,4 +92,33 @@ fn follow(ddl: &Ddl, created: &mut HashMap<TableId, Creation>) {
             _ => {}
         }
     }
+}
+
+/// Tells the user what this source may lack.
+pub(super) fn note(run: &mut Run<'_>) {
+    let text = "NOTE: the old rows are rebuilt from the binlogs since the CREATE TABLE. They lack \
+                any change by a physical import or by BR. Without capture, they also lack those \
+                by a TTL, with sql_log_bin = 0, or through a TiDB that sent no binlogs";
+    run.report.warn(text.to_owned());
+}
+
+fn mark_id(run: &Run<'_>) -> String {
+    format!("rebuilt-{}", run.ddl.commit_ts)
+}
+
+/// Leaves a mark for [`repeat_note`], because the journal does not name the source.
+pub(super) async fn remember(run: &mut Run<'_>) -> Result<(), Error> {
+    let id = mark_id(run);
+    let mark = mark_statement(&run.server.session, &id, "ddl", &id, run.ddl.commit_ts);
+    run.server.execute(&mark).await.map(drop)
+}
+
+/// For a run that finds the side tables filled.
+pub(super) async fn repeat_note(run: &mut Run<'_>) -> Result<(), Error> {
+    let condition = format!("WHERE id = '{}'", mark_id(run));
+    let marks = Box::pin(UNDO.select_column(&mut run.server.session, "id", &condition)).await;
+    if !marks.map_err(failed)?.is_empty() {
+        note(run);
+    }
+    Ok(())
 }

@@ -51,6 +51,7 @@ impl OldRows {
         let tables: Vec<&TableUndo> =
             tables.iter().filter(|table| table.entry.stage < Stage::Copied).collect();
         if tables.is_empty() {
+            creation::repeat_note(run).await?;
             return Ok(OldRows::Copied);
         }
         let mut why = "-into is not the TiDB that has their old versions";
@@ -81,6 +82,11 @@ impl OldRows {
             return Ok(OldRows::Backup(Box::new(
                 Box::pin(BackupSource::open(run, &tables, backup)).await?,
             )));
+        }
+        if saved.may_improve && !run.settings.restart {
+            let advice = "Try again, or go on without a copy: undo -with-ddl -restart";
+            let copies = format!("{}. {advice}", saved.problems.join("; "));
+            return Err(DdlUndoError::NoUsableCopy { why, copies }.into());
         }
         let Some(creation) = Box::pin(creation::find(run, &tables)).await? else {
             let copies = saved.problems.join("; ");

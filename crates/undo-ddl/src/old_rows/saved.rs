@@ -9,7 +9,7 @@ use binlog_catalog::{ChangeKind, Column, Row};
 use binlog_cli::Progress;
 use binlog_range::CheckedRange;
 use binlog_range::saved::{FoundCopy, SavedCopies};
-use binlog_saving::rows_of;
+use binlog_saving::{State, rows_of};
 use binlog_task::Error;
 use binlog_types::{CommitTs, Range, TableId};
 
@@ -27,6 +27,8 @@ pub(crate) struct SavedSource {
     tables: HashMap<TableId, SavedTable>,
     /// Why other copies cannot be used.
     pub(super) problems: Vec<String>,
+    /// Whether a later run may find a good copy.
+    pub(super) may_improve: bool,
 }
 
 struct SavedTable {
@@ -44,10 +46,12 @@ impl SavedSource {
         let copies = SavedCopies::of(&checked.feed).await;
         let mut source =
             SavedSource { problems: copies.problems.clone(), ..SavedSource::default() };
+        source.may_improve = !copies.problems.is_empty();
         for copy in copies.of_job(run.ddl.job_id) {
             if source.lacks(tables).is_none() {
                 break;
             }
+            source.may_improve |= matches!(copy.header.state(), State::Copying | State::Complete);
             if !copy.is_complete() {
                 source.problems.push(copy.describe());
                 continue;
