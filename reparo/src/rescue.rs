@@ -25,7 +25,7 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
     }
     let mut listing = Box::pin(Listing::search(&mut cluster, context)).await?;
     let Some(id) = &task.incident else {
-        Box::pin(listing.add_earlier_drops(&mut cluster, context)).await?;
+        Box::pin(listing.add_earlier_drops(&mut cluster, context)).await;
         listing.find_authors(&with_server).await;
         output.write(&listing, || listing.to_json())?;
         return Ok(true);

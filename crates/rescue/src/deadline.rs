@@ -23,13 +23,15 @@ impl Deadline {
     /// `None`: the source does not say how long it keeps its data.
     pub(crate) fn of(
         incident: &Incident,
+        selected: &TableFilter,
         copies: &SavedCopies,
         held: HeldVersions,
         needs_tikv: bool,
     ) -> Option<Self> {
         let first = incident.first().ts();
-        let losses =
-            Vec::from_iter(incident.ddls.iter().filter(|harmful| has_lost_values(harmful)));
+        let losses = Vec::from_iter(
+            incident.ddls.iter().filter(|harmful| has_lost_values(harmful, selected)),
+        );
         let is_saved = |harmful: &&HarmfulDdl| {
             copies.of_job(harmful.ddl.job_id).any(|copy| copy.is_complete())
         };
@@ -54,8 +56,8 @@ impl Deadline {
     }
 }
 
-fn has_lost_values(harmful: &HarmfulDdl) -> bool {
-    let tables = damaged_tables(&harmful.ddl, &TableFilter::default());
+fn has_lost_values(harmful: &HarmfulDdl, selected: &TableFilter) -> bool {
+    let tables = damaged_tables(&harmful.ddl, selected);
     harmful.loses_data && tables.iter().any(|one| one.damage.has_values(&one.before.table))
 }
 

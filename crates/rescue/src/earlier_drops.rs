@@ -1,7 +1,8 @@
 //! Chooses where to look for incidents before the last day: around the DDLs that pumps have saved.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
+use binlog_catalog::TableFilter;
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_range::saved::SavedCopies;
 use binlog_types::{CommitTs, Range, Ts};
@@ -9,20 +10,56 @@ use binlog_types::{CommitTs, Range, Ts};
 /// A migration may have other DDLs, and loads, this long before and after a saved one.
 const MARGIN_MILLIS: u64 = 600_000;
 
-/// Returns periods, newest first. Of a nightly job, they have only the largest copy. `finished` has
-/// the ids of the marks of finished undos.
-pub(crate) fn periods(copies: &SavedCopies, before: CommitTs, finished: &[String]) -> Vec<Range> {
+/// Each one costs a search.
+const MAX_PERIODS: usize = 10;
+
+#[derive(Default)]
+pub(crate) struct EarlierDrops {
+    /// Newest first.
+    pub(crate) periods: Vec<Range>,
+    /// How many saved drops lie outside of them.
+    pub(crate) omitted: usize,
+}
+
+/// Takes the largest drops, and of a nightly job only one. `finished` has the ids of the marks of
+/// finished undos.
+pub(crate) fn choose(
+    copies: &SavedCopies,
+    selected: &TableFilter,
+    before: CommitTs,
+    finished: &[String],
+) -> EarlierDrops {
     let complete = copies.all.iter().filter(|copy| copy.is_complete()).map(|copy| &copy.header);
     let mut open = Vec::from_iter(complete.filter(|copy| copy.commit_ts <= before.raw()));
     open.retain(|copy| !finished.contains(&format!("{DDL_UNDO_PREFIX}{}", copy.commit_ts)));
-    open.sort_by_key(|copy| copy.rows);
-    let largest =
-        BTreeMap::from_iter(open.iter().map(|copy| (&copy.subject, Ts::new(copy.commit_ts))));
-    let mut periods = Vec::from_iter(largest.into_values().map(|at| {
-        let through = Ts::compose(at.physical() + MARGIN_MILLIS, 0).into();
-        Range { after: at.minus_millis(MARGIN_MILLIS).into(), through }
-    }));
-    Range::join(&mut periods);
-    periods.reverse();
-    periods
+    open.retain(|copy| may_be_selected(&copy.subject, selected));
+    open.dedup_by_key(|copy| copy.job_id);
+    open.sort_by_key(|copy| std::cmp::Reverse((copy.rows, copy.commit_ts)));
+    let mut chosen = EarlierDrops::default();
+    let mut subjects = BTreeSet::new();
+    for copy in open {
+        let at = Ts::new(copy.commit_ts);
+        let is_largest = subjects.insert(&copy.subject);
+        let is_inside = chosen.periods.iter().any(|period| period.contains(at.into()));
+        if is_largest && (is_inside || chosen.periods.len() < MAX_PERIODS) {
+            let through = Ts::compose(at.physical() + MARGIN_MILLIS, 0).into();
+            chosen.periods.push(Range { after: at.minus_millis(MARGIN_MILLIS).into(), through });
+            Range::join(&mut chosen.periods);
+        } else if !is_inside {
+            chosen.omitted += 1;
+        }
+    }
+    chosen.periods.reverse();
+    chosen
+}
+
+/// A subject is `DB.*`, `DB.TABLE` or `DB.TABLE (COLUMNS)`. Names may have dots and brackets, too.
+fn may_be_selected(subject: &str, selected: &TableFilter) -> bool {
+    subject.match_indices('.').any(|(dot, _)| {
+        let database = &subject[..dot];
+        let rest = &subject[dot + 1..];
+        let mut ends = rest.match_indices(" (").map(|(end, _)| end).chain([rest.len()]);
+        rest == "*" && selected.needs_database(database)
+            || ends.any(|end| selected.allows(database, &rest[..end]))
+    })
 }

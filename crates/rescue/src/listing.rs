@@ -24,8 +24,6 @@ use crate::earlier_drops;
 
 /// The text shows so many incidents, and so many small changes.
 const MAX_SHOWN: usize = 20;
-/// Each period before the last day costs a search.
-const MAX_EARLIER_PERIODS: usize = 10;
 
 /// The incidents, newest first. With `-table`, the table's small changes follow them.
 #[derive(Debug)]
@@ -115,13 +113,21 @@ impl Listing {
             masks: context.masks.clone(),
             copies: SavedCopies::of(&source.feed).await,
         };
+        let problems = listing.copies.problems.iter();
+        listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
         for incident in incidents {
+            let copies = incident.ddls.iter().flat_map(|one| listing.copies.of_job(one.ddl.job_id));
+            let unusable =
+                copies.filter(|copy| !copy.is_complete() && incident.undone != Undone::Yes);
+            listing
+                .notes
+                .extend(unusable.take(MAX_SHOWN).map(|copy| format!("Note: {}.", copy.describe())));
             let has_ttl = incident.ddls.iter().any(|harmful| harmful.sets_ttl);
             let needs_tikv =
                 settings.range.source == Source::Tikv || has_ttl && !source.feed.is_captured();
-            let deadline = cluster
-                .held
-                .and_then(|held| Deadline::of(&incident, &listing.copies, held, needs_tikv));
+            let deadline = cluster.held.and_then(|held| {
+                Deadline::of(&incident, &settings.range.tables, &listing.copies, held, needs_tikv)
+            });
             let command = listing.command_for(&incident);
             listing.entries.push(Entry { incident, author: None, deadline, command });
         }
@@ -129,28 +135,27 @@ impl Listing {
     }
 
     /// Without `-start`, adds the open incidents before the range whose data a pump has saved.
-    ///
-    /// # Errors
-    /// If the changes cannot be read.
-    pub async fn add_earlier_drops(
-        &mut self,
-        cluster: &mut Cluster,
-        context: &Context,
-    ) -> Result<()> {
+    pub async fn add_earlier_drops(&mut self, cluster: &mut Cluster, context: &Context) {
         if cluster.settings.range.bounds.after != CommitTs::ZERO || self.copies.all.is_empty() {
-            return Ok(());
+            return;
         }
         // The account may still lack the right to read the marks.
         let is_finished = format!("WHERE state IN ('{DDL_UNDO_FINISHED}', '{RESCUE_FINISHED}')");
         let finished =
             UNDO.select_column(&mut cluster.session, "id", &is_finished).await.unwrap_or_default();
-        let periods = earlier_drops::periods(&self.copies, self.range.after, &finished);
-        if !periods.is_empty() {
-            self.notes.push(
-                "Of earlier days, only some saved drops are listed. -start lists all.".to_owned(),
-            );
+        let chosen = earlier_drops::choose(
+            &self.copies,
+            &cluster.settings.range.tables,
+            self.range.after,
+            &finished,
+        );
+        if chosen.omitted > 0 {
+            self.notes.push(format!(
+                "{} smaller saved drops of earlier days are not listed. Give -table or -start.",
+                chosen.omitted
+            ));
         }
-        for period in periods.into_iter().take(MAX_EARLIER_PERIODS) {
+        for period in chosen.periods {
             let mut settings = cluster.settings.clone();
             settings.range.bounds.after = period.after;
             settings.range.bounds.through = Some(period.through);
@@ -159,15 +164,17 @@ impl Listing {
             let asked = std::mem::replace(&mut cluster.settings, settings);
             let earlier = Box::pin(Listing::search(cluster, context)).await;
             cluster.settings = asked;
-            self.entries.extend(earlier?.entries.into_iter().filter(
-                |Entry { incident, .. }| {
-                    incident.first() <= self.range.after
-                        && incident.ddls.iter().any(|harmful| harmful.loses_data)
-                        && !finished.contains(&format!("{RESCUE_PREFIX}{}", incident.id()))
-                },
-            ));
+            let entries = earlier.map(|listing| listing.entries).unwrap_or_else(|error| {
+                let time = local_time(period.after.ts());
+                self.notes.push(format!("Not searched for a saved drop after {time}: {error:#}"));
+                Vec::new()
+            });
+            self.entries.extend(entries.into_iter().filter(|Entry { incident, .. }| {
+                incident.first() <= self.range.after
+                    && incident.ddls.iter().any(|harmful| harmful.loses_data)
+                    && !finished.contains(&format!("{RESCUE_PREFIX}{}", incident.id()))
+            }));
         }
-        Ok(())
     }
 
     /// Asks TiDB's slow log who ran the open incidents.
