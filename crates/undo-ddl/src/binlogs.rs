@@ -6,7 +6,7 @@ use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
 use binlog_pull::EventBatch;
 use binlog_range::{
-    Bounds, CheckedRange, RangeFeed, RangeReader, RangeSettings, RequiredNames, Selection,
+    Bounds, CheckedRange, RangeFeed, RangeReader, RangeSettings, RequiredNames, Selection, Source,
 };
 use binlog_task::Error;
 use binlog_types::{CommitTs, SchemaVersion};
@@ -40,6 +40,32 @@ fn exactly(name: &str) -> String {
     format!("~^{escaped}$")
 }
 
+/// The directory of a pump that ends inside a range.
+pub(super) struct StoppedPump {
+    pub(super) end: CommitTs,
+    /// Whether TiDB has sent the later binlogs to running pumps, which have them all.
+    pub(super) is_replaced: bool,
+    /// The range, with the rest of this pump as a gap.
+    checked: CheckedRange,
+}
+
+impl StoppedPump {
+    pub(super) async fn find(settings: &RangeSettings) -> Result<Option<Self>, Error> {
+        if !matches!(&settings.source, Source::Pumps { stores, .. } if !stores.is_empty()) {
+            return Ok(None);
+        }
+        let opened = Box::pin(CheckedRange::open(settings)).await;
+        let Err(binlog_range::Error::EndsAboveWatermark { watermark, .. }) = opened else {
+            return Ok(None);
+        };
+        // This fails if the late pump is a running one.
+        let checked = Box::pin(CheckedRange::open_with_gaps(settings)).await?;
+        let has_others = matches!(&checked.feed, RangeFeed::Pumps(all) if !all.running.is_empty());
+        let is_replaced = has_others && !checked.feed.is_captured() && checked.gaps.len() == 1;
+        Ok(Some(StoppedPump { end: watermark, is_replaced, checked }))
+    }
+}
+
 /// An open range. Its batches may have events of other tables, too.
 pub(super) struct Binlogs {
     /// `None`: the range is read to its end.
@@ -52,7 +78,10 @@ pub(super) struct Binlogs {
 
 impl Binlogs {
     pub(super) async fn open(settings: &RangeSettings) -> Result<Self, Error> {
-        let checked = Box::pin(CheckedRange::open(settings)).await?;
+        let checked = match Box::pin(StoppedPump::find(settings)).await? {
+            Some(stopped) if stopped.is_replaced => stopped.checked,
+            _ => Box::pin(CheckedRange::open(settings)).await?,
+        };
         Self::from_range(checked, &settings.tables).await
     }
 

@@ -296,7 +296,7 @@ impl Lineage {
         self.names.insert(QualifiedName::of(table));
     }
 
-    fn lose_track(&mut self, why: &str) {
+    pub(super) fn lose_track(&mut self, why: &str) {
         self.lost_track.get_or_insert_with(|| why.to_owned());
     }
 }

@@ -7,12 +7,14 @@ use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Event, TableFilter, TableRef};
+use binlog_range::RangeSettings;
 use binlog_task::advice::flashback::full_name;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::{Context, Error};
+use binlog_types::{CommitTs, local_time};
 use binlog_undo::UndoSettings;
 
-use super::binlogs::{Binlogs, range_of};
+use super::binlogs::{Binlogs, StoppedPump, range_of};
 use super::definition::Definition;
 use super::journal::{Entry, Stage};
 use super::lineage::Lineage;
@@ -27,6 +29,8 @@ pub(crate) struct Run<'a> {
     pub(super) server: Server,
     pub(super) ddl: Ddl,
     pub(super) report: DdlUndoReport,
+    /// Set if the directory of a stopped pump ends before the present.
+    pub(super) binlogs_end: Option<CommitTs>,
 }
 
 /// The undo of one table, view or sequence.
@@ -93,7 +97,7 @@ impl<'a> Run<'a> {
         found: FoundDdl,
     ) -> Self {
         let report = DdlUndoReport::new(&found.ddl, settings.dry_run);
-        Run { settings, context, server, ddl: found.ddl, report }
+        Run { settings, context, server, ddl: found.ddl, report, binlogs_end: None }
     }
 
     /// Returns the tables that still need an undo. Changes nothing.
@@ -177,7 +181,10 @@ impl<'a> Run<'a> {
             tables.iter().flat_map(|table| table.lineage.names.clone()).collect();
         let now = self.server.now().await?;
         // Begin one tick earlier, so that the range is never empty.
-        let range = range_of(&self.settings.range, &names, after.ts().prev().into(), now)?;
+        let mut range = range_of(&self.settings.range, &names, after.ts().prev().into(), now)?;
+        if let Some(end) = Box::pin(self.early_end(&range)).await? {
+            range.bounds.through = Some(end);
+        }
         let mut binlogs = Box::pin(Binlogs::open(&range)).await?;
         while let Some(batch) = binlogs.next().await? {
             for event in &batch.events {
@@ -191,8 +198,35 @@ impl<'a> Run<'a> {
         }
         for table in tables {
             table.lineage.position = table.lineage.position.max(binlogs.checked.range.through);
+            let lineage = &mut table.lineage;
+            let is_live =
+                |old: &Column| lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());
+            if self.binlogs_end.is_some() && table.damage.columns().iter().any(is_live) {
+                lineage.lose_track("they might overwrite newer ones. Start the pump again");
+            }
         }
         Ok(())
+    }
+
+    /// The only pump with a saved copy may not run any more. Returns where the binlogs end then.
+    async fn early_end(&mut self, range: &RangeSettings) -> Result<Option<CommitTs>, Error> {
+        if self.binlogs_end.is_none()
+            && let Some(stopped) = StoppedPump::find(range).await?
+        {
+            let time = local_time(stopped.end.ts());
+            let mut warning = format!("ASSUMED: the stopped pump has got no binlogs after {time}");
+            if !stopped.is_replaced {
+                self.binlogs_end = Some(stopped.end);
+                warning = format!(
+                    "ASSUMED: since the binlogs end at {time}, no DDL has changed these tables, \
+                     and no row has got the key of an old one"
+                );
+            }
+            if !self.report.warnings.contains(&warning) {
+                self.report.warn(warning);
+            }
+        }
+        Ok(self.binlogs_end)
     }
 
     /// Alters the live table. Returns the server's message if it refuses.

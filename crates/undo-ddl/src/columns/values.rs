@@ -81,7 +81,7 @@ struct BackfillPass {
     kept_times: BTreeMap<String, String>,
     /// The expression for a hash of a live row.
     digest: String,
-    /// `None`: the server is not the source, and has no snapshots.
+    /// `None`: the server is not the source, or the binlogs do not reach the present.
     snapshot: Option<SnapshotReader>,
     locks_first: bool,
     changed_rows: u64,
@@ -92,7 +92,7 @@ impl BackfillPass {
         let live = run.server.describe(&table.lineage.table).await?;
         let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
         let mut snapshot = None;
-        if run.server.is_source {
+        if run.server.is_source && run.binlogs_end.is_none() {
             snapshot = Some(open_snapshot(run, table).await?);
         }
         let pair_of = |old: &Column| {

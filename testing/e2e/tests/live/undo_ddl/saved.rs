@@ -7,14 +7,15 @@ use binlog_e2e::Shell;
 
 use super::kinds::{MANY_TYPES, without_old_versions};
 use super::late;
-use super::shop::{Shop, finish};
+use super::shop::{PATIENCE, Shop, finish};
 use crate::saving_site::config;
 use crate::site::{Mode, Site, expect_contents};
 use crate::undo::TYPES;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 4] = [
+pub(crate) const TESTS: [(&str, Test); 5] = [
+    ("saved_copies_of_a_paused_pump", without_a_running_pump),
     ("saved_copies_of_each_kind", each_kind),
     ("saved_copies_have_late_commits", late_commits),
     ("saved_copies_under_faults", faults),
@@ -52,7 +53,7 @@ fn wait_until_saved(site: &Site, count: usize) -> Result<()> {
 fn undo(site: &Site, ddl: &str, flags: &[&str], end: &str, part: &str) -> Result<()> {
     let shop = Shop(site);
     let report = without_old_versions(shop, || finish(shop.start_undo("pd", ddl, flags)?, end))?;
-    ensure!(report.contains(part) && !report.contains("ASSUMED"), report);
+    ensure!(report.contains(part) && !report.contains("ASSUMED: no transaction"), report);
     Ok(())
 }
 
@@ -206,6 +207,25 @@ fn from_a_stopped_pump(site: &mut Site, ddl: &str) -> Result<()> {
     undo(site, ddl, &[&store], "Nothing was changed", "cannot be used")?;
     flip_bits()?;
     undo(site, ddl, &[&store], "200 rows came back, 0 are left", "the saved copy of shop.c")
+}
+
+fn without_a_running_pump(site: &mut Site) -> Result<()> {
+    Shop::open(site, &["a", "b"].map(|table| fill(table, 9)).concat())?;
+    site.begin_saving(ROOM)?;
+    let before = site.source.client().dump_all()?;
+    let ddls = ["DROP TABLE a", "ALTER TABLE b DROP v"].map(|ddl| Shop(site).accident(ddl));
+    wait_until_saved(site, 2)?;
+    let mut stopped = site.pumps.remove(0);
+    stopped.process.stop(PATIENCE)?;
+    // TiDB needs some pump for its binlogs.
+    if site.mode == Mode::Binlogs {
+        site.begin_saving("")?;
+    }
+    let store = format!("-from={}", stopped.data_dir().display());
+    for ddl in ddls {
+        undo(site, &ddl?, &[&store], "9 rows came back, 0 are left", "the saved copy of")?;
+    }
+    expect_contents(&site.source.client(), &before)
 }
 
 fn little_room(site: &mut Site) -> Result<()> {
