@@ -75,11 +75,15 @@ impl Config {
         if (1..1 << 20).contains(&room) {
             return Err(format!("save-dropped is only {room} bytes: add a unit, as in 50GiB"));
         }
+        let rate = self.save_dropped_rate.0;
+        if (1..1000).contains(&rate) {
+            return Err(format!("save-dropped-rate is only {rate} bytes: add a unit, as in 20MiB"));
+        }
         let gc_ttl = parse_duration("save-dropped-gc-ttl", &self.save_dropped_gc_ttl)?;
         if !(Duration::from_secs(10)..=Duration::from_hours(7 * 24)).contains(&gc_ttl) {
             return Err("save-dropped-gc-ttl must be between 10s and 168h".to_owned());
         }
-        Ok(SavingSettings { room, rate: self.save_dropped_rate.0, gc_ttl, rollback_after })
+        Ok(SavingSettings { room, rate, gc_ttl, rollback_after })
     }
 
     /// Runs the same checks as pump startup.
@@ -343,6 +347,18 @@ mod tests {
         assert_eq!(settings.advertise_addr.to_string(), "127.0.0.1:8250");
         assert_eq!(settings.retention_limit, Some(settings.retention * 2));
         assert_eq!(settings.heartbeat_interval, Duration::from_secs(2));
+    }
+
+    #[test]
+    fn the_limits_of_saving_need_units() {
+        let fifty = binlog_types::ByteSize(50);
+        for refused in [
+            config(|c| c.save_dropped = fifty),
+            config(|c| c.save_dropped_rate = fifty),
+            config(|c| c.save_dropped_gc_ttl = "2".to_owned()),
+        ] {
+            assert!(text_of(refused).contains("add a unit"));
+        }
     }
 
     #[test]

@@ -88,14 +88,14 @@ binlog_cli::settings! {
             /// 0: never.
             #[serde(deserialize_with = "text_or_number")]
             gc_hard_cap: String = text("DAYS"),
-                        /// Save what DROP, TRUNCATE and ALTER remove, in this much disk, such as
-                        /// 50GiB. Reparo
+            /// Save what DROP, TRUNCATE and ALTER remove, in this much disk, such as 50GiB. Reparo
             /// can then undo them as long as the pump has their binlogs. 0: off.
             save_dropped: ByteSize = text("SIZE").default("0"),
             /// How much the pump reads from TiKV in a second for that. 0: no limit.
             save_dropped_rate: ByteSize = in_file("SIZE").default("20MiB"),
             /// How long a copy, or a stopped pump, holds TiKV's GC. A copy is given up after three
             /// quarters of this time.
+            #[serde(deserialize_with = "text_or_number")]
             save_dropped_gc_ttl: String = in_file("DURATION").default("1h"),
             /// The `[storage]` section.
             storage: StorageConfig = section::<StorageConfig>(),

@@ -17,7 +17,8 @@ const MAX_NAMED: usize = 5;
 pub(super) fn check(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
     if let Some(problem) = &pump.saving_problem {
         let text = format!("It cannot save what DDLs remove: {problem}.");
-        let advice = "It keeps trying. If DATA-DIR/dropped is damaged, move that folder away.";
+        let advice = "It keeps trying. If DATA-DIR/dropped is damaged, move that folder away. That \
+                      gives up the copies in it.";
         findings.add(Warning, "saved-copies", text, advice);
     }
     let mut others = state.pumps.iter().filter_map(|node| node.server.answer.given());

@@ -195,7 +195,7 @@ fn judge_on_monday(site: &mut Site, template: &str, rng: &mut SmallRng) -> Resul
     let mut shop = Application::install(&client, rng.random())?;
     let before = definitions(&client, &shop.ledger)?;
     let script = accidents::script(template, &client, rng)?;
-    site.begin_saving("save-dropped = '1GiB'\nsave-dropped-rate = '100B'")?;
+    site.begin_saving("save-dropped = '1GiB'\nsave-dropped-rate = '1KB'")?;
     shop.beside(client, || have_accidents(&client, &[script], rng))?;
     site.wait_for_copies(|list| {
         list.lines().any(|copy| copy.contains("so far") && !copy.contains(" 0 rows"))
