@@ -223,9 +223,13 @@ fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) ->
     client.sql("ALTER TABLE shop.sessions ADD innocent INT")?;
     for (position, script) in scripts.iter().enumerate() {
         let result = client.run_script(&format!("USE shop;\n{script}"));
-        // A second accident may lack its table, and any may lose a deadlock.
+        // A second accident may lack its table, and any may lose a race with the application.
         if let Err(error) = result {
-            ensure!(position > 0 || format!("{error:#}").contains("Deadlock"), error);
+            let text = format!("{error:#}");
+            ensure!(
+                position > 0 || text.contains("Deadlock") || text.contains("Duplicate entry"),
+                error
+            );
         } else if script.contains(" TTL = ") {
             accidents::run_ttl_job(client, "products")?;
         }
