@@ -331,9 +331,12 @@ impl Runs {
         for one in related {
             let is_inside =
                 |burst: &Burst| from <= millis(burst.first()) && millis(burst.last) <= until;
+            // A loop that has emptied its table goes on, and meets the application's new rows.
+            let is_tail = one.shape == seed.shape && one.burst.first() > seed.burst.last;
+            let is_odd_one = one.burst.transactions == 1 && one.burst.first() > seed.burst.first();
             let may_be_batch = one.burst.is_bulk() == seed.burst.is_bulk()
                 || one.burst.is_bulk() && has_cascades
-                || is_loop && one.burst.transactions == 1 && one.burst.first() > seed.burst.first();
+                || is_loop && (is_tail || is_odd_one);
             if !may_be_batch || !one.similar().all(is_inside) {
                 lookalikes.push(one.burst);
             } else if taken.insert(one.burst.records[0]) {

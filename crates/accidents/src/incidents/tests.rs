@@ -127,6 +127,14 @@ fn a_loop_is_one_incident_with_its_odd_batches() {
 }
 
 #[test]
+fn a_loop_that_has_emptied_its_table_keeps_its_small_batches() {
+    let batches = (0..)
+        .zip([150, 150, 98, 1, 1])
+        .map(|(batch, rows)| delete(HOUR / 2 + batch * 200, &[("orders", rows), ("items", rows)]));
+    assert_eq!(sizes(&with_application(batches), &[range()]), [5]);
+}
+
+#[test]
 fn a_new_loop_over_single_rows_stands_out_and_a_job_stays_apart_from_an_accident() {
     let single_rows = (0..80).map(|row| delete(HOUR / 2 + row * 10, &[("customers", 1)]));
     let events = with_application(single_rows.chain([delete(HOUR / 4, &[("sessions", 900)])]));
