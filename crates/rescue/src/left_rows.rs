@@ -68,6 +68,8 @@ pub(crate) enum Rows {
     All,
     /// Those whose keys their table lacks now, and all that have no key.
     Missing,
+    /// All rows of transactions that may be the application's. No counter changes for them.
+    Doubtful,
 }
 
 pub(crate) struct Saver<'a> {
@@ -152,8 +154,10 @@ impl Saver<'_> {
         which: Rows,
         before: Tally,
     ) -> Result<Tally> {
-        if which == Rows::Missing {
-            rows = self.missing(rows).await?;
+        match which {
+            Rows::All => {}
+            Rows::Missing => rows = self.missing(rows).await?,
+            Rows::Doubtful => rows.iter_mut().for_each(mark_as_doubtful),
         }
         if rows.is_empty() {
             return Ok(before);
@@ -263,6 +267,11 @@ impl Saver<'_> {
         tally.left += row.copies;
         Ok(Fate { state: "left", reason: reason.to_owned() })
     }
+}
+
+fn mark_as_doubtful(row: &mut OpenRow) {
+    row.columns.clear();
+    row.hindrance = Hindrance::Reason("this change was taken for the application's".to_owned());
 }
 
 struct Fate {

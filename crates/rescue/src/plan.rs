@@ -204,6 +204,18 @@ impl Plan {
         let rules = RescueRules { chosen: self.chosen.clone(), ..RescueRules::default() };
         Ok(Undo { settings, context: context.for_rescue(rules) })
     }
+
+    /// An undo that is only planned, to list what these transactions have changed.
+    pub(crate) fn changes_of(
+        &self,
+        cluster: &Cluster,
+        records: &[RecordId],
+        context: &Context,
+    ) -> Result<Undo> {
+        let mut settings = undo_settings(cluster, records, filter_of(self.incident.tables())?);
+        settings.conflicts_through = settings.range.bounds.through;
+        Ok(Undo { settings, context: context.for_rescue(RescueRules::default()) })
+    }
 }
 
 pub(crate) fn undo_of_ddl(

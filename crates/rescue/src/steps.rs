@@ -94,9 +94,11 @@ impl Rescue<'_> {
         let incident = &self.plan.incident;
         if incident.ddls.is_empty() {
             announce("Bringing the rows back");
-            name_possible_ends(&mut self.verdict, &incident.run, "the last few rows of the loop");
             self.verdict.returned_rows = Box::pin(self.undo_run(&incident.run)).await?;
-            return Ok(());
+            return Box::pin(
+                self.save_possible_ends(&incident.run, "the last few rows of the loop"),
+            )
+            .await;
         }
         for harmful in incident.ddls.iter().filter(|harmful| harmful.sets_ttl) {
             ttl::stop(self.cluster, harmful).await?;
@@ -113,11 +115,8 @@ impl Rescue<'_> {
                 QualifiedName::of(&harmful.tables[0])
             ));
             if incident.ddls.iter().any(|one| !one.load.records.is_empty()) {
-                name_possible_ends(
-                    &mut self.verdict,
-                    &harmful.load,
-                    "some single rows of the dump",
-                );
+                Box::pin(self.save_possible_ends(&harmful.load, "some single rows of the dump"))
+                    .await?;
             }
             match Box::pin(self.undo_ddl(harmful)).await {
                 // The other DDLs may still have their old rows.
@@ -222,8 +221,7 @@ impl Rescue<'_> {
     /// the application that looked like the load.
     async fn save_unknown_rows(&mut self, load: &Run) -> Result<()> {
         let Rescue { cluster, plan, context, verdict } = self;
-        let mut undo = plan.undo_of_run(cluster, load, context).await?;
-        undo.settings.conflicts_through = undo.settings.range.bounds.through;
+        let undo = plan.changes_of(cluster, &load.records, context)?;
         let loaded = Box::pin(binlog_undo::plan_undo(&undo.settings, &undo.context)).await?;
         let first = load.records[0].commit_ts;
         let tally = Saver { cluster, plan, first }.save(loaded, Rows::Missing).await?;
@@ -235,6 +233,21 @@ impl Rescue<'_> {
                 saved_rows_query(cluster, first)
             ));
         }
+        Ok(())
+    }
+
+    async fn save_possible_ends(&mut self, run: &Run, what: &str) -> Result<()> {
+        let Rescue { cluster, plan, context, verdict } = self;
+        let Some(first) = run.possible_ends.first().map(|one| one.commit_ts) else { return Ok(()) };
+        let undo = plan.changes_of(cluster, &run.possible_ends, context)?;
+        let changes = Box::pin(binlog_undo::plan_undo(&undo.settings, &undo.context)).await?;
+        Saver { cluster, plan, first }.save(changes, Rows::Doubtful).await?;
+        verdict.differences.push(format!(
+            "perhaps {what}. {} small transactions were taken for the application's. This shows \
+             their rows: {}",
+            run.possible_ends.len(),
+            saved_rows_query(cluster, first)
+        ));
         Ok(())
     }
 
@@ -329,18 +342,6 @@ fn reversal_of(id: &str) -> String {
         "WHERE done_changes > 0 AND selection LIKE {}",
         literal::text(&format!("%of the undo {id}"))
     )
-}
-
-fn name_possible_ends(verdict: &mut Verdict, run: &Run, what: &str) {
-    if let Some((first, last)) = run.possible_ends.first().zip(run.possible_ends.last()) {
-        verdict.differences.push(format!(
-            "perhaps {what}. {} small transactions were taken for the application's: see \
-             `reparo look` with -start {} -stop {}",
-            run.possible_ends.len(),
-            first.commit_ts,
-            last.commit_ts
-        ));
-    }
 }
 
 fn add_remarks(verdict: &mut Verdict, report: &UndoReport) {

@@ -340,3 +340,15 @@ pub(super) fn corrected_ttl(site: &mut Site) -> Result<()> {
     ensure!(shown.contains("90 YEAR") && shown.contains("TTL_ENABLE='ON'"), shown);
     Ok(())
 }
+
+pub(super) fn doubtful_end(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n";
+    let application = "DELETE FROM t WHERE id = 100; DO SLEEP(1);";
+    let batches = "DELETE FROM t ORDER BY id LIMIT 49; DO SLEEP(1);".repeat(3);
+    let mut case = Case::new(site, tables, &format!("{application} {batches}"))?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "perhaps the last few rows of the loop")?;
+    let query = case.user.transcript.lines().find_map(|line| line.split_once("SELECT * "));
+    let query = format!("SELECT before_accident {}", query.context("no query")?.1);
+    case.expect(&query, "`id` = 99")
+}

@@ -28,7 +28,8 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 16] = [
+pub(crate) const TESTS: [(&str, Test); 17] = [
+    ("rescue_saves_the_doubtful_end_of_a_loop", cases::doubtful_end),
     ("rescue_finds_nothing_in_a_quiet_shop", without_accidents),
     ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
     ("rescue_of_a_corrected_ttl", cases::corrected_ttl),
