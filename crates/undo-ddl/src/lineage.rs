@@ -205,17 +205,20 @@ impl Lineage {
                 if self.has_name_of(table)
                     && (undoes(ddl, dropped_by) || self.may_adopt(table)) =>
             {
-                for column in self.columns.iter_mut().filter(|c| c.dropped_by.is_none()) {
+                let may_continue =
+                    |column: &&mut ColumnLineage| self.adopts || column.dropped_by.is_none();
+                for column in self.columns.iter_mut().filter(may_continue) {
                     if let Some(created) = table.table.column(&column.now.name) {
                         column.continue_as(created);
                     } else if self.adopts {
-                        column.dropped_by = Some(ddl.job_id);
+                        column.dropped_by.get_or_insert(ddl.job_id);
                     }
                 }
                 self.is_adopted =
                     !undoes(ddl, dropped_by) || self.is_adopted && dropped_by != self.job;
                 self.revive(table);
-                if !undoes(ddl, dropped_by) || !self.has_same_key() {
+                // As after a TRUNCATE, the binlogs tell the rows of an undo from new ones.
+                if !self.has_same_key() {
                     self.lose_track("it was dropped and created again since");
                 }
             }

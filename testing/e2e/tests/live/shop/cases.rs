@@ -352,3 +352,18 @@ pub(super) fn doubtful_end(site: &mut Site) -> Result<()> {
     let query = format!("SELECT before_accident {}", query.context("no query")?.1);
     case.expect(&query, "`id` = 99")
 }
+
+/// The application's new row has the key of an old one, and must not get its values.
+pub(super) fn columns_and_then_a_schema_load(site: &mut Site) -> Result<()> {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, x INT)";
+    let accident = format!(
+        "ALTER TABLE t DROP v; ALTER TABLE t DROP w; ALTER TABLE t ADD w INT;
+         UPDATE t SET w = 0 WHERE id = 2; DROP TABLE t; {create}; INSERT t (id) VALUES (1)"
+    );
+    let mut case =
+        Case::new(site, &format!("{create}; INSERT t $ROWS i, i, i, i FROM n"), &accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "are left")?;
+    case.expect("SELECT * FROM t WHERE id < 3", "1 NULL NULL NULL 2 2 0 2")?;
+    case.expect("SELECT SUM(v = id), SUM(w = id) FROM t", "99 98")
+}

@@ -28,7 +28,8 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 17] = [
+pub(crate) const TESTS: [(&str, Test); 18] = [
+    ("rescue_of_columns_and_then_a_schema_load", cases::columns_and_then_a_schema_load),
     ("rescue_saves_the_doubtful_end_of_a_loop", cases::doubtful_end),
     ("rescue_finds_nothing_in_a_quiet_shop", without_accidents),
     ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
