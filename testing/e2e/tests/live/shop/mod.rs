@@ -279,6 +279,9 @@ fn check_rows(client: &SqlClient, ledger: &Ledger, complaints: &str) -> Result<u
         silent.len(),
         &silent[..silent.len().min(4)]
     );
+    if !differences.is_empty() {
+        eprintln!("{complaints}such as {:?}", Vec::from_iter(differences.iter().take(6)));
+    }
     Ok(differences.len())
 }
 
