@@ -178,6 +178,7 @@ impl Stream<'_> {
         builder.selector = self.selector();
         builder.rules.options = context.undo;
         builder.rules.is_rescue = context.rescue.is_some();
+        builder.tables.adopts_columns = builder.rules.is_rescue;
         builder.rules.checks_unique_values = settings.database.is_none();
         builder.rules.skip_conflicts = settings.skip_conflicts;
         builder.report.common_flags = CommonFlags::of_report(&settings.range, context);

@@ -28,15 +28,17 @@ enum Step {
     Columns(Projection),
     Partitions(LostPartitions),
     UnreadableDefault,
-    /// Keeps the value of a column that the next step drops.
-    SetAside(DroppedColumn),
+    /// Keeps the value of a column that the next step drops or narrows.
+    SetAside(HarmedColumn),
     /// Gives a column that has returned the value that was set aside. A row that was written in
     /// between gets none, because its binlog does not tell what came back.
-    PutBack(DroppedColumn),
+    PutBack(HarmedColumn),
+    /// The same for a column that is wide again. A row that was written in between keeps its value.
+    Widen(HarmedColumn),
 }
 
 #[derive(Debug)]
-struct DroppedColumn {
+struct HarmedColumn {
     job: JobId,
     name: String,
     offset: usize,
@@ -49,6 +51,11 @@ pub(crate) struct Conversions {
     keeps_values: bool,
     /// Whether all rows get values for added columns, because these are part of their identity.
     always_fills: bool,
+    /// Whether a column that anybody adds under the name of a dropped one continues it.
+    pub(crate) adopts: bool,
+    /// The columns whose values are set aside, as they were before these jobs.
+    dropped: Vec<(JobId, Column)>,
+    narrowed: Vec<(JobId, Column)>,
     present: Arc<Table>,
     /// Each earlier definition, with the number of steps that came before it.
     earlier: Vec<(Arc<Table>, usize)>,
@@ -59,11 +66,21 @@ pub(crate) struct Conversions {
     pub(crate) notes: Vec<String>,
 }
 
+fn last_of(
+    columns: &[(JobId, Column)],
+    is_wanted: impl Fn(JobId, &Column) -> bool,
+) -> Option<(JobId, Column)> {
+    columns.iter().rfind(|(job, column)| is_wanted(*job, column)).cloned()
+}
+
 impl Conversions {
     pub(crate) fn new(first: &Arc<Table>) -> Self {
         Conversions {
             keeps_values: false,
             always_fills: false,
+            adopts: false,
+            dropped: Vec::new(),
+            narrowed: Vec::new(),
             present: Arc::clone(first),
             earlier: Vec::new(),
             steps: Vec::new(),
@@ -115,55 +132,96 @@ impl Conversions {
 
     /// Adds the steps that give the columns of `old` their present types, and sets these types.
     fn add_type_changes(&mut self, old: &mut Table, ddl: Option<&Ddl>) {
+        let present = Arc::clone(&self.present);
         let mut is_altered = vec![true; self.present.columns.len()];
         for (offset, successor) in successors(old, &self.present, ddl).into_iter().enumerate() {
             let Some(successor) = successor else { continue };
             let column = &mut old.columns[offset];
-            let new = &self.present.columns[successor];
+            let new = &present.columns[successor];
             if column.ty == new.ty {
                 is_altered[successor] =
                     !column.is_writable() || self.altered_columns.contains(&offset);
                 continue;
             }
-            if new.is_writable() && !Equality::EXACT.survives(&column.ty, &new.ty) {
-                self.notes.push(format!(
-                    "column {} changed its type later; values that come back are converted like \
-                     those of the other rows, which may round them",
-                    new.name
-                ));
-            }
-            let zone = ddl.and_then(|ddl| ddl.zone.clone());
-            self.steps.push(Step::Type(Box::new(TypeChange::new(offset, column, new, zone))));
+            self.add_type_change(offset, column, new, ddl);
             column.ty = new.ty.clone();
         }
         self.altered_columns = (0..is_altered.len()).filter(|offset| is_altered[*offset]).collect();
     }
 
+    /// Values survive a narrowing that is undone later.
+    fn add_type_change(&mut self, offset: usize, old: &Column, new: &Column, ddl: Option<&Ddl>) {
+        let note = format!(
+            "column {} changed its type later; values that come back are converted like those of \
+             the other rows, which may round them",
+            new.name
+        );
+        let undone = ddl.and_then(undone_job);
+        let widened = last_of(&self.narrowed, |job, first| {
+            Some(job) == undone && first.name == new.name && first.ty == new.ty
+        });
+        if widened.is_some() {
+            self.remove_note(&note);
+        } else if new.is_writable() && !Equality::EXACT.survives(&old.ty, &new.ty) {
+            self.notes.push(note);
+            if let Some(ddl) = ddl.filter(|_| !self.always_fills) {
+                self.set_aside(old, ddl.job_id);
+                self.narrowed.push((ddl.job_id, old.clone()));
+            }
+        }
+        let zone = ddl.and_then(|ddl| ddl.zone.clone());
+        self.steps.push(Step::Type(Box::new(TypeChange::new(offset, old, new, zone))));
+        if let Some((job, Column { name, .. })) = widened {
+            self.steps.push(Step::Widen(HarmedColumn { job, name, offset }));
+        }
+    }
+
     /// With `ddl`, values survive a DROP COLUMN that is undone later.
     fn add_projection(&mut self, projection: Projection, ddl: Option<&Ddl>) {
-        let loss_note = |name| format!("column {name} was dropped; its values cannot be restored");
-        for Column { name, offset, .. } in projection.dropped() {
-            self.notes.push(loss_note(name));
+        let loss_note =
+            |name: &str| format!("column {name} was dropped; its values cannot be restored");
+        for column in projection.dropped() {
+            self.notes.push(loss_note(&column.name));
             if let Some(ddl) = ddl {
-                let column = DroppedColumn { job: ddl.job_id, name: name.clone(), offset: *offset };
-                self.steps.push(Step::SetAside(column));
+                self.set_aside(column, ddl.job_id);
+                self.dropped.push((ddl.job_id, column.clone()));
             }
         }
-        let mut returned = Vec::new();
-        for Column { name, offset, .. } in projection.added() {
-            if let Some(job) = ddl.and_then(undone_job) {
-                returned.push(DroppedColumn { job, name: name.clone(), offset: *offset });
-                if let Some(at) = self.notes.iter().rposition(|note| *note == loss_note(name)) {
-                    self.notes.remove(at);
-                    continue;
-                }
-            }
-            self.notes.push(format!(
-                "column {name} was added later; rows that are inserted again get its default"
-            ));
-        }
+        let added: Vec<Column> = projection.added().cloned().collect();
         self.steps.push(Step::Columns(projection));
-        self.steps.extend(returned.into_iter().map(Step::PutBack));
+        let undone = ddl.and_then(undone_job);
+        for new in added {
+            let name = &new.name;
+            let adopts = self.adopts && undone.is_none();
+            let dropped = last_of(&self.dropped, |job, old| {
+                old.name == *name && (adopts || Some(job) == undone)
+            });
+            if let Some(job) = undone.or(dropped.as_ref().map(|(job, _)| *job)) {
+                let column = HarmedColumn { job, name: name.clone(), offset: new.offset };
+                self.steps.push(Step::PutBack(column));
+            }
+            let Some((_, old)) = dropped else {
+                self.notes.push(format!(
+                    "column {name} was added later; rows that are inserted again get its default"
+                ));
+                continue;
+            };
+            self.remove_note(&loss_note(name));
+            if adopts && old.ty != new.ty {
+                self.add_type_change(new.offset, &old, &new, None);
+            }
+        }
+    }
+
+    fn set_aside(&mut self, column: &Column, job: JobId) {
+        let name = column.name.clone();
+        self.steps.push(Step::SetAside(HarmedColumn { job, name, offset: column.offset }));
+    }
+
+    fn remove_note(&mut self, note: &str) {
+        if let Some(at) = self.notes.iter().rposition(|other| other == note) {
+            self.notes.remove(at);
+        }
     }
 
     /// Makes `table` the present definition. It has the same columns, but perhaps with other ids.
@@ -199,12 +257,19 @@ impl Conversions {
                     let projected = projection.row(&row, exists || self.always_fills);
                     row = Cow::Owned(projected.map_err(|error| error.to_string())?);
                 }
-                Step::SetAside(DroppedColumn { job, name, offset }) => {
+                Step::SetAside(HarmedColumn { job, name, offset }) => {
                     aside.insert((job.0, name), row.get(*offset).cloned().flatten());
                 }
-                Step::PutBack(DroppedColumn { job, name, offset }) => {
+                Step::PutBack(HarmedColumn { job, name, offset }) => {
                     if let Some(value) = row.to_mut().get_mut(*offset) {
-                        *value = aside.remove(&(job.0, name)).flatten();
+                        *value = aside.get(&(job.0, name)).cloned().flatten();
+                    }
+                }
+                Step::Widen(HarmedColumn { job, name, offset }) => {
+                    if let Some(old) = aside.get(&(job.0, name))
+                        && let Some(value) = row.to_mut().get_mut(*offset)
+                    {
+                        value.clone_from(old);
                     }
                 }
                 Step::Partitions(lost) => lost.check(&row)?,

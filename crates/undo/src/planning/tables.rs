@@ -50,6 +50,8 @@ pub struct FollowedTables {
     /// The followed tables that a RENAME has given another name, by the folded name before it.
     retired: HashMap<QualifiedName, TableId>,
     ddl_undos: DdlUndoChunks,
+    /// Whether a column that is made again under its old name gets the old values, as in a rescue.
+    pub(crate) adopts_columns: bool,
 }
 
 /// A DDL, and the list to which its losses go.
@@ -146,7 +148,8 @@ impl FollowedTables {
     /// Follows a table from now on, even if none of its rows has changed yet.
     pub fn follow(&mut self, table: &TableRef) {
         let new = || FollowedTable::new(table, self.reach, &mut self.keys);
-        self.tables.entry(table.table.id).or_insert_with(new);
+        let followed = self.tables.entry(table.table.id).or_insert_with(new);
+        followed.conversions.adopts = self.adopts_columns;
     }
 
     /// Whether a change of this table was selected so far.

@@ -367,3 +367,19 @@ pub(super) fn columns_and_then_a_schema_load(site: &mut Site) -> Result<()> {
     case.expect("SELECT * FROM t WHERE id < 3", "1 NULL NULL NULL 2 2 0 2")?;
     case.expect("SELECT SUM(v = id), SUM(w = id) FROM t", "99 98")
 }
+
+/// Only the binlogs have the old values of the deleted and of the updated rows.
+pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(9, 2), city VARCHAR(9), n INT);
+        INSERT t $ROWS i, i + 0.49, i, 0 FROM n";
+    let accident = "
+        BEGIN; DELETE FROM t WHERE id > 40; UPDATE t SET price = 0.25, city = ''; COMMIT;
+        ALTER TABLE t MODIFY price INT; ALTER TABLE t DROP city; ALTER TABLE t ADD city VARCHAR(30);
+        UPDATE t SET n = 1 WHERE id = 1";
+    let mut case = Case::new(site, tables, accident)?;
+    for command in case.user.list("")? {
+        case.run(&format!("{command} -yes"), 0, "The incident is undone")?;
+    }
+    case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "100 100 1")
+}
