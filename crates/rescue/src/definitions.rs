@@ -119,13 +119,18 @@ fn has_part(table: &ShownTable, part: &LostPart) -> bool {
     table.find(kind, &part.name).is_some_and(|found| !was_unique || found.has_word("unique"))
 }
 
-/// Names the columns that are narrower than before a DDL.
+/// Names the columns that are narrower than before the first DDL that has harmed their table.
 pub(crate) async fn compare_columns(
     cluster: &mut Cluster,
-    harmful: &HarmfulDdl,
+    ddls: &[HarmfulDdl],
     verdict: &mut Verdict,
 ) -> Result<()> {
-    for before in &harmful.tables {
+    let mut seen = BTreeSet::new();
+    let mut tables = Vec::new();
+    for harmful in ddls.iter().filter(|harmful| harmful.loses_data) {
+        tables.extend(harmful.tables.iter().filter(|one| seen.insert(QualifiedName::of(one))));
+    }
+    for before in tables {
         let Some(Present { name, .. }) = present(cluster, before).await? else { continue };
         let now = cluster.session.describe(&name.database, &name.table).await?.unwrap_or_default();
         for old in &before.table.columns {

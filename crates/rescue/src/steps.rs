@@ -137,10 +137,7 @@ impl Rescue<'_> {
         announce("Checking indexes, constraints and columns");
         Box::pin(definitions::add_lost_parts(self.cluster, &incident.ddls, &mut self.verdict))
             .await?;
-        for harmful in incident.ddls.iter().filter(|harmful| harmful.loses_data) {
-            definitions::compare_columns(self.cluster, harmful, &mut self.verdict).await?;
-        }
-        Ok(())
+        definitions::compare_columns(self.cluster, &incident.ddls, &mut self.verdict).await
     }
 
     /// An interrupted undo of rows keeps all others out.

@@ -368,7 +368,8 @@ pub(super) fn columns_and_then_a_schema_load(site: &mut Site) -> Result<()> {
     case.expect("SELECT SUM(v = id), SUM(w = id) FROM t", "99 98")
 }
 
-/// Only the binlogs have the old values of the deleted and of the updated rows.
+/// Only the binlogs have the old values of the deleted and of the updated rows. The row that the
+/// application writes in between is left and saved, because its binlog shows the damaged values.
 pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
     let tables = "
         CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(9, 2), city VARCHAR(9), n INT);
@@ -378,8 +379,9 @@ pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
         ALTER TABLE t MODIFY price INT; ALTER TABLE t DROP city; ALTER TABLE t ADD city VARCHAR(30);
         UPDATE t SET n = 1 WHERE id = 1";
     let mut case = Case::new(site, tables, accident)?;
-    for command in case.user.list("")? {
-        case.run(&format!("{command} -yes"), 0, "The incident is undone")?;
-    }
-    case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "100 100 1")
+    let commands = case.user.list("")?;
+    case.run(&format!("{} -yes", commands[0]), 1, "It had `city` varchar(9)")?;
+    ensure!(!case.user.transcript.contains("is narrower"), case.user.transcript);
+    case.run(&format!("{} -yes", commands[1]), 1, "99 rows came back in this run, and 1 are")?;
+    case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "99 99 1")
 }
