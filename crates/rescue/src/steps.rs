@@ -3,6 +3,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_accidents::incidents::{HarmfulDdl, Run, Verb};
+use binlog_catalog::SchemaChange;
+use binlog_catalog::flag::AUTO_INCREMENT;
 use binlog_catalog::internals::{QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX};
 use binlog_database::{MAX_IDLE_SECONDS, Session, literal};
 use binlog_inspect::incidents::statement_of;
@@ -10,7 +12,7 @@ use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO};
 use binlog_task::error::undo::UndoError;
 use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::{Context, Error};
+use binlog_task::{Context, Error, RescueRules};
 use binlog_undo::UndoReport;
 use binlog_undo_ddl::undo_ddl;
 
@@ -104,6 +106,7 @@ impl Rescue<'_> {
             ttl::stop(self.cluster, harmful).await?;
         }
         Box::pin(self.resume_load()).await?;
+        Box::pin(self.raise_counters(announce)).await?;
         for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.sets_ttl) {
             announce("Waiting for the job of the TTL, and bringing the deleted rows back");
             Box::pin(self.undo_ttl(harmful)).await?;
@@ -120,14 +123,7 @@ impl Rescue<'_> {
             }
             match Box::pin(self.undo_ddl(harmful)).await {
                 // The other DDLs may still have their old rows.
-                Err(error)
-                    if matches!(
-                        error.downcast_ref(),
-                        Some(Error::UndoDdl(
-                            DdlUndoError::NoOldRows { .. } | DdlUndoError::NoUsableCopy { .. }
-                        ))
-                    ) =>
-                {
+                Err(error) if error.downcast_ref().is_some_and(lacks_old_rows) => {
                     self.verdict.differences.push(format!("{statement}: {error}"))
                 }
                 result => result?,
@@ -138,6 +134,45 @@ impl Rescue<'_> {
         Box::pin(definitions::add_lost_parts(self.cluster, &incident.ddls, &mut self.verdict))
             .await?;
         definitions::compare_columns(self.cluster, &incident.ddls, &mut self.verdict).await
+    }
+
+    /// The application goes on as soon as some tables are back. In those that still wait, it would
+    /// then take the ids of old rows.
+    async fn raise_counters(&mut self, announce: &dyn Fn(&str)) -> Result<()> {
+        let losses = self.plan.incident.ddls.iter().rev().filter(|harmful| harmful.loses_data);
+        let waiting: Vec<&HarmfulDdl> = losses.skip(1).collect();
+        for harmful in waiting {
+            if !self.has_restarted_counter(harmful).await? {
+                continue;
+            }
+            announce(&format!("Keeping the old ids free, for {}", statement_of(harmful)));
+            let settings = undo_of_ddl(self.cluster, harmful, self.context)?.settings;
+            let context = self
+                .context
+                .for_rescue(RescueRules { only_counters: true, ..RescueRules::default() });
+            match Box::pin(undo_ddl(&settings, &context, &mut ActionLog::new(None))).await {
+                // The step for this DDL reports it.
+                Err(error) if lacks_old_rows(&error) => {}
+                report => self.verdict.notes.extend(report?.warnings),
+            }
+        }
+        Ok(())
+    }
+
+    /// A dump sets the counters of its tables itself.
+    async fn has_restarted_counter(&mut self, harmful: &HarmfulDdl) -> Result<bool> {
+        let is_alter = |change: &SchemaChange| matches!(change, SchemaChange::AlterTable { .. });
+        if !harmful.load.records.is_empty() || harmful.ddl.changes.iter().any(is_alter) {
+            return Ok(false);
+        }
+        for table in &harmful.tables {
+            let has_counter =
+                table.table.columns.iter().any(|one| one.ty.flag & AUTO_INCREMENT != 0);
+            if has_counter && definitions::present(self.cluster, table).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// An interrupted undo of rows keeps all others out.
@@ -350,6 +385,13 @@ fn add_remarks(verdict: &mut Verdict, report: &UndoReport) {
             .map(|loss| format!("{loss}. Rescue that incident, and then this one again")),
     );
     verdict.differences.extend(report.gaps.iter().map(|gap| format!("binlogs are missing: {gap}")));
+}
+
+fn lacks_old_rows(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::UndoDdl(DdlUndoError::NoOldRows { .. } | DdlUndoError::NoUsableCopy { .. })
+    )
 }
 
 fn has_already_run(error: &Error) -> bool {

@@ -53,6 +53,8 @@ pub struct RescueRules {
     pub new_ids: Vec<String>,
     /// Only these changes are selected. `None`: all.
     pub chosen: Option<Arc<ChosenChanges>>,
+    /// The undo of a DDL only fills side tables, and raises the counters of the tables that exist.
+    pub only_counters: bool,
 }
 
 /// Beyond these limits, `activity` gives a coarser answer, and says so.

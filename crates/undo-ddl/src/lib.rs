@@ -82,6 +82,9 @@ async fn check_and_undo(
     Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
     let mut run = Run::new(settings, context, server, found);
     let mut tables = Box::pin(run.open_tables()).await?;
+    if steps::only_raises_counters(&run) {
+        tables.retain(rows::hands_out_old_ids);
+    }
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));
     for warning in of_ttls.chain(tables.iter().flat_map(columns::warnings)) {
         tracing::warn!("{warning}");

@@ -68,6 +68,10 @@ pub(super) async fn show_plan(
     Ok(())
 }
 
+pub(super) fn only_raises_counters(run: &Run<'_>) -> bool {
+    run.context.rescue.as_ref().is_some_and(|rules| rules.only_counters)
+}
+
 /// Does all that earlier runs have not done.
 pub(super) async fn undo(
     run: &mut Run<'_>,
@@ -84,6 +88,9 @@ pub(super) async fn undo(
     rows::sort_for_creation(tables);
     for table in tables.iter_mut() {
         Box::pin(create(run, table)).await?;
+    }
+    if only_raises_counters(run) {
+        return Ok(());
     }
     run.catch_up(tables).await?;
     for table in tables.iter_mut() {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use binlog_accidents::damage::json_of;
+use binlog_accidents::damage::{Damage, json_of};
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, TableKind, flag, tp};
@@ -73,6 +73,18 @@ fn bits_of(column: &Column) -> u64 {
         tp::LONG => 32,
         _ => 64,
     }
+}
+
+/// Whether the live table has begun to count anew, and can afford an extra [`raise`]. Each one
+/// skips the ids that TiDB has cached.
+pub(crate) fn hands_out_old_ids(table: &TableUndo) -> bool {
+    let counts_anew = match table.damage {
+        Damage::Truncated => true,
+        Damage::Dropped => table.lineage.is_adopted,
+        _ => false,
+    };
+    let is_wide = counter_of(table).is_some_and(|(_, counter)| counter.max > u16::MAX.into());
+    counts_anew && is_wide && table.entry.returned_rows == 0
 }
 
 /// Raises the counter of a truncated table, before its rows return.

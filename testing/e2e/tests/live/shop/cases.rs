@@ -3,11 +3,11 @@
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::{Manual, printed_command};
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{SqlClient, TidbPart};
+use binlog_testkit::{SqlClient, TidbPart, wait_until};
 
 use super::accidents::run_ttl_job;
 use super::user::User;
-use crate::site::Site;
+use crate::site::{PATIENCE, Site};
 
 const NUMBERS: &str =
     "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100)";
@@ -384,4 +384,20 @@ pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
     ensure!(!case.user.transcript.contains("is narrower"), case.user.transcript);
     case.run(&format!("{} -yes", commands[1]), 1, "99 rows came back in this run, and 1 are")?;
     case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "99 99 1")
+}
+
+/// The application writes an order as soon as it finds a customer again.
+pub(super) fn ids_of_a_waiting_table(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE customers (id INT PRIMARY KEY); INSERT customers $ROWS i FROM n;
+        CREATE TABLE orders (id INT PRIMARY KEY AUTO_INCREMENT); INSERT orders $ROWS i FROM n";
+    let mut case = Case::new(site, tables, "TRUNCATE orders; TRUNCATE customers")?;
+    let command = case.newest("")? + " -yes";
+    let client = case.client;
+    let order = "INSERT shop.orders SELECT NULL FROM shop.customers LIMIT 1; SELECT ROW_COUNT()";
+    std::thread::scope(|scope| {
+        scope.spawn(|| wait_until(PATIENCE, || client.sql(order).is_ok_and(|rows| rows == "1\n")));
+        case.run(&command, 0, "The incident is undone: 200 rows")
+    })?;
+    case.expect("SELECT COUNT(*) FROM orders", "101")
 }

@@ -28,7 +28,8 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 19] = [
+pub(crate) const TESTS: [(&str, Test); 20] = [
+    ("rescue_keeps_the_ids_of_a_waiting_table", cases::ids_of_a_waiting_table),
     ("rescue_of_rows_and_then_their_columns", cases::rows_and_then_their_columns),
     ("rescue_of_columns_and_then_a_schema_load", cases::columns_and_then_a_schema_load),
     ("rescue_saves_the_doubtful_end_of_a_loop", cases::doubtful_end),
