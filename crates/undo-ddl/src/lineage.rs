@@ -68,6 +68,8 @@ pub(super) struct Lineage {
     pub(super) adopts: bool,
     /// Whether the table, or the dropped column, is adopted.
     pub(super) is_adopted: bool,
+    /// The dropped table and its columns, while another one is adopted in its place.
+    before_adoption: Option<(TableRef, Vec<ColumnLineage>)>,
     /// Whether the DDL has only narrowed the damaged columns.
     pub(super) is_narrowed: bool,
     /// Whether this undo has altered the table.
@@ -106,6 +108,7 @@ impl Lineage {
             has_own_alter: false,
             adopts: false,
             is_adopted: false,
+            before_adoption: None,
             is_narrowed: false,
             dropped_partitions: Vec::new(),
         };
@@ -180,6 +183,7 @@ impl Lineage {
             _ if !is_concerned => {}
             SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. } => {
                 self.dropped_by = Some(ddl.job_id);
+                self.end_adoption();
             }
             SchemaChange::AlterTable { after, .. } => self.alter(after, ddl),
             SchemaChange::DropPartitions { before, after } => {
@@ -205,6 +209,9 @@ impl Lineage {
                 if self.has_name_of(table)
                     && (undoes(ddl, dropped_by) || self.may_adopt(table)) =>
             {
+                if dropped_by == self.job && !undoes(ddl, dropped_by) {
+                    self.before_adoption = Some((self.table.clone(), self.columns.clone()));
+                }
                 let may_continue =
                     |column: &&mut ColumnLineage| self.adopts || column.dropped_by.is_none();
                 for column in self.columns.iter_mut().filter(may_continue) {
@@ -241,6 +248,15 @@ impl Lineage {
 
     fn may_adopt(&self, table: &TableRef) -> bool {
         self.adopts && table.table.kind == self.table.table.kind
+    }
+
+    /// If the adopted table is dropped, the name is free for the old one again.
+    fn end_adoption(&mut self) {
+        let Some((table, columns)) = self.before_adoption.take() else { return };
+        self.table = table;
+        self.columns = columns;
+        self.dropped_by = Some(self.job);
+        self.is_adopted = false;
     }
 
     fn revive(&mut self, table: &TableRef) {

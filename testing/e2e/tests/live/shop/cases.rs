@@ -401,3 +401,11 @@ pub(super) fn ids_of_a_waiting_table(site: &mut Site) -> Result<()> {
     })?;
     case.expect("SELECT COUNT(*) FROM orders", "101")
 }
+
+pub(super) fn dropped_twice(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "DROP TABLE t; CREATE TABLE t (id INT); DROP TABLE t")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "The incident is undone: 100 rows")?;
+    case.expect("SELECT SUM(v = id) FROM t", "100")
+}

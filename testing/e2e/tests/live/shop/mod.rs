@@ -28,7 +28,8 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 20] = [
+pub(crate) const TESTS: [(&str, Test); 21] = [
+    ("rescue_of_a_table_that_was_dropped_twice", cases::dropped_twice),
     ("rescue_keeps_the_ids_of_a_waiting_table", cases::ids_of_a_waiting_table),
     ("rescue_of_rows_and_then_their_columns", cases::rows_and_then_their_columns),
     ("rescue_of_columns_and_then_a_schema_load", cases::columns_and_then_a_schema_load),
