@@ -29,6 +29,7 @@
 //! - [`TidbCluster`] runs a real PD, TiKV and TiDB, for the live tests.
 //! - [`TidbSnapshots`] makes several MariaDBs look like one TiDB that reads snapshots.
 //! - [`relay_from_outside`] connects as if from another machine.
+//! - [`FarServer`] puts a database server a round trip away.
 //! - [`Authority`] makes certificates.
 //! - [`missing_metrics`] finds metrics of the original that our programs lack.
 
@@ -44,6 +45,7 @@ pub mod docs;
 mod etcd;
 mod fake_cluster;
 mod fake_pump;
+mod far_server;
 pub mod fixtures;
 mod follower;
 mod kafka_broker;
@@ -74,6 +76,7 @@ pub use contract::{keeps_contract, keeps_pull_contract};
 pub use etcd::Etcd;
 pub use fake_cluster::{FakeCluster, Outcome, RegionFault};
 pub use fake_pump::{CLUSTER, FakeIndex, FakePump, PumpState};
+pub use far_server::FarServer;
 pub use follower::Follower;
 pub use kafka_broker::KafkaBroker;
 pub use metrics::missing_metrics;
