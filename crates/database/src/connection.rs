@@ -2,6 +2,7 @@
 
 mod long_statements;
 mod retries;
+mod transactions;
 mod view_definer;
 
 use std::sync::Arc;
@@ -133,26 +134,12 @@ impl Connection {
         }
     }
 
-    /// Starts a transaction, and updates the loopback mark if there is one.
-    pub async fn begin(&mut self) -> sqlx::Result<()> {
-        self.execute_with_timeout(&Arc::new("START TRANSACTION".to_owned())).await?;
-        if let Some(sql) = self.update_mark_statement.clone() {
-            self.execute_observed(StatementKind::UpdateLoopbackMark, &sql).await?;
-        }
-        Ok(())
-    }
-
-    /// Commits the open transaction.
-    pub async fn commit(&mut self) -> sqlx::Result<()> {
-        self.execute_observed(StatementKind::Commit, &Arc::new("COMMIT".to_owned())).await.map(drop)
-    }
-
     /// Writes rows in their own transaction. Retries while the server is busy or down, so the
     /// statement may take effect twice.
     ///
     /// In a cluster, a lost session may be on a server where nobody can end it. So the COMMIT goes
-    /// out only after the statement's answer. A late statement then never commits, and a late COMMIT
-    /// conflicts with the writes that have overtaken it.
+    /// out only after the statement's answer. A late statement then never commits, and a late
+    /// COMMIT conflicts with the writes that have overtaken it.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let has_several_servers =
             self.required_server.as_ref().is_some_and(|server| server.has_peers());
@@ -347,8 +334,8 @@ impl Connection {
         self.drop_session_if_lost(result)
     }
 
-    /// Like [`Connection::fetch`], for a query of [`definitions`](crate::definitions). Bytes that are
-    /// not valid text become U+FFFD.
+    /// Like [`Connection::fetch`], for a query of [`definitions`](crate::definitions). Bytes that
+    /// are not valid text become U+FFFD.
     pub async fn read<T>(&mut self, query: Query<T>) -> sqlx::Result<T> {
         let rows = self.fetch(query.sql()).await?;
         query.parse_lossy(&rows)
@@ -396,14 +383,6 @@ impl Connection {
             self.session = None;
         }
         result
-    }
-
-    /// Rolls the open transaction back. If that fails, drops the session, which has the same
-    /// effect.
-    pub async fn rollback(&mut self) {
-        if self.session.is_some() && self.execute_once("ROLLBACK").await.is_err() {
-            self.session = None;
-        }
     }
 
     /// Drops the session, even in the middle of a statement. The next statement opens a new

@@ -58,6 +58,27 @@ pub fn advice(error: &sqlx::Error) -> &'static str {
     ""
 }
 
+/// The setting of the server that a transaction has exceeded. The codes are in
+/// <https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html> and
+/// <https://docs.pingcap.com/tidb/stable/error-codes/>.
+pub fn exceeded_transaction_limit(error: &sqlx::Error) -> Option<&'static str> {
+    let message = error.as_database_error()?.message();
+    match server_code(error)? {
+        1197 => Some("max_binlog_cache_size"),
+        1206 => Some("innodb_buffer_pool_size"),
+        8004 => Some("performance.txn-total-size-limit"),
+        8175 => Some("tidb_mem_quota_query"),
+        8176 => Some("tidb_server_memory_limit"),
+        1105 if message.contains("Out Of Memory Quota") => Some("tidb_mem_quota_query"),
+        1105 if message.contains("exceeds the transaction limitation") => {
+            Some("performance.stmt-count-limit")
+        }
+        1105 if message.contains("writeset size exceeded") => Some("wsrep_max_ws_size"),
+        _ if message.contains("wsrep_max_ws_rows") => Some("wsrep_max_ws_rows"),
+        _ => None,
+    }
+}
+
 // SQLite's primary result codes. Extended codes add detail in the upper bytes.
 const SQLITE_BUSY: u32 = 5;
 const SQLITE_LOCKED: u32 = 6;

@@ -69,6 +69,11 @@ impl Writer {
         Ok(writer)
     }
 
+    /// Whether another sink has had this right before.
+    pub fn has_predecessor(&self) -> bool {
+        self.earlier_id.is_some()
+    }
+
     /// Lets a new session write, unless a later sink has taken over.
     pub(crate) async fn admit(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
         self.take_lock(session).await?;
