@@ -57,6 +57,10 @@ pub(crate) struct Context {
     pub(crate) skipped_commits: SkippedCommits,
     /// The sink's tables in doubt, once it is open.
     pub(crate) doubts: OnceLock<Doubts>,
+    /// See [`binlog_sink::Sink::consistent_from`].
+    pub(crate) consistent_from: OnceLock<CommitTs>,
+    /// The commit_ts of the last DDL that the sink has received.
+    pub(crate) last_ddl: Mutex<CommitTs>,
     /// The pumps that the stream reads.
     pub(crate) members: Mutex<Vec<Member>>,
     pub(crate) tables: Arc<TableStates>,
@@ -131,6 +135,8 @@ impl Context {
             members_valid_until: watch::Sender::new(Instant::now()),
             skipped_commits,
             doubts: OnceLock::new(),
+            consistent_from: OnceLock::new(),
+            last_ddl: Mutex::default(),
             checkpoint: AtomicU64::new(0),
             start_position: AtomicU64::new(0),
             applied_through: AtomicU64::new(0),

@@ -35,6 +35,7 @@ mod process;
 mod reader_state;
 mod relay;
 mod replication;
+mod restarts;
 mod run;
 mod serving;
 mod settings;
@@ -44,7 +45,8 @@ pub use binlog_selection::{FilterRule, MigrateRule, Route, SourceName};
 pub use error::Error;
 pub use process::main;
 pub use relay::RelayError;
-pub use run::{Drainer, run};
+pub use restarts::run;
+pub use run::Drainer;
 pub use settings::config::{
     CheckpointConfig, Config, Destination, Relay, SourceConfig, Syncer, TableName,
 };

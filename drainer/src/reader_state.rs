@@ -195,6 +195,11 @@ impl ReaderStateFile {
         self.content.lock().trims_after.map_or(CommitTs::MAX, CommitTs::new)
     }
 
+    /// Whether the last run had other filters.
+    pub(crate) fn had_other_selection(&self, selection: &str) -> bool {
+        self.content.lock().selection.as_ref().is_some_and(|earlier| earlier != selection)
+    }
+
     /// Saves the filters of this run. Returns whether other filters have counted the rows of the
     /// transaction that is `partly_applied`.
     pub(crate) fn note_selection(

@@ -12,7 +12,7 @@ use binlog_types::{NodeId, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinError, JoinHandle};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, SOURCE_TIMEOUT};
@@ -37,62 +37,8 @@ const STOP_SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The extra time after `STOP_SUBMIT_TIMEOUT` in which the destination may apply the submitted
 /// events.
 const APPLY_GRACE: Duration = Duration::from_secs(20);
-/// How long the drainer tries to open the destination again after a failover.
-const REOPEN_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a stopping drainer waits for the registry, and for open requests.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If
-/// the destination may have lost changes, for example after a failover, the drainer starts again
-/// from the checkpoint in the destination.
-///
-/// # Errors
-/// When the drainer cannot start or cannot continue. See [`Error::exit_code`].
-pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
-    tokio::pin!(shutdown);
-    let mut drainer = Drainer::start(config.clone()).await?;
-    loop {
-        match drainer.run_and_stop(shutdown.as_mut()).await {
-            (Err(Error::ApplyFailed { source, .. }), StopCause::Failure)
-                if source.may_have_lost_rows() =>
-            {
-                tracing::warn!(error = %source, "the destination may have lost changes, for \
-                    example after a failover; starting again from the checkpoint that it has");
-            }
-            (result, _) => return result,
-        }
-        let reopening_since = Instant::now();
-        drainer = loop {
-            // The start may wait minutes for the destination. The drainer has applied nothing yet.
-            let started = tokio::select! {
-                () = &mut shutdown => return Ok(()),
-                started = Drainer::start(config.clone()) => started,
-            };
-            match started {
-                Err(error)
-                    if is_transient(&error) && reopening_since.elapsed() < REOPEN_TIMEOUT =>
-                {
-                    tracing::warn!(%error, "cannot start again yet; trying again");
-                    tokio::select! {
-                        () = &mut shutdown => return Ok(()),
-                        () = tokio::time::sleep(Duration::from_secs(1)) => {}
-                    }
-                }
-                result => break result?,
-            }
-        };
-    }
-}
-
-/// Whether a later start may succeed. After a failover, the new server may need some time.
-fn is_transient(error: &Error) -> bool {
-    match error {
-        Error::DestinationUnavailable(error) => error.is_retryable() || error.may_have_lost_rows(),
-        Error::ClusterUnavailable { source, .. } => source.is_retryable(),
-        Error::Upkeep { is_transient, .. } => *is_transient,
-        _ => false,
-    }
-}
 
 /// A running drainer. Dropping it without [`Drainer::run_until`] has the effect of a crash.
 #[derive(Debug)]
@@ -122,7 +68,7 @@ struct Claims {
 }
 
 /// Why a drainer began to stop. It may also fail while it stops.
-enum StopCause {
+pub(crate) enum StopCause {
     /// A signal, or an operator.
     Request,
     Failure,
@@ -315,7 +261,7 @@ impl Drainer {
         self.run_and_stop(shutdown).await.0
     }
 
-    async fn run_and_stop(
+    pub(crate) async fn run_and_stop(
         mut self,
         shutdown: impl Future<Output = ()>,
     ) -> (Result<(), Error>, StopCause) {

@@ -4,7 +4,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use binlog_database::error_class::{ErrorClass, advice, classify, server_code};
+use binlog_database::error_class::{
+    ErrorClass, advice, classify, exceeded_transaction_limit, server_code,
+};
 use binlog_database::server_identity::LostCommits;
 use binlog_database::shorten_sql;
 use binlog_types::CommitTs;
@@ -154,6 +156,25 @@ pub enum Error {
         /// `max_allowed_packet`.
         limit: usize,
     },
+    /// A transaction that must stay whole is larger than the server accepts.
+    #[error(
+        "{source}. The transaction is too large for the destination, which has rolled it back. \
+         Raise {setting} there, or start without -c 1 to apply it in parts"
+    )]
+    TransactionTooLarge {
+        /// The server's limit.
+        setting: &'static str,
+        /// Names the table and the transaction.
+        source: Box<Error>,
+    },
+    /// A large transaction must be applied again, but its first rows have left the memory.
+    #[error("the large transaction at commit_ts {commit_ts} was interrupted: {why}")]
+    Interrupted {
+        /// The transaction.
+        commit_ts: CommitTs,
+        /// The error that has ended it.
+        why: String,
+    },
     /// The sink has stopped because of an earlier error.
     #[error("the sink stopped after an earlier error")]
     Stopped,
@@ -291,7 +312,16 @@ impl Error {
     /// replaced. Then open a new sink: it continues from the checkpoint in the destination, and so
     /// writes the lost rows again.
     pub fn may_have_lost_rows(&self) -> bool {
-        self.statement_error().is_some_and(LostCommits::caused)
+        matches!(self, Error::Interrupted { .. })
+            || self.statement_error().is_some_and(LostCommits::caused)
+    }
+
+    /// Says what to raise, if a whole transaction has exceeded a limit of the server.
+    pub(crate) fn with_exceeded_limit(self) -> Self {
+        match self.statement_error().and_then(exceeded_transaction_limit) {
+            Some(setting) => Error::TransactionTooLarge { setting, source: Box::new(self) },
+            None => self,
+        }
     }
 
     /// Whether a statement failed because another row has the same unique value.

@@ -124,6 +124,6 @@ fn statements(job: &Job) -> Option<Statements> {
             let statements = transaction.parts.iter().map(sql).collect::<Option<_>>()?;
             Some(Statements::Keyless(statements, SavedProgress(transaction.progress_after?)))
         }
-        Job::Fence | Job::SingleRows(_) | Job::Ddl(_) => None,
+        Job::Fence | Job::SingleRows(_) | Job::Large(_) | Job::Ddl(_) => None,
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use binlog_database::{MySqlDestination, StatementObserver};
-use binlog_types::ClusterId;
+use binlog_types::{ClusterId, CommitTs};
 
 use crate::RecycleBin;
 
@@ -18,10 +18,11 @@ pub struct SinkOptions {
     /// Number of rows in a statement. If many rows are waiting, statements get longer than this.
     /// Minimum: 1.
     pub batch_rows: usize,
-    /// Never let readers of the destination see only a part of a source transaction. The events of
-    /// each [`Sink::submit`](crate::Sink::submit) become one transaction, and one connection writes
-    /// them in order.
+    /// Let readers of a server see only states that the source had, also after a crash. One
+    /// connection writes whole transactions in order, and commits them with their position.
     pub keep_transactions_whole: bool,
+    /// The source's time. No earlier run has applied a change above it. Zero: unknown.
+    pub opened_at: CommitTs,
     /// Schema of the checkpoint, progress and intent tables (MySQL).
     pub checkpoint_schema: String,
     /// Name of the checkpoint table (MySQL).
@@ -95,6 +96,7 @@ impl Default for SinkOptions {
             workers: 1,
             batch_rows: 20,
             keep_transactions_whole: false,
+            opened_at: CommitTs::ZERO,
             checkpoint_schema: "tidb_binlog".to_owned(),
             checkpoint_table: "checkpoint".to_owned(),
             checkpoint_topic: None,

@@ -25,6 +25,14 @@ impl RowProgress {
     /// 64-bit column.
     pub(crate) const ALL_CHANGES: u64 = i64::MAX as u64;
 
+    /// Like [`RowProgress::ALL_CHANGES`], but for all tables, and no later change is applied.
+    /// Servers store this value, so it must not change.
+    pub(crate) const EXACT: u64 = u64::MAX;
+
+    pub(crate) fn is_exact(self) -> bool {
+        self.applied_changes == Self::EXACT
+    }
+
     /// Returns the progress after an event and all earlier ones.
     pub(crate) fn after(event: &Event) -> Self {
         let sequence = match event {

@@ -136,6 +136,11 @@ impl<J> Scheduler<J> {
         self.ready_jobs.pop_first()
     }
 
+    /// The jobs that may run, from the oldest one.
+    pub(crate) fn ready_jobs(&self) -> impl ExactSizeIterator<Item = &J> {
+        self.ready_jobs.values()
+    }
+
     /// Records that a job has finished.
     pub(crate) fn finish(&mut self, id: JobId) {
         let Some(finished) = self.unfinished_jobs.remove(&id) else { return };

@@ -204,6 +204,26 @@ impl Sink {
         (1..position::RowProgress::ALL_CHANGES).contains(&rows).then_some(record)
     }
 
+    /// With whole transactions: the position from which the destination has only states that the
+    /// source had. Below it, an earlier run may have left something half done.
+    pub fn consistent_from(&self) -> CommitTs {
+        match &self.backend {
+            Backend::MySql(sink) => sink.saved_state.as_ref().map(|state| state.consistent_from()),
+            _ => self.partly_applied().map(|record| record.commit_ts),
+        }
+        .unwrap_or_default()
+    }
+
+    /// Says that the filter has changed, so that the whole transactions which an earlier run has
+    /// committed after the checkpoint may lack tables. A server gets their rows again.
+    ///
+    /// # Errors
+    /// If the destination cannot be written.
+    pub async fn repeat_after_checkpoint(&mut self) -> Result<(), Error> {
+        let Backend::MySql(sink) = &mut self.backend else { return Ok(()) };
+        sink.forget_exact_progress().await
+    }
+
     /// Says that another filter has counted the rows of [`Sink::partly_applied`]. The tables that
     /// resume by this count come into doubt.
     pub fn distrust_row_progress(&mut self) {
@@ -308,7 +328,7 @@ impl Sink {
 
     /// Like [`Sink::submit`], but only the commits up to `complete_through` are known to be
     /// complete. A Kafka sink buffers the rows of a later commit_ts until it has them all. The
-    /// ticket does not cover buffered rows.
+    /// ticket does not cover buffered rows. A sink that keeps transactions whole does the same.
     ///
     /// # Errors
     /// As [`Sink::submit`].
@@ -334,7 +354,7 @@ impl Sink {
             }
         }
         let ticket = match &mut self.backend {
-            Backend::MySql(sink) => sink.submit(events).await,
+            Backend::MySql(sink) => sink.submit(events, complete_through).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
             Backend::Files(sink) => {
                 sink.doubts.add_listed(self.doubts.list());
@@ -377,8 +397,12 @@ impl Sink {
     /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them,
     /// even one without events.
     pub fn holds_events(&self) -> bool {
-        matches!(&self.backend, Backend::Topic(sink) if sink.holds_events())
-            || matches!(&self.backend, Backend::Files(sink) if sink.is_mysql_binlog())
+        match &self.backend {
+            Backend::MySql(sink) => sink.holds_events(),
+            Backend::Sqlite(_) => false,
+            Backend::Files(sink) => sink.is_mysql_binlog(),
+            Backend::Topic(sink) => sink.holds_events(),
+        }
     }
 
     /// Notes that the stream lacks `what` from `since` on. MySQL's binlog then gets a new server

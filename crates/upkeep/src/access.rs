@@ -105,6 +105,7 @@ impl Access {
     pub(super) fn sink_options(&self) -> SinkOptions {
         SinkOptions {
             workers: SIDE_WRITERS,
+            keep_transactions_whole: false,
             keep_checkpoint: false,
             checkpoint_destination: None,
             recycle_bin: RecycleBin::Off,

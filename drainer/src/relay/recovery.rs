@@ -36,8 +36,12 @@ pub(crate) async fn recover(
         None => (cluster_of_checkpoint(settings, destination).await?, false),
     };
     // Nobody can copy a table now. After an error, the operator can mend it and recover again.
-    let options =
-        SinkOptions { sets_tables_aside: false, ..settings.sink_options(cluster, compares_bytes) };
+    let options = SinkOptions {
+        sets_tables_aside: false,
+        // Only the end of the log is surely beyond the rows of a killed parallel run.
+        opened_at: CommitTs::MAX,
+        ..settings.sink_options(cluster, compares_bytes)
+    };
     let sink = Sink::open(destination, options).await.map_err(Error::DestinationUnavailable)?;
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     let position = checkpoint.map(|checkpoint| checkpoint.commit_ts).or(settings.initial_commit_ts);
@@ -175,8 +179,10 @@ impl Recovery<'_> {
                     Decoded::Partial(event) => self.add_partial(event).await?,
                 }
             }
-            self.apply_events().await?;
+            // The next events may continue the last transaction.
+            self.apply_through(CommitTs::ZERO).await?;
         }
+        self.apply_events().await?;
         if let Some(mapper) = self.mapper.take() {
             mapper.close().await;
         }
@@ -231,8 +237,15 @@ impl Recovery<'_> {
     }
 
     async fn apply_events(&mut self) -> Result<(), Error> {
-        let applied = self.sink.apply(mem::take(&mut self.events)).await;
-        applied.map_err(|source| Error::ApplyFailed { after: self.position, source })
+        self.apply_through(CommitTs::MAX).await
+    }
+
+    async fn apply_through(&mut self, complete_through: CommitTs) -> Result<(), Error> {
+        let failed = |source| Error::ApplyFailed { after: self.position, source };
+        let events = mem::take(&mut self.events);
+        let ticket = self.sink.submit_through(events, complete_through).await.map_err(failed)?;
+        while self.sink.wait_for_progress().await.map_err(failed)? < ticket {}
+        Ok(())
     }
 
     async fn save_checkpoint(

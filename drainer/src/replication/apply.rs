@@ -154,12 +154,21 @@ impl Applier {
         }
         self.wait_for_sink(0).await?;
         if self.queue.durable().commit_ts > CommitTs::ZERO {
-            let consistent =
-                !self.is_mid_transaction && !self.queue.sink.doubts().has_tables_aside();
+            let consistent = !self.is_mid_transaction
+                && !self.queue.sink.doubts().has_tables_aside()
+                && !self.is_behind_an_earlier_run();
             self.write_checkpoint(Checkpoint { consistent, ..self.queue.durable() }).await?;
         }
         let after = self.queue.durable().commit_ts;
         self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
+    }
+
+    /// Whether the destination has later changes than the position says.
+    fn is_behind_an_earlier_run(&self) -> bool {
+        let sink = &self.queue.sink;
+        let (progress, _) = sink.applied_keyless();
+        self.context.settings.keeps_transactions_whole()
+            && self.queue.durable().commit_ts < sink.consistent_from().max(progress.commit_ts)
     }
 
     fn can_pause(&self) -> bool {
@@ -301,7 +310,11 @@ impl Applier {
         schema_version: SchemaVersion,
         batches: Vec<EventBatch>,
     ) -> Result<(), Error> {
-        let has_ddl = events.iter().any(|event| matches!(event, Event::Ddl(_)));
+        let last_ddl = events.iter().rfind(|event| matches!(event, Event::Ddl(_)));
+        if let Some(ddl) = last_ddl {
+            *self.context.last_ddl.lock() = ddl.commit_ts();
+        }
+        let has_ddl = last_ddl.is_some();
         let timer = (!events.is_empty()).then(|| self.context.metrics.apply_duration.start_timer());
         self.context.metrics.count_events(&events);
         let after = self.queue.durable().commit_ts;

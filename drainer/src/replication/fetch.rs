@@ -7,6 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use binlog_catalog::Start;
+use binlog_database::Destination;
 use binlog_pull::{ConnectOptions, EventBatch, EventStream, Member, StreamOptions};
 use binlog_sink::Checkpoint;
 use binlog_sink::mysql_binlog::Numbering;
@@ -96,6 +97,10 @@ async fn fetch(
     };
     tracing::info!(%after, ?start, pumps = members.len(), "replicating");
     let settings = &context.settings;
+    let is_sqlite = match &settings.destination {
+        Output::Database(database) => matches!(**database, Destination::Sqlite(_)),
+        _ => false,
+    };
     let options = StreamOptions {
         connect: ConnectOptions { tls: settings.security.clone(), gzip: settings.gzip },
         reader_state: Arc::<ReaderStateFile>::clone(&context.reader_state),
@@ -112,9 +117,8 @@ async fn fetch(
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
-        // With one worker, a transaction is applied as a whole, so it has to be in memory as a
-        // whole.
-        spool_dir: (settings.workers > 1 || !matches!(settings.destination, Output::Database(_)))
+        // SQLite commits each submission, so a whole transaction has to be in memory there.
+        spool_dir: (!is_sqlite || !settings.keeps_transactions_whole())
             .then(|| settings.data_dir.clone()),
         ..StreamOptions::default()
     };

@@ -30,8 +30,12 @@ pub(crate) struct OpenSink {
 pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error> {
     let Context { settings, cluster, metrics, .. } = &**context;
     let observer = Some(metrics.statement_observer());
-    let options =
+    let mut options =
         SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
+    if options.keep_transactions_whole {
+        options.opened_at =
+            context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?.into();
+    }
     let sink = match &settings.destination {
         Output::Database(database) => Sink::open(database, options).await,
         Output::Files(files) => {
@@ -55,6 +59,10 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         }
     };
     context.doubts.get_or_init(|| sink.doubts().clone());
+    if context.reader_state.had_other_selection(&settings.selection_text) {
+        sink.repeat_after_checkpoint().await.map_err(Error::DestinationUnavailable)?;
+    }
+    context.consistent_from.get_or_init(|| sink.consistent_from());
     let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) =
         (checkpoint, settings.initial_commit_ts)

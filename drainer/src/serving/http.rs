@@ -18,7 +18,7 @@ use binlog_upkeep::{Detail, requests};
 use serde::Serialize;
 
 use crate::context::Context;
-use crate::serving::report;
+use crate::serving::{consistency, report};
 use crate::upkeep_context::upkeep_context;
 
 type ArcContext = Arc<Context>;
@@ -100,6 +100,11 @@ struct Status {
     tables_in_doubt: Vec<TableInDoubt>,
     /// The tables that the drainer has copied or compared, or is going to.
     tables: Vec<binlog_monitor::TableReport>,
+    /// Whether readers see a state that the source had. Only for a database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    consistent: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    consistency_exceptions: Option<Vec<consistency::Exception>>,
     /// Whether the destination is MySQL's binlog.
     writes_mysql_binlog: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -131,6 +136,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
             (seconds > 0).then(|| (m.id.to_string(), seconds))
         })
         .collect();
+    let consistency_exceptions = consistency::exceptions(&context);
     let status = Status {
         pump_pos: members
             .into_iter()
@@ -149,6 +155,8 @@ async fn status(State(context): State<ArcContext>) -> Response {
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
         tables: context.tables.reports(Detail::Summary),
+        consistent: consistency_exceptions.as_ref().map(Vec::is_empty),
+        consistency_exceptions,
         writes_mysql_binlog: context.settings.binlog.is_some(),
         failed_handshake: context.mysql_clients.failed_handshake(),
         halt: context.halt().as_deref().map(without_values),

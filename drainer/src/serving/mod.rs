@@ -3,6 +3,7 @@
 //! `listener` accepts the connections, `http` has the routes, and `report` collects what the
 //! drainer's page shows.
 
+mod consistency;
 pub(crate) mod http;
 pub(crate) mod listener;
 pub(crate) mod report;

@@ -74,6 +74,10 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    pub(crate) fn keeps_transactions_whole(&self) -> bool {
+        self.workers == 1 && matches!(self.destination, Output::Database(_))
+    }
+
     pub(crate) fn sink_options(
         &self,
         cluster_id: ClusterId,
@@ -83,7 +87,8 @@ impl Settings {
             cluster_id,
             workers: self.workers,
             batch_rows: self.batch_rows,
-            keep_transactions_whole: self.workers == 1,
+            keep_transactions_whole: self.keeps_transactions_whole(),
+            opened_at: CommitTs::ZERO,
             checkpoint_schema: self.checkpoint_schema.clone(),
             checkpoint_table: self.checkpoint_table.clone(),
             checkpoint_topic: None,

@@ -152,7 +152,7 @@ binlog_cli::settings! {
             db_type: String = text("TYPE").name("dest-db-type").default("mysql"),
             /// The `[syncer.to]` section.
             to: Destination = section::<Destination>(),
-            /// Connections that write in parallel.
+            /// Connections that write in parallel. With 1, readers see only whole transactions.
             worker_count: i64 = integer("N").name("c").default("16"),
             /// Rows in one statement at the destination.
             txn_batch: i64 = integer("ROWS").default("20"),

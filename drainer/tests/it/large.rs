@@ -92,7 +92,7 @@ fn changes(
     (changes, left, changed, sum)
 }
 
-fn drainer(dir: &Path, port: u16) -> Child {
+fn drainer(dir: &Path, port: u16, workers: u32) -> Child {
     let path = |name: &str| dir.join(name).to_str().unwrap().to_owned();
     let budget = format!("{BUDGET_MIB}MiB");
     Command::new(env!("CARGO_BIN_EXE_drainer"))
@@ -105,7 +105,7 @@ fn drainer(dir: &Path, port: u16) -> Child {
             "-log-file",
             &path("drainer.log"),
         ])
-        .args(["-dest-db-type", "mysql", "-memory-budget", &budget])
+        .args(["-dest-db-type", "mysql", "-memory-budget", &budget, "-c", &workers.to_string()])
         .env("MYSQL_HOST", "127.0.0.1")
         .env("MYSQL_PORT", port.to_string())
         .spawn()
@@ -127,11 +127,19 @@ fn count(server: &SqlServer, sql: &str) -> u64 {
 #[ignore = "needs a server: ./dev test"]
 async fn a_transaction_far_beyond_the_budget_is_applied_once_within_it() {
     for server in SqlServer::both_if_long().unwrap() {
-        is_applied_once_within_the_budget(&server).await;
+        is_applied_once_within_the_budget(&server, 16).await;
     }
 }
 
-async fn is_applied_once_within_the_budget(server: &SqlServer) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a server: ./dev test"]
+async fn one_connection_keeps_it_whole_within_the_budget() {
+    for server in SqlServer::both_if_long().unwrap() {
+        is_applied_once_within_the_budget(&server, 1).await;
+    }
+}
+
+async fn is_applied_once_within_the_budget(server: &SqlServer, workers: u32) {
     let mib: usize = std::env::var("BINLOG_LARGE_MB").map_or(160, |text| text.parse().unwrap());
     let site = Site::new();
     let pump = site.pump("pump").await;
@@ -159,20 +167,23 @@ async fn is_applied_once_within_the_budget(server: &SqlServer) {
 
     let begun = Instant::now();
     let limit = Duration::from_secs(120 + mib as u64);
-    let mut child = drainer(&site.path(""), server.port());
+    let mut child = drainer(&site.path(""), server.port(), workers);
     // Kill the program among the rows without a key. Only the saved progress shows which of them
     // are applied.
-    while count(server, "SELECT COUNT(*) FROM d.b") < b_left / 3 {
+    let level = if workers == 1 { "UNCOMMITTED" } else { "COMMITTED" };
+    let written = format!("SET TRANSACTION ISOLATION LEVEL READ {level}; SELECT COUNT(*) FROM d.b");
+    while count(server, &written) < b_left / 3 {
         assert!(child.try_wait().unwrap().is_none() && begun.elapsed() < limit, "{}", log());
         assert!(checkpoint().await < commit_ts, "acknowledged before its end");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let first = peak(&child);
+    assert_eq!(count(server, "SELECT 1 FROM d.k LIMIT 1"), u64::from(workers > 1));
     child.kill().unwrap();
     child.wait().unwrap();
     assert!(checkpoint().await < commit_ts, "acknowledged before its end");
 
-    let mut child = drainer(&site.path(""), server.port());
+    let mut child = drainer(&site.path(""), server.port(), workers);
     while checkpoint().await < commit_ts {
         assert!(child.try_wait().unwrap().is_none() && begun.elapsed() < limit, "{}", log());
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -4,23 +4,20 @@
 //! repeats all events that are not durable yet, as after a crash. This needs
 //! [`SinkOptions::skip_missing_columns`](crate::SinkOptions::skip_missing_columns).
 
-use std::sync::Arc;
-
-use binlog_catalog::Event;
-
 use crate::Error;
 use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::sink::MySqlSink;
 use crate::mysql::tables::state::SavedState;
+use crate::mysql::unfinished::Submission;
 
 /// After this many attempts without progress, the sink returns the error.
 const MAX_ATTEMPTS: u32 = 3;
 
 impl MySqlSink {
     /// Remembers submitted events, to repeat them if needed.
-    pub(crate) fn keep_until_durable(&mut self, ticket: u64, events: Arc<Vec<Event>>) {
+    pub(crate) fn keep_until_durable(&mut self, submission: Submission) {
         if self.options.skip_missing_columns {
-            self.unfinished.submissions.push_back((ticket, events));
+            self.unfinished.submissions.push_back(submission);
         }
     }
 
@@ -31,6 +28,9 @@ impl MySqlSink {
         let may_help = self.options.skip_missing_columns && error.is_unknown_column();
         if !may_help || unfinished.failed_attempts >= MAX_ATTEMPTS {
             return Err(error);
+        }
+        if let Some(commit_ts) = unfinished.submissions.front().and_then(|first| first.continues) {
+            return Err(Error::Interrupted { commit_ts, why: error.to_string() });
         }
         tracing::warn!(
             %error,
@@ -53,10 +53,11 @@ impl MySqlSink {
         }
         self.destination_columns = DestinationColumns::new(&self.options);
         self.known_definitions.clear();
+        self.open_large = None;
         // Each submission gets the same ticket again.
         self.pipeline = self.start_pipeline(self.unfinished.last_durable_ticket);
-        for (_, events) in self.unfinished.submissions.clone() {
-            self.submit_events(&events).await?;
+        for Submission { events, complete_through, .. } in self.unfinished.submissions.clone() {
+            self.submit_events(&events, complete_through).await?;
         }
         self.unfinished.must_repeat = false;
         Ok(())

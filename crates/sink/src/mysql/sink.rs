@@ -5,20 +5,15 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{
-    Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, Transaction, doubt_about,
-};
+use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, Transaction};
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::ServerInstance;
 use binlog_database::{DbKind, MySqlDestination};
-use binlog_types::{CommitTs, DoubtCause, RecordId, TableId};
+use binlog_types::{CommitTs, RecordId, TableId};
 
 use crate::ddl::doubts::UncheckedExchange;
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
-use crate::dml::batch::{
-    Batch, InvalidTextColumn, KeyedTable, same_definition, split_at_table_changes,
-};
 use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::session::free_connections;
 use crate::mysql::session::server::Server;
@@ -26,29 +21,23 @@ use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::Intent;
 use crate::mysql::tables::state::SavedState;
 use crate::mysql::tables::{loopback, recycle_bin};
-use crate::mysql::unfinished::UnfinishedEvents;
-use crate::mysql::work::apply::StatementWriter;
+use crate::mysql::unfinished::{Submission, UnfinishedEvents};
 use crate::mysql::work::ddl::DdlRun;
 use crate::mysql::work::job::{Job, PlannedJob};
-use crate::mysql::work::pipeline::Pipeline;
-use crate::mysql::work::progress_transaction::MAX_KEYLESS_BYTES;
-use crate::mysql::work::row_statement::{Limits, OnDuplicate, RowStatement};
-use crate::mysql::work::transactions::{merge_into_transaction, plan_keyless};
+use crate::mysql::work::large::LargeTransaction;
+use crate::mysql::work::pipeline::{Order, Pipeline};
+use crate::mysql::work::row_statement::{OnDuplicate, RowStatement};
 use crate::position::{RowProgress, record_of};
 use crate::schedule::Claim;
-use crate::sql::layout::Layout;
 use crate::sql::names::{Syntax, TableName};
 use crate::warn_once::WarnOnce;
 use crate::{Checkpoint, Doubts, Error, ErrorLocation, SinkOptions};
-
-/// Maximum number of rows in a statement. Longer statements are not faster.
-const MAX_STATEMENT_ROWS: usize = 1000;
 
 #[derive(Debug)]
 pub(crate) struct MySqlSink {
     destination: MySqlDestination,
     pub(super) options: SinkOptions,
-    server: Server,
+    pub(super) server: Server,
     instance: Arc<ServerInstance>,
     /// Runs all statements that are not part of a job.
     pub(super) main_connection: Connection,
@@ -57,13 +46,17 @@ pub(crate) struct MySqlSink {
     pub(crate) saved_state: Option<SavedState>,
     /// A comment in each row statement. If this run crashes, the next one finds its statements by
     /// the comment.
-    run_comment: String,
+    pub(super) run_comment: String,
     /// The definition that each table had in its last event.
     pub(super) known_definitions: HashMap<TableName, Arc<Table>>,
     warnings: WarnOnce,
     recycle_bin: BinContents,
     pub(super) destination_columns: DestinationColumns,
     pub(super) unfinished: UnfinishedEvents,
+    /// With whole transactions: those of the last commit_ts, while more of them may follow.
+    pub(super) held: Vec<Event>,
+    /// With whole transactions: the one that has begun, and lacks chunks.
+    pub(super) open_large: Option<LargeTransaction>,
     /// The highest commit_ts of the submitted events.
     highest_submitted: CommitTs,
 }
@@ -74,7 +67,7 @@ impl MySqlSink {
         mut options: SinkOptions,
         doubts: Doubts,
     ) -> Result<Self, Error> {
-        options.workers = options.workers.max(1);
+        options.workers = if options.keep_transactions_whole { 1 } else { options.workers.max(1) };
         options.batch_rows = options.batch_rows.max(1);
         let mut main_connection =
             Connection { doubts: doubts.clone(), ..Connection::new(destination) };
@@ -101,8 +94,15 @@ impl MySqlSink {
             .as_ref()
             .map(|state| state.sink_tables.run_comment.clone())
             .unwrap_or_default();
-        let pipeline =
-            open_pipeline(destination, &options, &instance, saved_state.as_ref(), &doubts, 0);
+        let pipeline = open_pipeline(
+            destination,
+            &options,
+            &server,
+            &instance,
+            saved_state.as_ref(),
+            &doubts,
+            0,
+        );
         tracing::info!(
             destination = %destination, server = server.version, dialect = server.dialect.name(),
             "opened the destination"
@@ -121,6 +121,8 @@ impl MySqlSink {
             warnings: WarnOnce::default(),
             recycle_bin,
             unfinished: UnfinishedEvents::default(),
+            held: Vec::new(),
+            open_large: None,
             highest_submitted: CommitTs::ZERO,
         })
     }
@@ -131,6 +133,7 @@ impl MySqlSink {
         open_pipeline(
             &self.destination,
             &self.options,
+            &self.server,
             &self.instance,
             saved_state,
             &self.main_connection.doubts,
@@ -167,7 +170,14 @@ impl MySqlSink {
     }
 
     fn records_destination_time(&self) -> bool {
-        self.server.dialect.is_tidb() && !self.main_connection.doubts.has_tables_aside()
+        let is_behind_an_earlier_run = self.saved_state.as_ref().is_some_and(|state| {
+            let reached =
+                self.highest_submitted.max(state.checkpoint.unwrap_or_default().commit_ts);
+            reached < state.consistent_from().max(state.earlier_progress.record.commit_ts)
+        });
+        self.server.dialect.is_tidb()
+            && !is_behind_an_earlier_run
+            && !self.main_connection.doubts.has_tables_aside()
     }
 
     /// Advances a sequence to the source's value. SETVAL never moves a sequence backwards.
@@ -225,15 +235,30 @@ impl MySqlSink {
         }
     }
 
-    pub(crate) async fn submit(&mut self, events: Vec<Event>) -> Result<u64, Error> {
+    pub(crate) async fn submit(
+        &mut self,
+        events: Vec<Event>,
+        complete_through: CommitTs,
+    ) -> Result<u64, Error> {
         self.repeat_if_scheduled().await?;
-        let ticket = self.submit_events(&events).await?;
-        self.keep_until_durable(ticket, Arc::new(events));
+        let events = self.hold_back_incomplete(events, complete_through);
+        let continues = self.open_large.as_ref().map(|large| large.location.commit_ts);
+        let ticket = self.submit_events(&events, complete_through).await?;
+        self.keep_until_durable(Submission {
+            ticket,
+            events: Arc::new(events),
+            complete_through,
+            continues,
+        });
         Ok(ticket)
     }
 
     /// Plans and submits events. Returns the last of their tickets.
-    pub(super) async fn submit_events(&mut self, events: &[Event]) -> Result<u64, Error> {
+    pub(super) async fn submit_events(
+        &mut self,
+        events: &[Event],
+        complete_through: CommitTs,
+    ) -> Result<u64, Error> {
         let mut last_ticket = None;
         // Plan each DDL together with the rows before it. The rows after it may need to know its
         // new columns.
@@ -249,6 +274,11 @@ impl MySqlSink {
             }
             last_ticket = Some(ticket);
         }
+        if self.options.keep_transactions_whole {
+            // This takes a ticket even without a job, so that repeated events get the same ones.
+            let commit = self.end_large(complete_through);
+            return self.pipeline.submit(Vec::from_iter(commit));
+        }
         last_ticket.map_or_else(|| self.plan_and_submit(&[]), Ok)
     }
 
@@ -260,13 +290,26 @@ impl MySqlSink {
             match event {
                 Event::Transaction(txn) => transactions.push(txn),
                 Event::Ddl(ddl) => {
-                    self.plan_rows(std::mem::take(&mut transactions), &mut jobs)?;
+                    self.plan_transactions(std::mem::take(&mut transactions), &mut jobs)?;
+                    jobs.extend(self.end_large(CommitTs::MAX));
                     self.plan_ddl(ddl, record_of(event), &mut jobs)?;
                 }
             }
         }
-        self.plan_rows(transactions, &mut jobs)?;
+        self.plan_transactions(transactions, &mut jobs)?;
         self.pipeline.submit(jobs)
+    }
+
+    fn plan_transactions(
+        &mut self,
+        transactions: Vec<&Transaction>,
+        jobs: &mut Vec<PlannedJob>,
+    ) -> Result<(), Error> {
+        if self.options.keep_transactions_whole {
+            self.plan_whole(transactions, jobs)
+        } else {
+            self.plan_rows(transactions, jobs)
+        }
     }
 
     /// Returns how far an earlier run applied a DDL. `None`: no earlier run started it.
@@ -324,8 +367,7 @@ impl MySqlSink {
         if statements.is_empty() {
             return Ok(());
         }
-        let claim =
-            if self.options.keep_transactions_whole { Claim::Everything } else { scope.claim() };
+        let claim = scope.claim();
         let ddl_run = DdlRun {
             record,
             ddl: Box::new(ddl.clone()),
@@ -360,97 +402,13 @@ impl MySqlSink {
         }
     }
 
-    fn plan_rows(
-        &mut self,
-        transactions: Vec<&Transaction>,
-        jobs: &mut Vec<PlannedJob>,
-    ) -> Result<(), Error> {
-        for transactions in split_at_table_changes(transactions) {
-            self.plan_batch(transactions, jobs)?;
-        }
-        Ok(())
-    }
-
-    fn plan_batch(
-        &mut self,
-        transactions: Vec<&Transaction>,
-        jobs: &mut Vec<PlannedJob>,
-    ) -> Result<(), Error> {
-        let saved_state = self.saved_state.as_ref();
-        let is_applied = |table: &_, record| {
-            saved_state.is_some_and(|s| s.applied_before.is_applied(table, record))
-        };
-        let layout_of = |table: &TableRef| {
-            let differences = self.destination_columns.differences(table);
-            let filter = self.options.change_filter.as_ref();
-            let lacks_changes = filter
-                .is_some_and(|filter| filter.leaves_out_changes(&table.schema, &table.table.name));
-            Layout {
-                lacks_changes,
-                ..Layout::for_destination(table, &differences).with_kind(self.server.dialect.kind)
-            }
-        };
-        let batch = Batch::new(transactions, self.earlier_progress(), is_applied, layout_of)?;
-        for InvalidTextColumn { table, column, commit_ts } in &batch.invalid_text_columns {
-            let reason = format!(
-                "column `{column}` holds bytes that are not text in its character set: {} stores \
-                 \u{fffd} in their place",
-                self.server.dialect.name()
-            );
-            let doubt = doubt_about(table, *commit_ts, DoubtCause::Value, reason);
-            self.main_connection.doubts.add(doubt);
-        }
-        let row_count: usize = batch.keyed.iter().map(row_count).sum();
-        // Spread a small batch across all connections. Use longer statements for a large batch.
-        let max_rows = (row_count / (2 * self.options.workers))
-            .clamp(self.options.batch_rows, MAX_STATEMENT_ROWS.max(self.options.batch_rows));
-        let writer = StatementWriter {
-            server: &self.server,
-            max_rows,
-            run_comment: &self.run_comment,
-            gets_net_changes: self.options.late_rows,
-        };
-        if self.known_definitions.len() > binlog_catalog::packed::MAX_CACHED_TABLES {
-            self.known_definitions.clear();
-            jobs.push((Job::Fence, Claim::Everything));
-        }
-        let first_job = jobs.len();
-        for table in &batch.keyed {
-            if let Some((name, definition)) = name_and_definition(table)
-                && let Some(earlier) =
-                    self.known_definitions.insert(name.clone(), Arc::clone(definition))
-                && !same_definition(&earlier, definition)
-            {
-                // The table's definition has changed, so the conflict keys of these rows cannot be
-                // compared with those of earlier rows. Wait for the earlier rows instead.
-                jobs.push((Job::Fence, Claim::Tables(vec![name])));
-            }
-            writer.plan_table(table, jobs)?;
-        }
-        let limits = Limits {
-            max_statement_bytes: self.server.max_statement_bytes,
-            max_packet_bytes: self.server.max_packet_bytes,
-            unsure_through: saved_state.map_or(CommitTs::ZERO, |state| state.unsure_through),
-        };
-        if self.options.keep_transactions_whole {
-            let planned: Vec<Job> = jobs.drain(first_job..).map(|(job, _)| job).collect();
-            jobs.extend(merge_into_transaction(planned, &batch.keyless, limits)?);
-            return Ok(());
-        }
-        // With `late_rows`, the keyless changes may be the net changes of many records. The saved
-        // row progress is correct only once all of them are applied, so keep them in one
-        // transaction.
-        let max_bytes = if self.options.late_rows { usize::MAX } else { MAX_KEYLESS_BYTES };
-        plan_keyless(&batch.keyless, max_bytes, limits, jobs)
-    }
-
     pub(crate) async fn close(mut self) {
         self.pipeline.close().await;
         if let Some(marks) = self.options.loopback_marks {
             loopback::delete_marks(&mut self.main_connection, marks).await;
         }
         if let Some(state) = self.saved_state {
-            state.close().await;
+            state.close(&mut self.main_connection).await;
         }
         self.main_connection.close().await;
     }
@@ -459,6 +417,7 @@ impl MySqlSink {
 fn open_pipeline(
     destination: &MySqlDestination,
     options: &SinkOptions,
+    server: &Server,
     instance: &Arc<ServerInstance>,
     saved_state: Option<&SavedState>,
     doubts: &Doubts,
@@ -475,20 +434,15 @@ fn open_pipeline(
         .of_writer(saved_state.map(|state| Arc::clone(&state.writer)));
         Connection { inner, doubts: doubts.clone() }
     });
-    Pipeline::start(workers.collect(), saved_state.map(|state| &state.sink_tables), last_ticket)
-}
-
-fn row_count(table: &KeyedTable<'_>) -> usize {
-    match table {
-        KeyedTable::NetChanges(changes) => changes.deletes.len() + changes.puts.len(),
-        KeyedTable::OneByOne(changes) => changes.len(),
-    }
-}
-
-fn name_and_definition<'a>(table: &'a KeyedTable<'_>) -> Option<(TableName, &'a Arc<Table>)> {
-    let layout = match table {
-        KeyedTable::NetChanges(changes) => &changes.layout,
-        KeyedTable::OneByOne(changes) => &changes.first()?.layout,
+    let order = if options.keep_transactions_whole {
+        Order::Serial { max_allowed_packet: server.max_packet_bytes }
+    } else {
+        Order::ByClaims
     };
-    Some((TableName::of(&layout.table), &layout.table.table))
+    Pipeline::start(
+        workers.collect(),
+        order,
+        saved_state.map(|state| &state.sink_tables),
+        last_ticket,
+    )
 }

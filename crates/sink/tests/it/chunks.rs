@@ -7,7 +7,7 @@ use binlog_types::{CommitTs, SchemaVersion, StartTs};
 use crate::support::{Database, builder, created, delete, in_db, insert, int, txn, update};
 
 /// The changes of one transaction, split at these positions.
-fn parts(commit_ts: u64, changes: &[RowChange], cuts: &[usize]) -> Vec<Event> {
+pub(crate) fn parts(commit_ts: u64, changes: &[RowChange], cuts: &[usize]) -> Vec<Event> {
     let ends = cuts.iter().copied().chain([changes.len()]);
     let mut before = 0;
     let part = |end: usize| {
@@ -26,7 +26,7 @@ fn parts(commit_ts: u64, changes: &[RowChange], cuts: &[usize]) -> Vec<Event> {
     ends.map(part).collect()
 }
 
-fn checkpoint(commit_ts: u64) -> Checkpoint {
+pub(crate) fn checkpoint(commit_ts: u64) -> Checkpoint {
     Checkpoint {
         commit_ts: CommitTs::new(commit_ts),
         schema_version: SchemaVersion(1),

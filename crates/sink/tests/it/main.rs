@@ -26,3 +26,4 @@ mod set_aside;
 mod sqlite;
 mod support;
 mod takeover;
+mod whole;

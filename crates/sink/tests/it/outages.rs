@@ -230,7 +230,8 @@ async fn duplicates_that_show_at_the_end_of_a_whole_transaction_are_replaced() {
     sink.apply(events.clone()).await.unwrap();
     drop(sink);
     let mut sink = Sink::open(&proxy.destination(READ_TIMEOUT), options).await.unwrap();
-    proxy.find_a_duplicate_at_the_next_commit();
+    // The first attempt is one packet, and the second one has the same statements.
+    proxy.find_a_duplicate_at_the_next_commits(2);
     let more = vec![txn(
         210,
         vec![insert(&table, vec![int(2), int(2)]), insert(&table, vec![int(3), int(3)])],

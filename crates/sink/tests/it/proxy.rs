@@ -1,7 +1,7 @@
 //! A proxy in front of a server, which causes failures on demand.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 
 use binlog_database::{Destination, MySqlDestination};
 use binlog_testkit::SqlServer;
@@ -15,7 +15,8 @@ struct Wrongs {
     /// The server, and how often it has changed. A change closes older connections.
     behind: AtomicU16,
     changed: AtomicU64,
-    duplicate_at_commit: AtomicBool,
+    /// How many further COMMITs fail.
+    duplicate_at_commit: AtomicU64,
 }
 
 pub(crate) struct Proxy {
@@ -61,13 +62,13 @@ impl Proxy {
     }
 
     /// TiDB finds duplicate keys of an optimistic transaction only at the COMMIT, and rolls back.
-    pub(crate) fn find_a_duplicate_at_the_next_commit(&self) {
-        self.wrongs.duplicate_at_commit.store(true, Ordering::SeqCst);
+    pub(crate) fn find_a_duplicate_at_the_next_commits(&self, count: u64) {
+        self.wrongs.duplicate_at_commit.store(count, Ordering::SeqCst);
     }
 
     /// The duplicate key was reported.
     pub(crate) fn found(&self) -> bool {
-        !self.wrongs.duplicate_at_commit.load(Ordering::SeqCst)
+        self.wrongs.duplicate_at_commit.load(Ordering::SeqCst) == 0
     }
 }
 
@@ -102,7 +103,8 @@ async fn pass(mut client: TcpStream, mut server: TcpStream, wrongs: Arc<Wrongs>)
             return std::future::pending().await;
         }
         let asked = &asked[..count];
-        if asked == query("COMMIT") && wrongs.duplicate_at_commit.swap(false, Ordering::SeqCst) {
+        if asked == query("COMMIT") && wrongs.duplicate_at_commit.load(Ordering::SeqCst) > 0 {
+            wrongs.duplicate_at_commit.fetch_sub(1, Ordering::SeqCst);
             server.write_all(&query("ROLLBACK")).await.unwrap();
             let count = server.read(&mut answered).await.unwrap();
             assert!(count > 4, "an OK packet");

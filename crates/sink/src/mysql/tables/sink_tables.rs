@@ -73,6 +73,10 @@ impl SinkTables {
         self.checkpoint_ts.store(checkpoint.raw(), Ordering::SeqCst);
     }
 
+    pub(crate) fn stored_progress(&self) -> RowProgress {
+        *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn set_stored_progress(&self, progress: RowProgress) {
         *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
     }
@@ -80,8 +84,7 @@ impl SinkTables {
     /// Returns the statement that saves the row progress. Run it in the transaction of the row
     /// changes. If the statement matches no row, the server has lost transactions, including the
     /// last saved progress.
-    pub(crate) fn save_progress_statement(&self, new: RowProgress) -> String {
-        let old = *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn save_progress_statement(&self, old: RowProgress, new: RowProgress) -> String {
         if old != RowProgress::default() {
             return format!(
                 "update {} set commit_ts = {}, start_ts = {}, sequence = {}, checkpoint_ts = {} \
@@ -106,6 +109,43 @@ impl SinkTables {
             new.applied_changes,
             self.checkpoint_ts()
         )
+    }
+
+    /// Says whether the stored progress is [exact](RowProgress::EXACT). No job may be running.
+    pub(crate) async fn set_exact(
+        &self,
+        connection: &mut Connection,
+        is_exact: bool,
+    ) -> Result<(), Error> {
+        let old = self.stored_progress();
+        if old.is_exact() == is_exact {
+            return Ok(());
+        }
+        let applied_changes = if is_exact { RowProgress::EXACT } else { RowProgress::ALL_CHANGES };
+        let new = RowProgress { applied_changes, ..old };
+        self.store(connection, &self.save_progress_statement(old, new), new).await
+    }
+
+    /// Empties a progress that is no longer valid. It could otherwise pass for the result of a
+    /// COMMIT that has failed. The row keeps its checkpoint, and so stays invalid.
+    pub(crate) async fn empty_progress(&self, connection: &mut Connection) -> Result<(), Error> {
+        let empty = RowProgress { applied_changes: RowProgress::ALL_CHANGES, ..Default::default() };
+        let sql = format!(
+            "update {} set commit_ts = 0, start_ts = 0, sequence = {} where clusterID = {}",
+            self.progress_table, empty.applied_changes, self.cluster
+        );
+        self.store(connection, &sql, empty).await
+    }
+
+    async fn store(
+        &self,
+        connection: &mut Connection,
+        sql: &str,
+        new: RowProgress,
+    ) -> Result<(), Error> {
+        connection.execute(sql).await.map_err(Error::cannot("write the row progress"))?;
+        self.set_stored_progress(new);
+        Ok(())
     }
 
     /// Reads the row progress, and the checkpoint that was current when the progress was saved.

@@ -1,7 +1,8 @@
 //! Saves what a later run needs to continue, in three tables:
 //!
 //! - `checkpoint`: the position up to which everything is applied
-//! - `progress`: how many row changes after the checkpoint are applied in keyless tables
+//! - `progress`: how many row changes after the checkpoint are applied in keyless tables, or in all
+//!   tables if transactions stay whole
 //! - `ddl_intent`: the DDLs that were started after the checkpoint
 //!
 //! Each row of `progress` and `ddl_intent` also records the checkpoint that was current when the
@@ -36,6 +37,8 @@ pub(crate) struct SavedState {
     checkpoint_copy: Option<CheckpointCopy>,
     /// The row progress of an earlier run.
     pub(crate) earlier_progress: RowProgress,
+    /// With whole transactions: up to here, an earlier run may have applied rows out of order.
+    unordered_through: CommitTs,
     /// The DDLs that an earlier run started after the checkpoint.
     intents: HashMap<RecordId, Intent>,
     pub(crate) applied_before: AppliedBefore,
@@ -135,6 +138,7 @@ impl SavedState {
             checkpoint_table,
             checkpoint_copy,
             earlier_progress: RowProgress::default(),
+            unordered_through: CommitTs::ZERO,
             intents: HashMap::new(),
             applied_before: AppliedBefore::default(),
             done_ddls: AppliedBefore::default(),
@@ -145,9 +149,67 @@ impl SavedState {
         state.sink_tables.set_stored_progress(progress);
         if state.is_valid(checkpoint_then, "progress") {
             state.earlier_progress = progress;
+        } else {
+            state.sink_tables.empty_progress(connection).await?;
         }
+        let is_exact = options.keep_transactions_whole && state.is_at_a_transaction();
+        if options.keep_transactions_whole && !is_exact {
+            state.unordered_through =
+                options.opened_at.max(progress.record.commit_ts).max(unsure_through);
+        }
+        state.sink_tables.set_exact(connection, is_exact).await?;
         state.load_intents(connection).await?;
         Ok(state)
+    }
+
+    /// Whether earlier runs have left the destination in a state that the source had.
+    fn is_at_a_transaction(&self) -> bool {
+        let stored = self.sink_tables.stored_progress();
+        let was_set_back = stored != self.earlier_progress;
+        if was_set_back || self.unsure_through.raw() > self.checkpoint_ts() {
+            return false;
+        }
+        let is_new = self.checkpoint.is_none() && !self.writer.has_predecessor();
+        stored.is_exact() || is_new || self.has_stopped_cleanly()
+    }
+
+    fn has_stopped_cleanly(&self) -> bool {
+        let progress = self.sink_tables.stored_progress().record.commit_ts;
+        self.checkpoint.is_some_and(|saved| saved.consistent && saved.commit_ts >= progress)
+    }
+
+    /// Lets the rows of tables with a key be applied again from the checkpoint on.
+    pub(crate) async fn forget_exact_progress(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<(), Error> {
+        let is_ahead = self.earlier_progress.record.commit_ts.raw() > self.checkpoint_ts();
+        if is_ahead && self.earlier_progress.is_exact() {
+            self.sink_tables.set_exact(connection, false).await?;
+            self.earlier_progress = self.sink_tables.stored_progress();
+            self.unordered_through =
+                self.unordered_through.max(self.earlier_progress.record.commit_ts);
+        }
+        Ok(())
+    }
+
+    /// Whether an earlier run has committed all rows of this record.
+    pub(crate) fn has_whole(&self, record: RecordId) -> bool {
+        self.earlier_progress.is_exact() && record <= self.earlier_progress.record
+    }
+
+    /// The progress to commit with the whole transactions up to `record`. `None`: the keyless
+    /// tables are further already.
+    pub(crate) fn progress_after_whole(&self, record: RecordId) -> Option<RowProgress> {
+        let is_exact = record.commit_ts > self.unordered_through;
+        let applied_changes = if is_exact { RowProgress::EXACT } else { RowProgress::ALL_CHANGES };
+        Some(RowProgress { record, applied_changes }).filter(|new| *new > self.earlier_progress)
+    }
+
+    /// See [`Sink::consistent_from`](crate::Sink::consistent_from).
+    pub(crate) fn consistent_from(&self) -> CommitTs {
+        let half_done = self.intents.values().filter(|intent| !intent.is_done);
+        half_done.map(|intent| intent.record.commit_ts).fold(self.unordered_through, Ord::max)
     }
 
     /// Whether a row that was written after the checkpoint `checkpoint_then` is still valid. Logs a
@@ -223,7 +285,14 @@ impl SavedState {
         Ok(())
     }
 
-    pub(crate) async fn close(self) {
+    /// After a clean stop, the checkpoint alone says where to continue. So an operator can move it,
+    /// and any other drainer can take over.
+    pub(crate) async fn close(self, connection: &mut Connection) {
+        if self.has_stopped_cleanly()
+            && let Err(error) = self.sink_tables.set_exact(connection, false).await
+        {
+            tracing::warn!(%error, "the next start continues at the row progress");
+        }
         self.checkpoint_table.close().await;
     }
 

@@ -5,6 +5,7 @@ use binlog_types::DoubtCause;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::ddl::DdlRun;
+use crate::mysql::work::large::LargeStep;
 use crate::mysql::work::progress_transaction::{ProgressTransaction, TxnPart};
 use crate::mysql::work::row_statement::{RowStatement, SingleRowStatement};
 use crate::schedule::Claim;
@@ -24,6 +25,8 @@ pub(crate) enum Job {
     SingleRows(Vec<SingleRowStatement>),
     /// Changes rows of keyless tables, or of all tables if source transactions are kept whole.
     ProgressTransaction(ProgressTransaction),
+    /// A step of a whole transaction that arrives in chunks.
+    Large(LargeStep),
     Ddl(DdlRun),
 }
 
@@ -34,6 +37,10 @@ impl Job {
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {
+        // The steps before it would be missing in a second attempt.
+        if matches!(self, Job::Large(_)) {
+            return self.run_once(connection, sink_tables).await;
+        }
         loop {
             match self.attempt(connection, sink_tables).await {
                 Err(error) if !matches!(self, Job::Ddl(_)) => {
@@ -103,7 +110,7 @@ impl Job {
     /// The tables in which the job writes rows. A table may appear several times.
     fn written_tables(&self) -> Vec<ErrorLocation> {
         match self {
-            Job::Fence | Job::Ddl(_) => Vec::new(),
+            Job::Fence | Job::Large(_) | Job::Ddl(_) => Vec::new(),
             Job::Rows(statement) => vec![statement.location.clone()],
             Job::SingleRows(statements) => {
                 statements.iter().map(|statement| statement.location.clone()).collect()
@@ -132,6 +139,7 @@ impl Job {
                 Ok(())
             }
             Job::ProgressTransaction(transaction) => transaction.run(connection, sink_tables).await,
+            Job::Large(step) => Box::pin(step.run(connection, sink_tables)).await,
             Job::Ddl(ddl_run) => ddl_run.run(connection, sink_tables).await,
         }
     }

@@ -4,6 +4,9 @@
 //! `row_statement`s. For keyless tables, `transactions` plans `progress_transaction`s, which delete
 //! rows through `mass_delete` and `bulk_delete`. `ddl` runs a DDL. In a TiDB, `ddl_history` finds
 //! out whether a DDL has already run, and `ddl_result` checks its result.
+//!
+//! If transactions stay whole, `serial` sends them in few round trips, and `large` keeps one open
+//! over many jobs.
 
 pub(crate) mod apply;
 pub(crate) mod bulk_delete;
@@ -13,8 +16,10 @@ mod ddl_result;
 mod earlier_rows;
 mod guard;
 pub(crate) mod job;
+pub(crate) mod large;
 pub(crate) mod mass_delete;
 pub(crate) mod pipeline;
 pub(crate) mod progress_transaction;
 pub(crate) mod row_statement;
+mod serial;
 pub(crate) mod transactions;

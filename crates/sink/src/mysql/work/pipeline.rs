@@ -1,4 +1,4 @@
-//! Runs jobs on several connections.
+//! Runs jobs on several connections, or in their order on one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -9,7 +9,8 @@ use crate::Error;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::job::{Job, PlannedJob};
-use crate::schedule::Scheduler;
+use crate::mysql::work::serial::{SerialBatch, SerialWriter, bytes_of};
+use crate::schedule::{Claim, JobId, Scheduler};
 
 /// Maximum number of waiting jobs for each connection. They keep it busy while the sink plans the
 /// next events.
@@ -17,6 +18,17 @@ const MAX_JOBS_PER_CONNECTION: usize = 6;
 /// Maximum number of unfinished tickets (groups of jobs). Usually reached only while a slow DDL
 /// runs.
 const MAX_UNFINISHED_TICKETS: usize = 4096;
+/// With [`Order::Serial`], the jobs that wait become the next batch. These limit it.
+const MAX_SERIAL_JOBS: usize = 64;
+const MAX_SERIAL_BYTES: usize = 2 << 20;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Order {
+    /// A job waits only for those whose claims overlap its own.
+    ByClaims,
+    /// The only connection runs the jobs as they come.
+    Serial { max_allowed_packet: usize },
+}
 
 #[derive(Debug)]
 struct PipelineState {
@@ -29,16 +41,31 @@ struct PipelineState {
 
 #[derive(Debug)]
 struct Shared {
+    order: Order,
     state: Mutex<PipelineState>,
     /// Signals that a job may be ready.
     job_ready: Notify,
-    /// Signals that a job has finished.
+    /// Signals that a job has finished, or has made room by its start.
     job_finished: Notify,
 }
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, PipelineState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the oldest jobs, as far as they can commit together.
+    fn take_batch(&self) -> SerialBatch {
+        let mut state = self.lock();
+        let mut batch = Vec::new();
+        while !state.stopped
+            && matches!(state.scheduler.ready_jobs().next(), Some(Job::ProgressTransaction(_)))
+            && let Some((id, Job::ProgressTransaction(transaction))) =
+                state.scheduler.take_ready_job()
+        {
+            batch.push((id, transaction));
+        }
+        batch
     }
 }
 
@@ -55,6 +82,7 @@ impl Pipeline {
     /// Starts a task for each connection. The first ticket follows `last_ticket`.
     pub(crate) fn start(
         connections: Vec<Connection>,
+        order: Order,
         sink_tables: Option<&Arc<SinkTables>>,
         last_ticket: u64,
     ) -> Self {
@@ -62,7 +90,7 @@ impl Pipeline {
         let state = PipelineState { scheduler, running_jobs: 0, first_error: None, stopped: false };
         let job_ready = Notify::new();
         let job_finished = Notify::new();
-        let shared = Arc::new(Shared { state: Mutex::new(state), job_ready, job_finished });
+        let shared = Arc::new(Shared { order, state: Mutex::new(state), job_ready, job_finished });
         let max_jobs = connections.len() * MAX_JOBS_PER_CONNECTION;
         let mut workers = JoinSet::new();
         for connection in connections {
@@ -77,11 +105,22 @@ impl Pipeline {
 
     pub(crate) fn has_room(&self) -> bool {
         let state = self.shared.lock();
-        state.scheduler.unfinished_jobs() < self.max_jobs
-            && state.scheduler.unfinished_tickets() < MAX_UNFINISHED_TICKETS
+        let has_few_jobs = match self.shared.order {
+            Order::ByClaims => state.scheduler.unfinished_jobs() < self.max_jobs,
+            Order::Serial { .. } => {
+                let waiting = state.scheduler.ready_jobs();
+                waiting.len() < MAX_SERIAL_JOBS
+                    && waiting.map(bytes_of).sum::<usize>() < MAX_SERIAL_BYTES
+            }
+        };
+        has_few_jobs && state.scheduler.unfinished_tickets() < MAX_UNFINISHED_TICKETS
     }
 
-    pub(crate) fn submit(&self, jobs: Vec<PlannedJob>) -> Result<u64, Error> {
+    pub(crate) fn submit(&self, mut jobs: Vec<PlannedJob>) -> Result<u64, Error> {
+        if let Order::Serial { .. } = self.shared.order {
+            // A job starts before the one before it has committed, so none may block another.
+            jobs.iter_mut().for_each(|(_, claim)| *claim = Claim::Tables(Vec::new()));
+        }
         let ticket = {
             let mut state = self.shared.lock();
             if state.stopped && state.first_error.is_none() {
@@ -177,7 +216,17 @@ async fn run_jobs(
             continue;
         };
         let running = RunningJob(&shared);
-        let result = Box::pin(job.run(&mut connection, sink_tables.as_deref())).await;
+        let result = match (job, shared.order, sink_tables.as_deref()) {
+            (
+                Job::ProgressTransaction(first),
+                Order::Serial { max_allowed_packet },
+                Some(tables),
+            ) => {
+                let writer = SerialWriter::new(&mut connection, tables, max_allowed_packet);
+                Box::pin(run_batches(&shared, writer, vec![(id, first)])).await
+            }
+            (job, _, tables) => Box::pin(job.run(&mut connection, tables)).await,
+        };
         {
             let mut state = shared.lock();
             match result {
@@ -192,6 +241,26 @@ async fn run_jobs(
         shared.job_ready.notify_waiters();
     }
     connection.close().await;
+}
+
+/// Writes `batch` and the transactions that follow it, until all have committed and none waits.
+async fn run_batches(
+    shared: &Shared,
+    mut writer: SerialWriter<'_>,
+    mut batch: SerialBatch,
+) -> Result<(), Error> {
+    let finish = |id: JobId| {
+        shared.lock().scheduler.finish(id);
+        shared.job_finished.notify_waiters();
+    };
+    loop {
+        batch.extend(shared.take_batch());
+        if batch.is_empty() && writer.is_idle() {
+            return Ok(());
+        }
+        shared.job_finished.notify_waiters();
+        writer.advance(std::mem::take(&mut batch), finish).await?;
+    }
 }
 
 /// Counts a job as running until this value is dropped, also by a panic.

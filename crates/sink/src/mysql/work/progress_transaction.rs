@@ -62,7 +62,7 @@ pub(crate) enum TxnPart {
 pub(crate) struct ExpectedRows {
     /// The verb for error messages.
     action: &'static str,
-    count: u64,
+    pub(super) count: u64,
 }
 
 /// A failed attempt to run a [`ProgressTransaction`].
@@ -116,7 +116,7 @@ impl ProgressTransaction {
                     // The COMMIT may still be running on the server. If so, `read_progress` blocks
                     // on the row lock until it ends.
                     Some(sink_tables)
-                        if sink_tables.read_progress(connection).await?.0 >= after =>
+                        if sink_tables.read_progress(connection).await?.0 == after =>
                     {
                         self.record_progress(Some(sink_tables));
                         return Ok(());
@@ -136,7 +136,7 @@ impl ProgressTransaction {
         }
     }
 
-    fn record_progress(&self, sink_tables: Option<&SinkTables>) {
+    pub(super) fn record_progress(&self, sink_tables: Option<&SinkTables>) {
         if let (Some(sink_tables), Some(after)) = (sink_tables, self.progress_after) {
             sink_tables.set_stored_progress(after);
         }
@@ -152,30 +152,40 @@ impl ProgressTransaction {
         let before_commit = |error| FailedAttempt { error, commit_sent: false };
         let begun = connection.begin().await.map_err(RowError::sql(&self.location, BEGIN));
         begun.map_err(before_commit)?;
-        for part in &self.parts {
-            if connection.leaves_out(&part.location()) {
-                continue;
-            }
-            part.run(connection, overwrite_duplicates).await.map_err(before_commit)?;
-        }
+        self.write(connection, sink_tables, overwrite_duplicates).await.map_err(before_commit)?;
+        let committed = connection.commit().await.map_err(RowError::sql(&self.location, COMMIT));
+        committed.map_err(|error| FailedAttempt { error, commit_sent: true })
+    }
+
+    /// Does all but BEGIN and COMMIT. The progress goes first: if it is wrong, so are the rows.
+    pub(super) async fn write(
+        &self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+        overwrite_duplicates: bool,
+    ) -> Result<(), RowError> {
         if let (Some(sink_tables), Some(after)) = (sink_tables, self.progress_after) {
-            let progress_error = Error::cannot("write the progress of tables without a key");
-            let sql = sink_tables.save_progress_statement(after);
-            let changed_rows = connection.execute_once(&sql).await.map_err(|source| {
-                before_commit(match classify(&source) {
+            let progress_error = Error::cannot("write the row progress");
+            let sql = sink_tables.save_progress_statement(sink_tables.stored_progress(), after);
+            let changed_rows =
+                connection.execute_once(&sql).await.map_err(|source| match classify(&source) {
                     ErrorClass::Permanent => RowError::Permanent(progress_error(source)),
                     _ => RowError::sql(&self.location, &sql)(source),
-                })
-            })?;
+                })?;
             if changed_rows == 0 {
                 let lost = LostCommits::error(
                     "the row progress is not the one that the sink wrote last".to_owned(),
                 );
-                return Err(before_commit(RowError::Permanent(progress_error(lost))));
+                return Err(RowError::Permanent(progress_error(lost)));
             }
         }
-        let committed = connection.commit().await.map_err(RowError::sql(&self.location, COMMIT));
-        committed.map_err(|error| FailedAttempt { error, commit_sent: true })
+        for part in &self.parts {
+            if !connection.leaves_out(&part.location()) {
+                part.run(connection, overwrite_duplicates).await?;
+            }
+        }
+        // A later run skips these rows, and so would not find their doubts again.
+        connection.doubts.save().await.map_err(RowError::Permanent)
     }
 }
 
@@ -192,7 +202,7 @@ impl TxnPart {
     }
 
     /// Runs the part in the open transaction.
-    async fn run(
+    pub(super) async fn run(
         &self,
         connection: &mut Connection,
         overwrite_duplicates: bool,
@@ -253,7 +263,10 @@ impl TxnPart {
                 {
                     result = connection.execute_in_transaction(&sql).await;
                 }
-                result.map_err(RowError::sql(&statement.location, &statement.sql))?;
+                let found = result.map_err(RowError::sql(&statement.location, &statement.sql))?;
+                if found < statement.deleted_rows {
+                    connection.doubts.add_suspect(&statement.location);
+                }
                 connection.doubt_changed_value(&statement.location).await;
             }
             TxnPart::SingleRow(statement) => statement.apply(connection, true).await?,

@@ -35,34 +35,18 @@ pub(crate) fn plan_keyless(
     Ok(())
 }
 
-/// Merges all row changes into one transaction.
-pub(crate) fn merge_into_transaction(
-    jobs: Vec<Job>,
-    keyless: &[OrderedChange<'_>],
-    limits: Limits,
-) -> Result<Option<PlannedJob>, Error> {
+/// Turns the jobs for some rows into the parts of one transaction.
+pub(crate) fn parts_of(jobs: Vec<PlannedJob>) -> Vec<TxnPart> {
     let mut parts = Vec::new();
-    let mut location = None;
-    for job in jobs {
+    for (job, _) in jobs {
         match job {
-            Job::Rows(statement) => {
-                location = Some(statement.location.clone());
-                parts.push(TxnPart::Insert(statement));
-            }
+            Job::Rows(statement) => parts.push(TxnPart::Insert(statement)),
             Job::SingleRows(statements) => {
-                location =
-                    statements.last().map(|statement| statement.location.clone()).or(location);
-                parts.extend(statements.into_iter().map(TxnPart::SingleRow));
+                parts.extend(statements.into_iter().map(TxnPart::SingleRow))
             }
-            Job::Fence | Job::ProgressTransaction(_) | Job::Ddl(_) => {}
+            Job::ProgressTransaction(transaction) => parts.extend(transaction.parts),
+            Job::Fence | Job::Large(_) | Job::Ddl(_) => {}
         }
     }
-    let progress_after = keyless.last().map(|change| change.progress_after);
-    if let Some(last_change) = keyless.last() {
-        parts.extend(progress_transaction::plan_parts(keyless, limits)?);
-        location = Some(last_change.layout.location_at(last_change.commit_ts));
-    }
-    let transaction =
-        location.map(|location| ProgressTransaction { parts, location, progress_after });
-    Ok(transaction.map(|transaction| (Job::ProgressTransaction(transaction), Claim::Everything)))
+    parts
 }

@@ -16,7 +16,7 @@ async fn the_victim_of_a_deadlock_is_applied_once() {
     // The test takes two locks in the opposite order to the drainer.
     for (deadlocks, table, first, second) in [
         (1, "keyed", "db1.keyed WHERE id = 2", "db1.keyed WHERE id = 1"),
-        (2, "keyless", "tidb_binlog.progress", "db1.keyless"),
+        (2, "keyless", "db1.keyless", "tidb_binlog.progress"),
     ] {
         // The server rolls back the transaction that has written less.
         let ballast = "INSERT INTO tidb_binlog.ballast SELECT seq FROM db1.seq_1_to_1000";

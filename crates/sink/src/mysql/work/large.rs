@@ -1,0 +1,98 @@
+//! Applies a transaction that arrives in chunks, and keeps it open in the server between them.
+//!
+//! A chunk leaves the memory when it is written. So after a failure, only the caller can repeat the
+//! transaction: it gets [`Error::Interrupted`], and reads from the checkpoint again.
+
+use binlog_database::connection::Retries;
+use binlog_types::{Doubt, DoubtCause};
+
+use super::progress_transaction::ProgressTransaction;
+use super::row_statement::RowError;
+use crate::error::{BEGIN, COMMIT};
+use crate::mysql::session::sink_connection::Connection;
+use crate::mysql::tables::sink_tables::SinkTables;
+use crate::{Error, ErrorLocation};
+
+#[derive(Clone, Debug)]
+pub(crate) struct LargeTransaction {
+    pub(crate) location: ErrorLocation,
+    pub(crate) is_for_tidb: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum LargeStep {
+    Begin(LargeTransaction),
+    Rows(ProgressTransaction),
+    Commit(LargeTransaction),
+}
+
+impl LargeStep {
+    pub(crate) async fn run(
+        &self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+    ) -> Result<(), Error> {
+        let Err(error) = self.try_run(connection, sink_tables).await else { return Ok(()) };
+        connection.rollback().await;
+        let error = error.into_error().with_exceeded_limit();
+        let why = error.to_string();
+        if !error.is_retryable() {
+            Box::pin(connection.doubts.set_aside_for_rows(error)).await?;
+        }
+        Err(Error::Interrupted { commit_ts: self.location().commit_ts, why })
+    }
+
+    fn location(&self) -> &ErrorLocation {
+        match self {
+            LargeStep::Begin(large) | LargeStep::Commit(large) => &large.location,
+            LargeStep::Rows(rows) => &rows.location,
+        }
+    }
+
+    async fn try_run(
+        &self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+    ) -> Result<(), RowError> {
+        match self {
+            LargeStep::Begin(large) => {
+                let mut retries = Retries::default();
+                while let Err(error) = large.begin(connection).await {
+                    connection.rollback().await;
+                    if !retries.wait(&error).await {
+                        return Err(RowError::sql(&large.location, BEGIN)(error));
+                    }
+                }
+            }
+            LargeStep::Rows(rows) => {
+                // TiDB checks the keys of an INSERT one by one, and those of a REPLACE together.
+                let overwrite_duplicates = true;
+                rows.write(connection, sink_tables, overwrite_duplicates).await?;
+                // The transaction sees its own progress. After a rollback, the sink ends.
+                rows.record_progress(sink_tables);
+            }
+            LargeStep::Commit(large) => {
+                connection.commit_long().await.map_err(RowError::sql(&large.location, COMMIT))?;
+                if large.is_for_tidb {
+                    connection.close_session().await;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl LargeTransaction {
+    /// TiDB finds duplicates and misplaced rows only at the COMMIT, which is too late here. So this
+    /// begins with the settings with which a smaller job would run again.
+    async fn begin(&self, connection: &mut Connection) -> sqlx::Result<()> {
+        if self.is_for_tidb {
+            connection.execute_once("SET SESSION tidb_constraint_check_in_place = 1").await?;
+            let is_misplaced = |doubt: &Doubt| doubt.cause == DoubtCause::MisplacedRows;
+            if connection.doubts.list().iter().any(is_misplaced) {
+                connection.execute_once("SET SESSION tidb_txn_assertion_level = 'OFF'").await?;
+            }
+        }
+        connection.begin().await
+    }
+}

@@ -1,0 +1,83 @@
+//! Starts a drainer again from its checkpoint, if the destination may have lost changes.
+
+use std::time::Duration;
+
+use binlog_types::CommitTs;
+use tokio::time::Instant;
+
+use crate::run::{Drainer, StopCause};
+use crate::{Config, Error};
+
+/// How long the drainer tries to open the destination again after a failover.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(300);
+/// How often the drainer begins one large transaction.
+const MAX_ATTEMPTS: u32 = 10;
+
+/// Counts how often the same large transaction was interrupted.
+#[derive(Default)]
+struct Interruptions {
+    commit_ts: CommitTs,
+    count: u32,
+}
+
+impl Interruptions {
+    fn allow_restart(&mut self, error: &binlog_sink::Error) -> bool {
+        let binlog_sink::Error::Interrupted { commit_ts, .. } = *error else { return true };
+        let earlier = if commit_ts == self.commit_ts { self.count } else { 0 };
+        *self = Interruptions { commit_ts, count: earlier + 1 };
+        self.count < MAX_ATTEMPTS
+    }
+}
+
+/// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If
+/// the destination may have lost changes, for example after a failover, the drainer starts again
+/// from the checkpoint in the destination.
+///
+/// # Errors
+/// When the drainer cannot start or cannot continue. See [`Error::exit_code`].
+pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+    tokio::pin!(shutdown);
+    let mut interruptions = Interruptions::default();
+    let mut drainer = Drainer::start(config.clone()).await?;
+    loop {
+        match drainer.run_and_stop(shutdown.as_mut()).await {
+            (Err(Error::ApplyFailed { source, .. }), StopCause::Failure)
+                if source.may_have_lost_rows() && interruptions.allow_restart(&source) =>
+            {
+                tracing::warn!(error = %source, "the destination may have lost changes, for \
+                    example after a failover; starting again from the checkpoint that it has");
+            }
+            (result, _) => return result,
+        }
+        let reopening_since = Instant::now();
+        drainer = loop {
+            // The start may wait minutes for the destination. The drainer has applied nothing yet.
+            let started = tokio::select! {
+                () = &mut shutdown => return Ok(()),
+                started = Drainer::start(config.clone()) => started,
+            };
+            match started {
+                Err(error)
+                    if is_transient(&error) && reopening_since.elapsed() < REOPEN_TIMEOUT =>
+                {
+                    tracing::warn!(%error, "cannot start again yet; trying again");
+                    tokio::select! {
+                        () = &mut shutdown => return Ok(()),
+                        () = tokio::time::sleep(Duration::from_secs(1)) => {}
+                    }
+                }
+                result => break result?,
+            }
+        };
+    }
+}
+
+/// Whether a later start may succeed. After a failover, the new server may need some time.
+fn is_transient(error: &Error) -> bool {
+    match error {
+        Error::DestinationUnavailable(error) => error.is_retryable() || error.may_have_lost_rows(),
+        Error::ClusterUnavailable { source, .. } => source.is_retryable(),
+        Error::Upkeep { is_transient, .. } => *is_transient,
+        _ => false,
+    }
+}

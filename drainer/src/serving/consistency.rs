@@ -1,0 +1,42 @@
+//! Tells whether readers of the destination see a state that the source had.
+
+use binlog_types::DoubtCause;
+use binlog_upkeep::Detail;
+use serde::Serialize;
+
+use crate::context::Context;
+use crate::settings::destination::Output;
+
+/// Why they may see another state. `GET /status` has these names.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Exception {
+    Parallel,
+    EarlierRun,
+    Ddl,
+    FirstCopy,
+    Repair,
+    SetAside,
+    Doubt,
+}
+
+/// The exceptions that apply now. `None`: the destination is no database.
+pub(super) fn exceptions(context: &Context) -> Option<Vec<Exception>> {
+    let Output::Database(_) = context.settings.destination else { return None };
+    let position = context.applied_through().max(context.position());
+    let doubts = context.tables_in_doubt();
+    let set_aside = doubts.iter().filter(|doubt| doubt.cause == DoubtCause::SetAside).count();
+    let all = [
+        (Exception::Parallel, !context.settings.keeps_transactions_whole()),
+        (Exception::EarlierRun, context.consistent_from.get().is_none_or(|from| position < *from)),
+        (Exception::Ddl, position < *context.last_ddl.lock()),
+        (Exception::FirstCopy, context.running_first_copy().is_some()),
+        (
+            Exception::Repair,
+            context.tables.reports(Detail::Summary).iter().any(|table| table.awaits_copy),
+        ),
+        (Exception::SetAside, set_aside > 0),
+        (Exception::Doubt, doubts.len() > set_aside),
+    ];
+    Some(all.into_iter().filter_map(|(exception, applies)| applies.then_some(exception)).collect())
+}
