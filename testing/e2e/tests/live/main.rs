@@ -10,6 +10,7 @@
 mod backups;
 mod balancers;
 mod bank;
+mod consistency;
 mod console;
 mod conversions;
 mod doubts;
@@ -326,6 +327,8 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 mysql_definitions::recorded_statements,
             ),
+            live.trial(mode, "consistent_under_kills", Needs::default(), consistency::under_kills),
+            live.trial(mode, "consistency_exceptions", Needs::default(), consistency::exceptions),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
     }
