@@ -87,9 +87,13 @@ pub(crate) struct Options {
     /// Another build of the drainer. mysql-binlog compares how fast both write.
     #[arg(long, value_name = "PATH")]
     pub(crate) baseline_drainer: Option<PathBuf>,
-    /// Directory with the original's pump, drainer and reparo, for lag and catch-up.
+    /// Directory with the original's pump, drainer and reparo, for lag, catch-up and tpcc.
     #[arg(long, value_name = "DIR")]
     pub(crate) original: Option<PathBuf>,
+    /// Round trips to the destination in milliseconds, for tpcc, lag-far and far. Ratios refer to
+    /// the first one.
+    #[arg(long, value_delimiter = ',', default_value = "0,20", value_parser = millis)]
+    pub(crate) round_trip: Vec<Duration>,
     /// Rows in a statement of the drainer, reparo and the raw loader.
     #[arg(long, default_value_t = 500)]
     pub(crate) batch: usize,
@@ -104,6 +108,10 @@ fn duration(text: &str) -> Result<Duration, String> {
         Ok(seconds) => Ok(Duration::from_secs(seconds)),
         Err(_) => parse_retention(text).map_err(|error| error.to_string()),
     }
+}
+
+fn millis(text: &str) -> Result<Duration, std::num::ParseIntError> {
+    text.parse().map(Duration::from_millis)
 }
 
 impl Options {

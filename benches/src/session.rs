@@ -107,6 +107,13 @@ impl Session {
         Ok(())
     }
 
+    /// Adds all reports but the last one, which the benchmark returns.
+    pub(crate) fn add_all_but_last(&mut self, mut reports: Vec<Report>) -> anyhow::Result<Report> {
+        let last = reports.pop().ok_or_else(|| anyhow::anyhow!("nothing was measured"))?;
+        reports.into_iter().try_for_each(|report| self.add_report(report))?;
+        Ok(last)
+    }
+
     /// Stops the pump and draws the plots.
     pub(crate) fn finish(mut self) -> anyhow::Result<()> {
         if let Some(pump) = self.pump.take() {

@@ -6,6 +6,7 @@ mod capture_cost;
 mod capture_shared;
 mod decode;
 mod drain;
+mod far;
 mod fillbatch;
 mod fillgc;
 mod filllarge;
@@ -120,6 +121,14 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "catch-up", run: lag::catch_up, baseline: None,
         about: "that cluster changes --num rows twice; our drainer and reparo, and those of \
                 --original, each apply this backlog to MariaDB" },
+    Benchmark { name: "lag-far", run: lag::far, baseline: None,
+        about: "like lag, with a drainer that has -c 1, at each --round-trip" },
+    Benchmark { name: "tpcc", run: lag::tpcc, baseline: None,
+        about: "drainers catch up with --num transactions of TPC-C for --duration or 20 s, at each \
+                --round-trip; a reader checks TPC-C's rules" },
+    Benchmark { name: "far", run: far::run, baseline: None,
+        about: "a first copy, a comparison, a restore and an undo of --num rows of that cluster, \
+                at each --round-trip" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),

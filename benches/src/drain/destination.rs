@@ -22,15 +22,19 @@ pub(crate) enum Destination {
     Kafka(Box<KafkaBroker>),
 }
 
+/// Starts a private MariaDB that syncs every COMMIT, as a production server does.
+pub(crate) fn durable_mariadb() -> anyhow::Result<SqlServer> {
+    Mariadb::start_with(&[
+        "--innodb-buffer-pool-size=1G",
+        "--innodb-log-file-size=1G",
+        "--innodb-flush-log-at-trx-commit=1",
+        "--max-connections=200",
+    ])
+}
+
 impl Destination {
-    /// Starts a private MariaDB that syncs every COMMIT, as a production server does.
     pub(crate) fn mariadb() -> anyhow::Result<Self> {
-        let server = Mariadb::start_with(&[
-            "--innodb-buffer-pool-size=1G",
-            "--innodb-log-file-size=1G",
-            "--innodb-flush-log-at-trx-commit=1",
-            "--max-connections=200",
-        ])?;
+        let server = durable_mariadb()?;
         Ok(Destination::Server(Box::new(server)))
     }
 

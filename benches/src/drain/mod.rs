@@ -28,7 +28,7 @@ use crate::process::{self, Usage};
 use crate::report::Report;
 
 pub(crate) use binlogs::Work;
-pub(crate) use destination::Destination;
+pub(crate) use destination::{Destination, durable_mariadb};
 pub(crate) use mysql_binlog::write_and_serve;
 pub(crate) use net::compare_with_replay;
 pub(crate) use undo::undo_beside_writer;

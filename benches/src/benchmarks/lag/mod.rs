@@ -1,12 +1,14 @@
 //! Measures the time from COMMIT in a real TiDB until the row is in MariaDB.
 //!
 //! `site` runs the programs, `probe` writes rows and looks for them, and `bare_subscriber` shows
-//! how much of a capture's lag is TiKV's. `catch_up` measures how fast a backlog is applied.
+//! how much of a capture's lag is TiKV's. `catch_up` and `tpcc` measure how fast a backlog is
+//! applied.
 
 mod bare_subscriber;
 mod catch_up;
 mod probe;
 mod site;
+mod tpcc;
 
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ use self::bare_subscriber::BareSubscriber;
 pub(super) use self::catch_up::run as catch_up;
 use self::probe::{Load, Row};
 use self::site::{Setup, Site, tidb_programs};
+pub(super) use self::tpcc::run as tpcc;
 use crate::latency::Percentiles;
 use crate::process::{Meter, Usage};
 use crate::report::Report;
@@ -52,6 +55,19 @@ pub(super) fn binlogs(session: &mut Session) -> anyhow::Result<Report> {
         Report::new("lag", commits.len() as u64, 0, &Usage { written: 0, ..meter.usage()? })
             .with_note(format!("no binlogs, {busy}; cpu and peak of TiDB"));
     Ok(with_millis(report, "COMMIT", commits.iter().map(|commit| commit.took)))
+}
+
+/// A consistent replica at each distance.
+pub(super) fn far(session: &mut Session) -> anyhow::Result<Report> {
+    let programs = tidb_programs()?;
+    let setup = Setup { captures: !programs.has_binlogs(), ..Setup::ours(session)? };
+    let [busy, _] = loads(session);
+    let mut reports = Vec::new();
+    for round_trip in &session.options.round_trip {
+        let site = Site::start_with(&programs, &setup, "worker-count = 1", *round_trip)?;
+        reports.push(measure("lag-far", &format!("-c 1 at {round_trip:?}"), &site, busy)?.report);
+    }
+    session.add_all_but_last(reports)
 }
 
 /// A pump that captures, with two values of TiKV's `cdc.min-ts-interval`.

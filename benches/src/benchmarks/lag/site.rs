@@ -4,7 +4,10 @@ use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use binlog_testkit::{Mariadb, Process, SqlServer, TidbCluster, TidbPart, TidbPrograms, free_port};
+use binlog_testkit::{
+    FarServer, Mariadb, Process, SqlClient, SqlServer, TidbCluster, TidbPart, TidbPrograms,
+    free_port,
+};
 use binlog_types::Ts;
 use tempfile::TempDir;
 
@@ -54,7 +57,8 @@ impl Setup {
 
 /// A cluster with its pumps. Dropping it stops the processes.
 pub(super) struct Source {
-    pumps: Vec<Process>,
+    pub(super) pumps: Vec<Process>,
+    pub(super) pump_addresses: Vec<String>,
     pub(super) cluster: TidbCluster,
     /// Has a data directory for each node.
     pub(super) folder: TempDir,
@@ -64,13 +68,20 @@ impl Source {
     /// Starts all programs with their default settings.
     pub(super) fn start(programs: &TidbPrograms, setup: &Setup) -> anyhow::Result<Self> {
         let cluster = TidbCluster::without_tidb(programs, !setup.captures)?;
-        let mut source = Source { pumps: Vec::new(), cluster, folder: tempfile::tempdir()? };
+        let mut source = Source {
+            pumps: Vec::new(),
+            pump_addresses: Vec::new(),
+            cluster,
+            folder: tempfile::tempdir()?,
+        };
         for number in 0..setup.pumps {
             let capture = setup.captures.then(|| "-capture".to_owned());
             let name = format!("pump{number}");
-            let mut pump = source.start_node(&setup.pump, &name, capture.as_slice())?;
+            let address = free_address();
+            let mut pump = source.start_node(&setup.pump, &name, &address, capture.as_slice())?;
             pump.wait_for_output(setup.ready, START_TIMEOUT)?;
             source.pumps.push(pump);
+            source.pump_addresses.push(address);
         }
         source.cluster.start(TidbPart::Tidb)?;
         Ok(source)
@@ -88,12 +99,18 @@ impl Source {
         std::fs::write(&config, format!("[syncer]\n{syncer}\n"))?;
         let flags =
             [format!("-config={}", config.display()), format!("-initial-commit-ts={after}")];
-        self.start_node(&setup.drainer, name, &flags)
+        self.start_node(&setup.drainer, name, &free_address(), &flags)
     }
 
-    fn start_node(&self, program: &Path, name: &str, more: &[String]) -> anyhow::Result<Process> {
+    fn start_node(
+        &self,
+        program: &Path,
+        name: &str,
+        address: &str,
+        more: &[String],
+    ) -> anyhow::Result<Process> {
         let flags = [
-            format!("-addr=127.0.0.1:{}", free_port()),
+            format!("-addr={address}"),
             format!("-pd-urls={}", self.cluster.pd_url()),
             format!("-node-id={name}"),
             format!("-data-dir={}", self.folder.path().join(name).display()),
@@ -102,13 +119,25 @@ impl Source {
     }
 }
 
+fn free_address() -> String {
+    format!("127.0.0.1:{}", free_port())
+}
+
+/// Reaches `server` over a link with this round trip, or directly if that is zero.
+pub(super) fn at_distance(server: SqlClient, round_trip: Duration) -> anyhow::Result<SqlClient> {
+    if round_trip.is_zero() {
+        return Ok(server);
+    }
+    Ok(FarServer::before(server, round_trip)?.client())
+}
+
 /// The keys with which a drainer or reparo reaches `server`.
-pub(super) fn connection_keys(server: &SqlServer) -> String {
+pub(super) fn connection_keys(server: &SqlClient) -> String {
     format!("host = '127.0.0.1'\nport = {}\nuser = 'root'", server.port())
 }
 
 /// The settings of a drainer that writes into `server`.
-pub(super) fn syncer_into(server: &SqlServer) -> String {
+pub(super) fn syncer_into(server: &SqlClient) -> String {
     format!("db-type = 'mysql'\n[syncer.to]\n{}", connection_keys(server))
 }
 
@@ -122,9 +151,19 @@ pub(super) struct Site {
 impl Site {
     /// Starts all programs with their default settings, and waits until a first row has arrived.
     pub(super) fn start(programs: &TidbPrograms, setup: &Setup) -> anyhow::Result<Self> {
+        Self::start_with(programs, setup, "", Duration::ZERO)
+    }
+
+    /// `keys` go into the drainer's section `[syncer]`.
+    pub(super) fn start_with(
+        programs: &TidbPrograms,
+        setup: &Setup,
+        keys: &str,
+        round_trip: Duration,
+    ) -> anyhow::Result<Self> {
         let source = Source::start(programs, setup)?;
         let destination = Mariadb::start()?;
-        let syncer = syncer_into(&destination);
+        let syncer = format!("{keys}\n{}", syncer_into(&at_distance(*destination, round_trip)?));
         let mut drainer = source.start_drainer(setup, "drainer", &syncer, source.cluster.now()?)?;
         probe::create_table(source.cluster.client())?;
         let read = format!("SELECT id FROM {}", probe::TABLE);
