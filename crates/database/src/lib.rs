@@ -25,6 +25,7 @@ mod lock;
 pub mod names;
 pub mod opening;
 mod own_table;
+mod packet;
 mod process_list;
 pub mod server_identity;
 mod session;

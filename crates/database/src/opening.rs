@@ -6,7 +6,7 @@ use sqlx::{AssertSqlSafe, ConnectOptions};
 use crate::error_class::server_code;
 use crate::process_list::SessionId;
 use crate::time_limit::{OPEN_TIMEOUT, with_timeout};
-use crate::{MySqlDestination, literal};
+use crate::{MySqlDestination, literal, packet};
 
 /// Settings that every server must accept. The SQL modes have these effects:
 ///
@@ -50,14 +50,17 @@ const OPTIONAL_SETTINGS: [&str; 17] = [
     "SET SESSION in_predicate_conversion_threshold = 0",
     "SET SESSION check_constraint_checks = 0",
     "SET SESSION explicit_defaults_for_timestamp = 1",
+    FIRST_OF_TIDB,
     "SET SESSION allow_auto_random_explicit_insert = 1",
-    "SET SESSION tidb_txn_mode = 'optimistic'",
     // A late COMMIT must fail at its conflict, and not run its statements again.
     "SET SESSION tidb_disable_txn_auto_retry = 1",
     // In pessimistic transactions, report duplicate keys at each statement instead of at COMMIT.
     "SET SESSION tidb_constraint_check_in_place_pessimistic = 1",
     "SET SESSION tidb_placement_mode = 'ignore'",
 ];
+
+/// A server that refuses this setting knows none of the later ones.
+const FIRST_OF_TIDB: &str = "SET SESSION tidb_txn_mode = 'optimistic'";
 
 /// Makes MariaDB round fractions of a second as MySQL and TiDB do. Otherwise, changing a column's
 /// type could produce values that differ from the source's. The mode is in an executable comment,
@@ -74,6 +77,25 @@ pub async fn open(destination: &MySqlDestination) -> sqlx::Result<(MySqlConnecti
         Ok((connection, session_id))
     })
     .await
+}
+
+/// Takes one round trip, and one more for each setting that the server refuses.
+async fn apply_optional_settings(connection: &mut MySqlConnection) -> sqlx::Result<()> {
+    // Unknown variable, no privilege, global variable, unknown value, read-only variable.
+    const REFUSALS: [u32; 6] = [1193, 1227, 1228, 1229, 1231, 1238];
+    let mut rest = &OPTIONAL_SETTINGS[..];
+    while !rest.is_empty() {
+        let mut accepted = Vec::new();
+        match packet::execute(connection, rest.join(";").into(), &mut accepted).await {
+            Err(error) if server_code(&error).is_some_and(|code| REFUSALS.contains(&code)) => {}
+            result => return result,
+        }
+        rest = match rest.get(accepted.len()..) {
+            Some([refused, later @ ..]) if *refused != FIRST_OF_TIDB => later,
+            _ => &[],
+        };
+    }
+    Ok(())
 }
 
 /// Whether the TLS handshake failed. sqlx reports the errors of rustls as invalid data.
@@ -118,19 +140,8 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
         }
         connected => connected?,
     };
-    for statement in REQUIRED_SETTINGS {
-        sqlx::raw_sql(statement).execute(&mut connection).await?;
-    }
-    for statement in OPTIONAL_SETTINGS {
-        match sqlx::raw_sql(statement).execute(&mut connection).await {
-            Ok(_) => {}
-            // Unknown variable, no privilege, global variable, unknown value, read-only variable.
-            Err(error)
-                if matches!(server_code(&error), Some(1193 | 1227 | 1228 | 1229 | 1231 | 1238)) => {
-            }
-            Err(error) => return Err(error),
-        }
-    }
+    sqlx::raw_sql(AssertSqlSafe(REQUIRED_SETTINGS.join(";"))).execute(&mut connection).await?;
+    apply_optional_settings(&mut connection).await?;
     if !destination.extra_sql_modes.is_empty() {
         let modes = format!("{REQUIRED_MODES},{}", destination.extra_sql_modes.join(","));
         let sql = format!("SET SESSION sql_mode = {}", literal::text(&modes));

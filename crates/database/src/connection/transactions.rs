@@ -4,14 +4,13 @@
 //! by itself there.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::TryStreamExt as _;
-use sqlx::AssertSqlSafe;
 use tokio::time::Instant;
 
 use super::Connection;
-use crate::StatementKind;
 use crate::time_limit::with_timeout;
+use crate::{StatementKind, packet};
 
 const BEGIN: &str = "START TRANSACTION";
 
@@ -32,25 +31,34 @@ impl Connection {
         [BEGIN.to_owned()].into_iter().chain(mark).collect()
     }
 
-    /// Runs statements that leave a transaction open, and returns the matched rows of each. The
-    /// server runs none after one that fails:
-    /// <https://dev.mysql.com/doc/c-api/8.4/en/c-api-multiple-queries.html>.
+    /// Runs statements that leave a transaction open, and returns the matched rows of each.
     pub async fn execute_packet(&mut self, statements: String) -> sqlx::Result<Vec<u64>> {
         let started = Instant::now();
-        let limit = self.destination.read_timeout;
-        let statements = Arc::new(statements);
         self.session().await?;
         self.must_keep_session = true;
-        let (session, watchdog) = self.open_session().ok_or(sqlx::Error::WorkerCrashed)?;
-        let answers = sqlx::raw_sql(AssertSqlSafe(Arc::clone(&statements))).execute_many(session);
-        let counts = answers.map_ok(|answer| answer.rows_affected()).try_collect();
-        let result = match limit {
-            Some(_) => with_timeout(limit, counts).await,
-            None => watchdog.wait(&statements, counts).await,
-        };
+        let mut counts = Vec::new();
+        let result =
+            self.execute_each(statements, self.destination.read_timeout, &mut counts).await;
         if let Some(observer) = &self.observer {
             observer.statement_finished(StatementKind::WriteRows, started.elapsed());
         }
+        result.map(|()| counts)
+    }
+
+    /// See [`packet::execute`].
+    pub(crate) async fn execute_each(
+        &mut self,
+        statements: String,
+        limit: Option<Duration>,
+        counts: &mut Vec<u64>,
+    ) -> sqlx::Result<()> {
+        let statements = Arc::new(statements);
+        let (session, watchdog) = self.open_session().ok_or(sqlx::Error::WorkerCrashed)?;
+        let answers = packet::execute(session, Arc::clone(&statements), counts);
+        let result = match limit {
+            Some(_) => with_timeout(limit, answers).await,
+            None => watchdog.wait(&statements, answers).await,
+        };
         self.drop_session_if_lost(result)
     }
 

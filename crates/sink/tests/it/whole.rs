@@ -173,8 +173,10 @@ async fn a_batch_takes_two_round_trips_and_survives_lost_sessions() {
     let server = Mariadb::start().unwrap();
     let far = FarServer::before(*server, Duration::from_millis(4)).unwrap();
     let mut sink = start(far.client()).await;
+    let opened = far.round_trips();
     sink.apply(vec![txn(20, step(1))]).await.unwrap();
     let before = far.round_trips();
+    assert!(before - opened < 25, "a new session takes {} round trips", before - opened);
     sink.apply(vec![txn(21, step(2)), txn(22, step(3))]).await.unwrap();
     assert_eq!(far.round_trips() - before, 2);
 
