@@ -164,6 +164,25 @@ impl Session {
         changed_rows.map_err(Error::in_statement(sql))
     }
 
+    /// Like [`Session::execute`] for each statement, in one round trip. Adds their numbers of rows
+    /// to `counts`, and stops at the first one that fails.
+    pub async fn execute_each(
+        &mut self,
+        statements: &[&str],
+        counts: &mut Vec<u64>,
+    ) -> Result<(), Error> {
+        let Backend::MySql(connection) = &mut self.backend else {
+            for sql in statements {
+                counts.push(self.execute(sql).await?);
+            }
+            return Ok(());
+        };
+        let earlier = counts.len();
+        let result = connection.execute_each(statements.join(";"), None, counts).await;
+        let failed = statements.get(counts.len() - earlier).copied().unwrap_or_default();
+        result.map_err(Error::in_statement(failed))
+    }
+
     /// Like [`Session::execute`], but the server may change a value that it cannot store. So the
     /// caller must read the rows back.
     pub async fn execute_without_strict_mode(&mut self, sql: &str) -> Result<u64, Error> {

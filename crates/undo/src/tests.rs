@@ -112,7 +112,7 @@ async fn servers(events: &[Event], through: CommitTs) -> [SqlServer; 2] {
     servers
 }
 
-pub(super) fn destination(server: &SqlServer) -> Destination {
+pub(super) fn destination(server: &binlog_testkit::SqlClient) -> Destination {
     Destination::MySql(MySqlDestination {
         host: "127.0.0.1".into(),
         port: server.port(),

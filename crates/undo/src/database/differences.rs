@@ -7,6 +7,9 @@ use binlog_task::error::undo::UndoError;
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 use crate::sql::write_zone::WriteZone;
 
+/// Servers refuse packets that are too long.
+const MAX_PACKET_BYTES: usize = 512 << 10;
+
 pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
     UndoError::StatementFailed { source: source.into() }.into()
 }
@@ -65,6 +68,44 @@ pub(super) async fn rows_not_in(
     let Some(sql) = group.state_query(state) else { return Ok(all.collect()) };
     let bits = fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(u64::MAX);
     Ok(all.filter(|index| bits >> index & 1 == 1).collect())
+}
+
+/// Divides the groups into runs that can share a round trip. `text` is a group's longest statement.
+pub(super) fn packets(
+    mut groups: &[GuardedGroup],
+    text: fn(&GuardedGroup) -> &str,
+) -> Vec<&[GuardedGroup]> {
+    let mut packets = Vec::new();
+    while !groups.is_empty() {
+        let mut bytes = 0;
+        let plain = groups.iter().take_while(|group| group.has_key() && !group.needs_zone());
+        let fitting = plain.take_while(|group| {
+            bytes += text(group).len();
+            bytes <= MAX_PACKET_BYTES
+        });
+        let (packet, rest) = groups.split_at(fitting.count().max(1));
+        packets.push(packet);
+        groups = rest;
+    }
+    packets
+}
+
+/// For each group of one of the [`packets`], asks whether all its rows are in `state`.
+pub(super) async fn are_in(
+    session: &mut Session,
+    groups: &[GuardedGroup],
+    state: RowState,
+    reading: ReadMode,
+) -> Result<Vec<bool>, Error> {
+    let queries: Vec<&str> = groups.iter().filter_map(|group| group.state_query(state)).collect();
+    let mut bits = Vec::new();
+    if !queries.is_empty() {
+        bits = fetch_numbers(session, &queries.join(";"), reading).await?;
+    }
+    if bits.len() != groups.len() {
+        return Ok(vec![false; groups.len()]);
+    }
+    Ok(bits.into_iter().map(|bits| bits == 0).collect())
 }
 
 /// For each change, asks in which zone to write it. `None`: none is known to be right.

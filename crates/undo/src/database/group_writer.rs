@@ -10,7 +10,9 @@ use binlog_sink::Fingerprints;
 use binlog_task::Error;
 use binlog_types::TableId;
 
-use super::differences::{ReadMode, count, failed, fetch, fetch_numbers, rows_not_in, zones};
+use super::differences::{
+    ReadMode, are_in, count, failed, fetch, fetch_numbers, rows_not_in, zones,
+};
 use super::obstacles::{FailedChange, Obstacle};
 use super::row_ids::RowIds;
 use crate::sql::guarded_change::Phase;
@@ -101,6 +103,33 @@ impl GroupWriter<'_> {
             }
         }
         Ok(written)
+    }
+
+    /// Writes groups of unrelated rows in one round trip, and checks them in another. Returns the
+    /// outcomes up to the first statement that the server refuses. The later ones have not run.
+    pub(super) async fn write_together(
+        &mut self,
+        groups: &[GuardedGroup],
+    ) -> Result<Vec<WriteOutcome>, Error> {
+        let statements: Vec<&str> = groups.iter().map(GuardedGroup::statement).collect();
+        let mut counts = Vec::new();
+        if let Err(error) = self.session.execute_each(&statements, &mut counts).await
+            && !(error.is_refused_value() || error.is_duplicate_key() || error.is_refused_row())
+        {
+            return Err(failed(error));
+        }
+        let groups = &groups[..counts.len().min(groups.len())];
+        let are_wanted = are_in(self.session, groups, RowState::Wanted, ReadMode::Snapshot).await?;
+        let mut outcomes = Vec::new();
+        for (index, group) in groups.iter().enumerate() {
+            let changed = Changed { rows: counts[index], is_lax: false, warnings: 0 };
+            if are_wanted[index] && changed.rows == group.row_count() {
+                outcomes.push(WriteOutcome::default());
+            } else {
+                outcomes.push(self.read_back(group, changed).await?);
+            }
+        }
+        Ok(outcomes)
     }
 
     async fn write_in(

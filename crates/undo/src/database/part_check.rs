@@ -9,7 +9,7 @@ use binlog_database::Session;
 use binlog_sink::row_counts;
 use binlog_task::Error;
 
-use super::differences::{ReadMode, count, failed, zones};
+use super::differences::{ReadMode, are_in, count, failed, packets, zones};
 use super::group_writer::{changed_rows, rows_without_zone};
 use super::obstacles::{Exclusions, FailedChange, Obstacle, OnConflict};
 use super::part_stream::{Purpose, SharedPlan, parts};
@@ -81,13 +81,15 @@ impl PartCheck<'_> {
                     side.prepare(&part, piece, exclusions).await?;
                 }
             }
-            for group in part.groups.iter().filter(|_| is_checked(&part)) {
+            let groups = if is_checked(&part) { &part.groups[..] } else { &[] };
+            let are_expected = are_as_expected(self.session, groups).await?;
+            for (group, is_expected) in groups.iter().zip(are_expected) {
                 let mut misses = Vec::new();
-                if group.has_key() {
+                if group.has_key() && !is_expected {
                     misses = changed_rows(self.session, group, ReadMode::Retrying).await?;
                     // A row that returns is still there.
                     misses.retain(|miss| part.label(group, miss.index).share != StepKind::Return);
-                } else if group.phase() == Phase::Delete {
+                } else if !group.has_key() && group.phase() == Phase::Delete {
                     for full in keyless.add(&part, group) {
                         self.check_copies(&full, &mut keyless, exclusions).await?;
                     }
@@ -146,6 +148,18 @@ impl PartCheck<'_> {
         exclusions.add(label, miss.obstacle);
         Ok(())
     }
+}
+
+async fn are_as_expected(
+    session: &mut Session,
+    groups: &[GuardedGroup],
+) -> Result<Vec<bool>, Error> {
+    let mut answers = Vec::new();
+    for packet in packets(groups, |group| group.state_query(RowState::Expected).unwrap_or_default())
+    {
+        answers.extend(are_in(session, packet, RowState::Expected, ReadMode::Retrying).await?);
+    }
+    Ok(answers)
 }
 
 /// Collects the deletes in keyless tables from many parts, because each search reads a whole table.

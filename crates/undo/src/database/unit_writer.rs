@@ -6,13 +6,13 @@
 
 use binlog_task::Error;
 
-use super::differences::ReadMode;
+use super::differences::{ReadMode, packets};
 use super::group_writer::{GroupWriter, WriteOutcome, changed_rows};
 use super::obstacles::{Exclusions, FailedChange, Obstacle, OnConflict};
 use crate::planning::parts::{Content, Part};
 use crate::planning::schedule::StepKind;
 use crate::report::UndoReport;
-use crate::sql::guarded_group::GuardedGroup;
+use crate::sql::guarded_group::{GuardedGroup, RowState};
 
 /// After an error, the caller must roll the transaction back.
 pub(super) struct UnitWriter<'a> {
@@ -26,13 +26,35 @@ pub(super) struct UnitWriter<'a> {
     pub(super) must_repeat: bool,
 }
 
+fn longest_statement(group: &GuardedGroup) -> &str {
+    let query = group.state_query(RowState::Wanted).unwrap_or_default();
+    std::cmp::max_by_key(group.statement(), query, |text| text.len())
+}
+
 impl UnitWriter<'_> {
     pub(super) async fn write(&mut self, part: &Part) -> Result<(), Error> {
         if part.content != Content::SingleRows && self.on_conflict != OnConflict::Stop {
             self.lock_units(part).await?;
         }
         self.exclusions.report(self.groups.session, part, self.on_conflict, self.report).await?;
-        for group in &part.groups {
+        for packet in packets(&part.groups, longest_statement) {
+            self.write_packet(part, packet).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_packet(&mut self, part: &Part, groups: &[GuardedGroup]) -> Result<(), Error> {
+        let is_whole = |group: &GuardedGroup| {
+            part.choose(group, |label| self.exclusions.contains(label)).is_empty()
+        };
+        let mut outcomes = Vec::new();
+        if groups.len() > 1 && part.content == Content::SingleRows && groups.iter().all(is_whole) {
+            outcomes = Box::pin(self.groups.write_together(groups)).await?;
+        }
+        for (index, written) in outcomes.iter().enumerate() {
+            self.judge(part, &groups[index], written).await?;
+        }
+        for group in &groups[outcomes.len()..] {
             let indexes = part.choose(group, |label| !self.exclusions.contains(label));
             if indexes.len() == group.changes().len() {
                 self.write_group(part, group).await?;
@@ -63,6 +85,15 @@ impl UnitWriter<'_> {
 
     async fn write_group(&mut self, part: &Part, group: &GuardedGroup) -> Result<(), Error> {
         let written = Box::pin(self.groups.write(group)).await?;
+        self.judge(part, group, &written).await
+    }
+
+    async fn judge(
+        &mut self,
+        part: &Part,
+        group: &GuardedGroup,
+        written: &WriteOutcome,
+    ) -> Result<(), Error> {
         if let Some(miss) = written.misses.first()
             && self.on_conflict != OnConflict::Skip
         {
@@ -72,7 +103,7 @@ impl UnitWriter<'_> {
             return Err(self.first_difference(group).await);
         }
         if part.content == Content::SingleRows && !written.is_spoiled {
-            self.report_single_rows(group, &written);
+            self.report_single_rows(group, written);
             return Ok(());
         }
         for miss in &written.misses {

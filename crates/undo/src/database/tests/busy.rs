@@ -3,6 +3,7 @@
 use binlog_catalog::{Chunk, Row, Transaction, flag};
 use binlog_task::output::masks::Masks;
 use binlog_task::selection::undo_options::UndoOptions;
+use binlog_testkit::FarServer;
 use binlog_types::StartTs;
 use proptest::prelude::*;
 
@@ -312,4 +313,38 @@ proptest! {
             prop_assert_eq!(&row[..3], &shop.row(product)[..3]);
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test"]
+async fn the_statements_of_a_part_share_their_round_trips() {
+    let server = Mariadb::start().unwrap();
+    let far = FarServer::before(*server, Duration::ZERO).unwrap();
+    let settings = UndoSettings {
+        database: Some(destination(&far.client())),
+        batch_rows: Some(1000),
+        skip_conflicts: true,
+        ..settings(&server)
+    };
+    let undo = async |products: i64, later: &str| {
+        let mut shop = Shop::new(true);
+        shop.commit((1..=products).map(|id| ([id, id, 9, 1], [id, 0, 9, 2])));
+        shop.fill(&server, later);
+        let before = far.round_trips();
+        let report =
+            run(&settings, shop.plan(column_options(), Vec::new(), 1 << 20)).await.unwrap();
+        (report.outcome(), far.round_trips() - before)
+    };
+    let (_, for_few_rows) = undo(10, "DO 0").await;
+    // One by one, the three further statements would take at least six more. The goodbye of the
+    // first run may count for either.
+    let (_, for_all_rows) = undo(PRODUCTS, "DO 0").await;
+    assert!(for_all_rows <= for_few_rows + 2, "{for_all_rows} instead of {for_few_rows}");
+
+    // The first statement misses a row, and the server refuses the second one.
+    let later = "UPDATE products SET price = 7000 WHERE id = 5;
+         ALTER TABLE products ADD rare INT AS (NULLIF(price, 0)) STORED UNIQUE;
+         INSERT products (id, price) VALUES (999, 100)";
+    assert_eq!(undo(PRODUCTS, later).await.0, "198 rows came back, 2 are left");
+    assert_eq!(server.sql("SELECT SUM(price = id) FROM shop.products").unwrap(), "198\n");
 }
