@@ -29,7 +29,7 @@ pub(super) fn exceptions(context: &Context) -> Option<Vec<Exception>> {
     let all = [
         (Exception::Parallel, !context.settings.keeps_transactions_whole()),
         (Exception::EarlierRun, context.consistent_from.get().is_none_or(|from| position < *from)),
-        (Exception::Ddl, position < *context.last_ddl.lock()),
+        (Exception::Ddl, context.position() < *context.last_ddl.lock()),
         (Exception::FirstCopy, context.running_first_copy().is_some()),
         (
             Exception::Repair,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::checkpoint;
+use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{FarServer, Mariadb, SqlClient, wait_until};
 use binlog_types::Ts;
 use serde_json::{Value, json};
@@ -151,7 +152,9 @@ fn disturb(site: &Site, bank: Bank, replicas: &mut [Replica]) -> Result<()> {
 async fn watch(server: SqlClient, stops: &AtomicBool) -> Result<BTreeMap<u64, String>> {
     let mut session = connect(server).await?;
     sqlx::raw_sql("USE bank").execute(&mut session).await?;
-    let query = format!("SELECT commit_ts, {STATE} FROM tidb_binlog.progress");
+    let page = std::fs::read_to_string(testdata_dir().join("../docs/replicate/consistency.md"))?;
+    let position = page.split("```").find_map(|block| block.strip_prefix("sql"));
+    let query = format!("SELECT CAST(({}) AS UNSIGNED), {STATE}", position.context("no query")?);
     let mut states = BTreeMap::new();
     while !stops.load(Ordering::Relaxed) {
         let row = sqlx::raw_sql(AssertSqlSafe(query.as_str())).fetch_one(&mut session).await?;
