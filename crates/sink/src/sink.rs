@@ -204,8 +204,8 @@ impl Sink {
         (1..position::RowProgress::ALL_CHANGES).contains(&rows).then_some(record)
     }
 
-    /// With whole transactions: the position from which the destination has only states that the
-    /// source had. Below it, an earlier run may have left something half done.
+    /// The position below which an earlier run may have left something half done. From here on,
+    /// whole transactions give the destination only states that the source had.
     pub fn consistent_from(&self) -> CommitTs {
         match &self.backend {
             Backend::MySql(sink) => sink.saved_state.as_ref().map(|state| state.consistent_from()),

@@ -39,7 +39,7 @@ pub(crate) async fn recover(
     let options = SinkOptions {
         sets_tables_aside: false,
         // Only the end of the log is surely beyond the rows of a killed parallel run.
-        opened_at: CommitTs::MAX,
+        opened_at: if settings.keeps_transactions_whole() { CommitTs::MAX } else { CommitTs::ZERO },
         ..settings.sink_options(cluster, compares_bytes)
     };
     let sink = Sink::open(destination, options).await.map_err(Error::DestinationUnavailable)?;

@@ -163,12 +163,11 @@ impl Applier {
         self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
-    /// Whether the destination has later changes than the position says.
+    /// Whether the destination may have later changes than the position says.
     fn is_behind_an_earlier_run(&self) -> bool {
         let sink = &self.queue.sink;
         let (progress, _) = sink.applied_keyless();
-        self.context.settings.keeps_transactions_whole()
-            && self.queue.durable().commit_ts < sink.consistent_from().max(progress.commit_ts)
+        self.queue.durable().commit_ts < sink.consistent_from().max(progress.commit_ts)
     }
 
     fn can_pause(&self) -> bool {

@@ -32,7 +32,9 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     let observer = Some(metrics.statement_observer());
     let mut options =
         SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
-    if options.keep_transactions_whole {
+    // The relay log knows how far earlier runs have come, and corrects the last checkpoint itself.
+    let is_database = matches!(settings.destination, Output::Database(_));
+    if options.keep_transactions_whole || (is_database && settings.relay.is_none()) {
         options.opened_at =
             context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?.into();
     }

@@ -196,3 +196,51 @@ pub(crate) fn exceptions(site: &mut Site) -> Result<()> {
     hold("UNLOCK TABLES")?;
     replica.wait_for_exceptions(&["doubt"])
 }
+
+/// A clean stop does not mend what a killed parallel run has left ahead of the checkpoint.
+pub(crate) fn stop_behind_a_killed_run(site: &mut Site) -> Result<()> {
+    let server = site.client(Target::Mysql);
+    let parallel = config(server, site.source.now()?, 4);
+    let drainer = Node::start("drainer", &site.source.pd_url(), &parallel)?;
+    let mut replica = Replica { server, drainer };
+    let stops_consistent = |replica: &mut Replica| -> Result<bool> {
+        replica.drainer.process.stop(PATIENCE)?;
+        Ok(server.sql("SELECT * FROM tidb_binlog.checkpoint")?.contains(r#""consistent":true"#))
+    };
+    replica.wait_for(site.source.now()?)?;
+    for pump in &mut site.pumps {
+        pump.process.kill9();
+    }
+    replica.drainer.restart()?;
+    replica.drainer.process.wait_for_output("replicating", PATIENCE)?;
+    ensure!(!stops_consistent(&mut replica)?, "the drainer cannot have caught up");
+
+    site.pumps.iter_mut().try_for_each(Node::restart)?;
+    replica.drainer.restart()?;
+    replica.wait_for_exceptions(&["parallel"])?;
+    ensure!(stops_consistent(&mut replica)?, "the drainer has caught up");
+    Ok(())
+}
+
+pub(crate) fn limit_of_tidb(site: &mut Site) -> Result<()> {
+    let source = site.source.client();
+    let server = site.client(Target::Tidb);
+    let start = site.source.now()?;
+    source.sql(
+        "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, v TEXT);
+         INSERT d.t WITH RECURSIVE n (id) AS (SELECT 1 UNION SELECT id + 1 FROM n WHERE id < 600)
+         SELECT id, REPEAT('x', 60000) FROM n",
+    )?;
+    let unlimited = config(server, start, 1);
+    let limited = format!("{unlimited}\nparams.tidb_mem_quota_query = '24000000'");
+    let mut drainer = Node::start("drainer", &site.source.pd_url(), &limited)?;
+    ensure!(!drainer.process.wait(PATIENCE)?.success());
+    let log = drainer.process.output();
+    ensure!(log.lines().last().is_some_and(|line| line.contains("tidb_mem_quota_query")), log);
+    ensure!(server.sql("SELECT COUNT(*) FROM d.t")? == "0\n");
+
+    drainer.restart_with(&unlimited)?;
+    Replica { server, drainer }.wait_for(site.source.now()?)?;
+    ensure!(server.sql("SELECT COUNT(*) FROM d.t")? == "600\n");
+    Ok(())
+}

@@ -329,6 +329,18 @@ fn main() -> anyhow::Result<ExitCode> {
             ),
             live.trial(mode, "consistent_under_kills", Needs::default(), consistency::under_kills),
             live.trial(mode, "consistency_exceptions", Needs::default(), consistency::exceptions),
+            live.trial(
+                mode,
+                "consistency_at_a_limit",
+                Needs::default(),
+                consistency::limit_of_tidb,
+            ),
+            live.trial(
+                mode,
+                "consistency_after_a_stop",
+                Needs::default(),
+                consistency::stop_behind_a_killed_run,
+            ),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
     }

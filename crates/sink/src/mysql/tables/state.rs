@@ -37,7 +37,7 @@ pub(crate) struct SavedState {
     checkpoint_copy: Option<CheckpointCopy>,
     /// The row progress of an earlier run.
     pub(crate) earlier_progress: RowProgress,
-    /// With whole transactions: up to here, an earlier run may have applied rows out of order.
+    /// Up to here, an earlier run may have applied rows out of order.
     unordered_through: CommitTs,
     /// The DDLs that an earlier run started after the checkpoint.
     intents: HashMap<RecordId, Intent>,
@@ -153,7 +153,7 @@ impl SavedState {
             state.sink_tables.empty_progress(connection).await?;
         }
         let is_exact = options.keep_transactions_whole && state.is_at_a_transaction();
-        if options.keep_transactions_whole && !is_exact {
+        if !state.is_at_a_transaction() {
             state.unordered_through =
                 options.opened_at.max(progress.record.commit_ts).max(unsure_through);
         }
