@@ -44,8 +44,12 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
             (Err(Error::ApplyFailed { source, .. }), StopCause::Failure)
                 if source.may_have_lost_rows() && interruptions.allow_restart(&source) =>
             {
-                tracing::warn!(error = %source, "the destination may have lost changes, for \
-                    example after a failover; starting again from the checkpoint that it has");
+                if matches!(source, binlog_sink::Error::Interrupted { .. }) {
+                    tracing::warn!(error = %source, "beginning the transaction again");
+                } else {
+                    tracing::warn!(error = %source, "the destination may have lost changes, for \
+                        example after a failover; starting again from the checkpoint that it has");
+                }
             }
             (result, _) => return result,
         }
@@ -79,5 +83,19 @@ fn is_transient(error: &Error) -> bool {
         Error::ClusterUnavailable { source, .. } => source.is_retryable(),
         Error::Upkeep { is_transient, .. } => *is_transient,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_transaction_has_ten_attempts() {
+        let mut interruptions = Interruptions::default();
+        for commit_ts in [CommitTs::new(5), CommitTs::new(6)] {
+            let error = binlog_sink::Error::Interrupted { commit_ts, why: String::new() };
+            assert_eq!((1..20).find(|_| !interruptions.allow_restart(&error)), Some(10));
+        }
     }
 }
