@@ -246,3 +246,7 @@ async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Resul
     replica.ctl("copy-table -table types.nopk,types.ints", 0)?;
     replica.ctl("compare -table types.nopk,types.ints", 0).map(drop)
 }
+/// Whether the drainer's status gives this reason why the replica is not consistent.
+fn has_exception(status: &serde_json::Value, name: &str) -> bool {
+    status["ConsistencyExceptions"].as_array().is_some_and(|names| names.contains(&name.into()))
+}

@@ -146,6 +146,7 @@ fn a_running_copy_claims_nothing_and_its_progress_renews_the_hold() -> Result<()
     replica.wait_for_status(|status| status["FirstCopy"]["rows"].as_u64() > Some(0))?;
     let status: Value = serde_json::from_str(&replica.http("GET", "/status")?)?;
     ensure!(status["Synced"] == false && status["LastTS"] == 0, "{status}");
+    ensure!(super::has_exception(&status, "first-copy"), "{status}");
     replica.http("GET", "/health")?;
     let metrics = replica.http("GET", "/metrics")?;
     let running =

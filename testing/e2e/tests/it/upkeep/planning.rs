@@ -107,6 +107,7 @@ fn a_later_skip_suspends_a_copy_and_cancel_ends_one() -> Result<()> {
     shop.replica.http("PUT", "/copy/shop.b")?;
     let tables = "information_schema.tables WHERE table_schema = 'shop'";
     ensure!(wait_until(PATIENCE, || shop.count(tables).unwrap() == 4), "{}", shop.replica.log());
+    shop.replica.wait_for_status(|status| super::has_exception(status, "repair"))?;
     assert_eq!(shop.replica.ctl("cancel -table shop.b", 0)?, "shop.b: cancelled\n");
     assert_eq!(shop.count(tables)?, 3);
     expect_all(&shop.replica.ctl("cancel -table shop.b", 1)?, &["no copy or comparison"])?;

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use binlog_e2e::{StandIn, program};
 use binlog_testkit::{Mariadb, Process, Replica, SqlClient, free_port, wait_until};
 
-use super::{PATIENCE, expect_all};
+use super::{PATIENCE, expect_all, has_exception};
 
 const TABLES: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY);
     CREATE TABLE d.log (n INT); INSERT INTO d.t VALUES (0)";
@@ -52,6 +52,7 @@ fn a_refused_table_stays_aside_until_it_is_copied() -> Result<()> {
         .wait_for_status(|status| status["LastTS"].as_u64() >= Some(source.last_commit().raw()))?;
     assert_eq!(server.sql("SELECT * FROM d.log")?, "1\n2\n");
     replica.ctl("trust -table d.u", 1)?;
+    replica.wait_for_status(|status| has_exception(status, "set-aside"))?;
     let status = replica.http("GET", "/status")?.replace(' ', "");
     expect_all(&status, &["set-aside", r#""Synced":false"#])?;
     replica.ctl("pause-drainer", 0)?;
