@@ -151,9 +151,10 @@ async fn is_applied_once_within_the_budget(server: &SqlServer, workers: u32) {
     server.sql("CREATE TABLE d.k(id BIGINT PRIMARY KEY, v VARCHAR(4000))").unwrap();
     server.sql("CREATE TABLE d.b(id BIGINT, v VARCHAR(4000))").unwrap();
 
-    let half = mib << 19;
-    let (k_changes, k_left, k_changed, k_sum) = changes(&keyed, half, 2000, 50);
-    let (b_changes, b_left, b_changed, b_sum) = changes(&bare, half, 500, 400);
+    // Changes to the table without a key scan it, so it does not grow with the transaction.
+    let bare_mib = (mib / 2).min(80);
+    let (k_changes, k_left, k_changed, k_sum) = changes(&keyed, (mib - bare_mib) << 20, 2000, 50);
+    let (b_changes, b_left, b_changed, b_sum) = changes(&bare, bare_mib << 20, 500, 400);
     let value = prewrite_value(SchemaVersion(3), vec![(keyed.id, k_changes), (bare.id, b_changes)]);
     let size = value.len() >> 20;
     assert!(size >= mib * 9 / 10, "{size} MiB");
