@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use binlog_catalog::internals::SqlName as _;
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
 use binlog_monitor::TableReport;
-use binlog_types::{Backoff, CommitTs, local_time};
+use binlog_types::{CommitTs, local_time};
 use hyper::Method;
 use tokio::time::Instant;
 
@@ -184,10 +184,13 @@ async fn wait_for_results(
     mut is_pending: impl FnMut(&TableReport) -> bool,
 ) -> anyhow::Result<Vec<TableReport>> {
     let mut results: Vec<Option<TableReport>> = vec![None; names.len()];
-    let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
+    let began = Instant::now();
     let mut shown_at = Instant::now();
     while results.iter().any(Option::is_none) {
-        tokio::time::sleep(backoff.next_pause()).await;
+        // The pauses add at most a fiftieth to the time of longer work.
+        let pause = began.elapsed() / 50;
+        tokio::time::sleep(pause.clamp(Duration::from_millis(20), Duration::from_millis(500)))
+            .await;
         let answer = request(config, node, Method::GET, "/tables")
             .await
             .context("the order stands, but its result is not known")?;
