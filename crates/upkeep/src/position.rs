@@ -5,7 +5,7 @@ use std::time::Duration;
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::SnapshotReader;
-use binlog_source::{Failure, GcHold, expect_no_ddl};
+use binlog_source::{Failure, GcHold};
 use binlog_types::CommitTs;
 use tokio::time::timeout;
 
@@ -46,7 +46,8 @@ pub(super) async fn pause(access: &Access, earliest: CommitTs) -> Result<ExactPa
     }
 }
 
-/// Pins `reader` to `position`, and checks that `table` still has the definition of `defined_at`.
+/// Pins `reader` to `position`, and checks that no DDL has changed `table` after `defined_at`. The
+/// position is exact if [`binlog_source::expect_no_ddl`] passes there, too.
 pub(super) async fn pin(
     access: &Access,
     reader: &mut SnapshotReader,
@@ -58,7 +59,7 @@ pub(super) async fn pin(
     if reader.position() != Some(position) && !reader.read_at(position).await? {
         return Err(Failure::snapshot_collected());
     }
-    expect_no_ddl(reader, &[table]).await
+    Ok(())
 }
 
 /// Fails if a DDL with a commit_ts above `after` has changed, dropped or renamed the table.

@@ -148,6 +148,7 @@ impl HalfReadRange {
         let max_rows = self.rows() + MAX_SURPLUS_ROWS;
         let max_bytes = self.page.bytes + MAX_SURPLUS_BYTES;
         let mut bytes = 0;
+        walk.expect_rows_of(&self.page);
         while result.findings.replica_rows < max_rows && bytes < max_bytes {
             let page = walk.page(replica, &rest, max_rows - result.findings.replica_rows).await?;
             for found in &page.rows {

@@ -87,6 +87,12 @@ impl Walk {
         Walk { page_bytes, ..self }
     }
 
+    /// Lets the next page have as many rows as `other`, which has the same rows on another side.
+    pub(crate) fn expect_rows_of(&mut self, other: &Page) {
+        // One more shows that the range has ended.
+        self.page_rows = other.rows.len() as u64 + 1;
+    }
+
     pub(crate) fn partition(&self) -> Option<&str> {
         self.scan.partition.as_deref()
     }

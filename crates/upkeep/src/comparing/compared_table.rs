@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_snapshot::{Comparison, Side, TablePair};
-use binlog_source::Failure;
+use binlog_source::{Failure, expect_no_ddl};
 use binlog_types::CommitTs;
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 
@@ -30,6 +31,9 @@ pub(super) struct ComparedTable<'a> {
     /// The finished work, for the status.
     pub(super) rows: AtomicU64,
     since: Since,
+    /// The last position at which no DDL job was changing the table. Many ranges share it.
+    exact_at: Mutex<Option<CommitTs>>,
+
     expected_rows: OnceCell<u64>,
 }
 
@@ -66,6 +70,7 @@ impl<'a> ComparedTable<'a> {
             defined_at,
             rows: AtomicU64::new(0),
             since,
+            exact_at: Mutex::default(),
             expected_rows: OnceCell::new(),
         })
     }
@@ -78,6 +83,10 @@ impl<'a> ComparedTable<'a> {
         if let Side::Server(reader) = &mut lane.sides.source {
             let pin = position::pin(self.access, reader, &self.table.source, self.defined_at, at);
             deadline.limit(pin).await?;
+            if *self.exact_at.lock() != Some(at) {
+                deadline.limit(expect_no_ddl(reader, &[&self.table.source])).await?;
+                *self.exact_at.lock() = Some(at);
+            }
         }
         Ok(lane)
     }
