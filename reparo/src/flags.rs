@@ -207,7 +207,7 @@ binlog_cli::settings! {
             until_next_ddl: bool = switch(),
             /// Start anew in a destination where another restore or undo was interrupted.
             restart: bool = switch(),
-            /// A running TiDB, which is only read: mysql://USER@HOST:PORT. `restore` copies its
+            /// A running TiDB: mysql://USER@HOST:PORT. `rescue` changes it. `restore` copies its
             /// tables as they were at -before, without a backup: to -into, or with -rename into
             /// another database there. `activity` and the console ask its slow log who ran a
             /// statement, and name it in the commands that they print. The password is in

@@ -27,6 +27,7 @@ mod flags;
 mod fuzz;
 mod groups;
 mod library;
+mod main_flags;
 mod process;
 mod programs;
 mod refused_flags;

@@ -9,6 +9,7 @@ use crate::groups::{
     CHANGES, COMPATIBILITY, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, INCIDENT, MEMORY,
     OLDER_NAMES, PARTS, RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES, WINDOW,
 };
+use crate::main_flags;
 use crate::refused_flags::{
     READS_ONLY, REFUSED_BY_ACTIONS, REFUSED_BY_ACTIVITY, REFUSED_BY_BACKUP, REFUSED_BY_CHECK,
     REFUSED_BY_DIFF, REFUSED_BY_DRILL, REFUSED_BY_RESCUE, REFUSED_BY_UNDO, REFUSED_BY_WINDOW,
@@ -21,6 +22,7 @@ pub const PROGRAM: Program = Program {
     usage: "reparo COMMAND [FLAGS]",
     about: "Shows what happened to the rows of a TiDB cluster, and brings them back. Reads the \
             binlogs from pumps.",
+    main_flags: &[],
     examples: &[
         ("After an accident, begin here:", "reparo rescue -live mysql://root@tidb:4000"),
         ("When did it happen?", "reparo activity -from pd://pd:2379"),
@@ -78,6 +80,7 @@ pub(crate) const RESTORE_PROGRAM: Program = Program {
     about: "Restores a database to any moment: applies the binlogs since a full backup, or since \
             the start of the range. Without -into, writes the changes as text. With -dry-run, \
             shows the range and its gaps, rows, bytes, tables, DDL, and how long it may take.",
+    main_flags: main_flags::RESTORE,
     examples: &[
         (
             "Restore to the moment before a mistake:",
@@ -104,6 +107,7 @@ pub(crate) const RESCUE: Program = Program {
     usage: "reparo rescue -live mysql://USER@HOST:PORT [FLAGS]",
     about: "Lists the incidents of the last day, each with the command that takes it back while \
             your application runs. That command shows its plan, and asks.",
+    main_flags: main_flags::RESCUE,
     examples: &[
         ("What has happened?", "reparo rescue -live mysql://root@tidb:4000"),
         (
@@ -139,6 +143,7 @@ pub(crate) const UNDO: Program = Program {
     about: "Undoes the changes of a range. Writes SQL that commits only if all rows are as the \
             binlogs say. With -into, changes the database itself. The report on standard error \
             names conflicts with later changes, and what cannot be undone.",
+    main_flags: main_flags::UNDO,
     examples: &[
         ("Undo one transaction:", "reparo undo -from pd://pd:2379 -txn COMMIT_TS > undo.sql"),
         (
@@ -185,6 +190,7 @@ pub(crate) const LOOK: Program = Program {
     name: "reparo look",
     usage: "reparo look [FLAGS]",
     about: "Shows the changes of rows in commit order.",
+    main_flags: main_flags::LOOK,
     examples: &[
         (
             "The history of a row, also if its key changes:",
@@ -232,6 +238,7 @@ pub(crate) const ACTIVITY: Program = Program {
     usage: "reparo activity [FLAGS]",
     about: "Shows what changed when: DROP and TRUNCATE statements, the rows of each table over \
             time, and the largest and the longest transactions.",
+    main_flags: main_flags::ACTIVITY,
     examples: &[
         ("Everything that the pumps have:", "reparo activity -from pd://pd:2379"),
         (
@@ -276,6 +283,7 @@ pub(crate) const DIFF: Program = Program {
     about: "Shows how rows differ between the start and the end of a range, whatever happened to \
             them in between. Counts them by table on standard error. -format sql writes statements \
             that change the first state into the last one.",
+    main_flags: main_flags::DIFF,
     examples: &[
         (
             "What did the deployment change?",
@@ -321,6 +329,7 @@ pub(crate) const CHECK: Program = Program {
     about: "Compares a database with the binlogs: every row that the range changed, and all rows \
             of tables that it created. Tables that it dropped must not exist. The exit code is 0 \
             if nothing differs. Without -into, prints counts and digests of the range.",
+    main_flags: main_flags::CHECK,
     examples: &[(
         "Check a restore. Use the flags of the restore:",
         "reparo check -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS -into \
@@ -343,6 +352,7 @@ pub(crate) const ACTIONS: Program = Program {
     usage: "reparo actions -into DATABASE [FLAGS]",
     about: "Shows who ran which undo, restore or drill in a database, when, and how it ended. \
             `binlogctl actions` shows who changed the cluster.",
+    main_flags: main_flags::ACTIONS,
     examples: &[("What has reparo done there?", "reparo actions -into mysql://root@db2:3306")],
     commands: &[],
     flags_of_other_commands: &[
@@ -362,6 +372,7 @@ pub(crate) const WINDOW_PROGRAM: Program = Program {
     usage: "reparo window [FLAGS]",
     about: "Shows what can be restored: the binlogs of each pump, their gaps, and the full backups \
             that they continue. The exit code is 0 if a restore up to the present is possible.",
+    main_flags: main_flags::WINDOW,
     examples: &[
         ("How far back can I go?", "reparo window -from pd://pd:2379"),
         ("Which backups can I use?", "reparo window -from pd://pd:2379 -full-backup /backups"),
@@ -399,6 +410,7 @@ pub(crate) const DRILL_PROGRAM: Program = Program {
             deletes it. The scratch database is a temporary SQLite file. With -into, it consists \
             of new databases on a server. The exit code is 0 only if everything was restored \
             correctly.",
+    main_flags: main_flags::DRILL,
     examples: &[
         (
             "Every night, with an alert if it fails:",
@@ -435,6 +447,7 @@ pub(crate) const BACKUP: Program = Program {
     about: "Copies a running TiDB into a new directory, as it is at one moment. The files are \
             those of Dumpling, compressed with zstd, so Dumpling's loaders accept them. `restore \
             -full-backup` continues with the binlogs. The database is only read.",
+    main_flags: main_flags::BACKUP,
     examples: &[(
         "Back up everything, then restore to a later moment:",
         "reparo backup -live mysql://root@db:4000 -out monday\nreparo restore -from pd://pd:2379 \

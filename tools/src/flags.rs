@@ -8,6 +8,7 @@ pub(crate) const PROGRAM: Program = Program {
     usage: "tools COMMAND [FLAGS]",
     about: "Shows what pumps and their stores contain, and plays a demo. It also contains the \
             other programs: `tools pump` runs pump, for example.",
+    main_flags: &[],
     examples: &[
         ("Play the demo:", "tools playground"),
         ("What do the pumps of a cluster hold?", "tools stat -from pd://pd:2379"),
@@ -43,6 +44,11 @@ pub(crate) const DUMP_RANGE: Program = Program {
     name: "tools dump-range",
     usage: "tools dump-range [FLAGS]",
     about: "Prints the changes in a range of binlogs.",
+    main_flags: &[
+        ("-from pd://HOST:PORT", "The PD of your cluster."),
+        ("-table DB.TABLE", "Only this table."),
+        ("-start TIME", "Start here."),
+    ],
     examples: &[(
         "The last changes of a table:",
         "tools dump-range -from pd://pd:2379 -table shop.orders",
@@ -56,6 +62,7 @@ pub(crate) const STAT: Program = Program {
     name: "tools stat",
     usage: "tools stat [FLAGS]",
     about: "Shows what each pump holds.",
+    main_flags: &[("-from pd://HOST:PORT", "The PD of your cluster.")],
     examples: &[("All pumps of a cluster:", "tools stat -from pd://pd:2379")],
     commands: &[],
     groups: &[RUNNING_PUMPS, STOPPED_PUMPS],
@@ -66,6 +73,7 @@ pub(crate) const VERIFY: Program = Program {
     name: "tools verify",
     usage: "tools verify -store DIR",
     about: "Checks every checksum in a store, and names what is corrupt or missing.",
+    main_flags: &[("-store DIR", "The data directory of a stopped pump.")],
     examples: &[("The store of a stopped pump:", "tools verify -store /var/lib/tidb-binlog/pump")],
     commands: &[],
     groups: &[STOPPED_PUMPS],
@@ -76,6 +84,7 @@ pub(crate) const PLAYGROUND: Program = Program {
     name: "tools playground",
     usage: "tools playground [FLAGS]",
     about: "Plays a demo on this machine: replicates a database, destroys it, and restores it.",
+    main_flags: &[("-keep", "Leave the programs running, to try more.")],
     examples: &[(
         "Keep the pumps and the drainer, to try more:",
         "tools playground -dir play -keep",
@@ -89,6 +98,7 @@ pub(crate) const WORKLOAD: Program = Program {
     name: "tools workload",
     usage: "tools workload -cluster-dir DIR [FLAGS]",
     about: "Writes random transactions directly to pumps, to try them out. No TiDB is needed.",
+    main_flags: &[("-cluster-dir DIR", "The cluster of a playground.")],
     examples: &[("Write for a minute:", "tools workload -cluster-dir play/cluster -seconds 60")],
     commands: &[],
     groups: &[DATABASE, TRANSACTIONS],

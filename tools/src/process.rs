@@ -81,8 +81,13 @@ pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
             return EarlyExit::Fatal { message, error: format!("{error:#}") }.report(LogTo::Stdout);
         }
     };
+    let command = args.get(1).map(|word| word.to_string_lossy().into_owned()).unwrap_or_default();
     let mut config: ctl::Config = match ctl::PROGRAM.load(args, |_| None) {
         Ok(config) => config,
+        Err(EarlyExit::Help(of_all)) => {
+            let help = ctl::help::of_command(&command).unwrap_or(of_all);
+            return EarlyExit::Help(help).report(LogTo::Stdout);
+        }
         Err(EarlyExit::Fatal { error, .. }) => {
             tracing::error!(error, "parse cmd flags");
             return ExitCode::from(2);

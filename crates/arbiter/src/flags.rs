@@ -12,6 +12,11 @@ pub const PROGRAM: Program = Program {
     name: "arbiter",
     usage: "arbiter [FLAGS]",
     about: "Applies the Kafka topic of a drainer to MySQL, MariaDB, TiDB or SQLite.",
+    main_flags: &[
+        ("-up.kafka-addrs ADDRS", "Some of the brokers."),
+        ("-up.topic NAME", "The drainer's topic."),
+        ("-config FILE", "Names the destination."),
+    ],
     examples: &[
         (
             "Apply a topic to the database that [down] in arbiter.toml names:",

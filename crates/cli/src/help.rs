@@ -11,7 +11,8 @@ const LINE_WIDTH: usize = 80;
 const DESCRIPTION_COLUMN: usize = 28;
 
 impl Program {
-    /// The text of `-help`: what the program does, examples, commands, and all flags by group.
+    /// The text of `-help`: what the program does, its main flags, examples, commands, and all
+    /// flags by group.
     pub fn help(&self) -> String {
         let mut out = introduction(self);
         for (group, flags) in self.accepted_groups() {
@@ -34,6 +35,7 @@ fn introduction(program: &Program) -> String {
     let mut out = String::new();
     push_wrapped(&mut out, program.about, 0);
     out.push_str(&format!("\nUsage: {}\n\n", program.usage));
+    push_list(&mut out, "Main flags", program.main_flags);
     if !program.examples.is_empty() {
         out.push_str("Examples:\n");
         for (purpose, command) in program.examples {
@@ -44,14 +46,19 @@ fn introduction(program: &Program) -> String {
         }
         out.push('\n');
     }
-    if !program.commands.is_empty() {
-        out.push_str("Commands:\n");
-        for (name, purpose) in program.commands {
-            push_entry(&mut out, name, purpose);
-        }
-        out.push('\n');
-    }
+    push_list(&mut out, "Commands", program.commands);
     out
+}
+
+fn push_list(out: &mut String, title: &str, entries: &[(&str, &str)]) {
+    if entries.is_empty() {
+        return;
+    }
+    out.push_str(&format!("{title}:\n"));
+    for (name, purpose) in entries {
+        push_entry(out, name, purpose);
+    }
+    out.push('\n');
 }
 
 fn push_group(out: &mut String, group: &Group, settings: Vec<&Flag>) {

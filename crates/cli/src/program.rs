@@ -12,6 +12,9 @@ pub struct Program {
     pub usage: &'static str,
     /// What the program does, in one or two sentences. The help starts with this.
     pub about: &'static str,
+    /// The few flags that most people need: each as it is typed, and what it means for this
+    /// command. The help shows them first.
+    pub main_flags: &'static [(&'static str, &'static str)],
     /// Examples: each has a purpose, and a command of one or more lines.
     pub examples: &'static [(&'static str, &'static str)],
     /// The program's commands, and what each does. Empty if it has none.

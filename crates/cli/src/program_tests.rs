@@ -9,6 +9,7 @@ const PROGRAM: Program = Program {
     name: "pump",
     usage: "pump [FLAGS]",
     about: "Stores binlogs.",
+    main_flags: &[("-pd-urls URL", "The PD of your cluster.")],
     examples: &[("Join a cluster:", "pump -pd-urls http://pd:2379")],
     commands: &[],
     env_prefix: "PUMP_",
@@ -277,11 +278,14 @@ fn what_is_shown_of_the_settings_is_json() {
 }
 
 #[test]
-fn help_fits_a_terminal_and_shows_examples_first() {
+fn help_fits_a_terminal_and_shows_main_flags_and_examples_first() {
     let expected = "\
 Stores binlogs.
 
 Usage: pump [FLAGS]
+
+Main flags:
+  -pd-urls URL              The PD of your cluster.
 
 Examples:
   Join a cluster:

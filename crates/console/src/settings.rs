@@ -47,6 +47,11 @@ pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
         usage: "binlogctl console -from WHERE [FLAGS]",
         about: "Serves web pages that show what happened to the rows, and how to take it back. \
                 Prints their address, which works once. The pages write to no database.",
+        main_flags: &[
+            ("-from pd://HOST:PORT", "The PD of your cluster."),
+            ("-live mysql://…", "Your TiDB, for plans and for who ran a statement."),
+            ("-addr HOST:PORT", "Listen here."),
+        ],
         examples: &[
             ("The binlogs of a cluster:", "binlogctl console -from pd://pd:2379"),
             (

@@ -16,6 +16,14 @@ pub const PROGRAM: Program = Program {
     usage: "drainer [FLAGS]",
     about: "Replicates the binlogs of a TiDB cluster from its pumps to another database, to files \
             or to Kafka.",
+    main_flags: &[
+        ("-pd-urls URL", "The PD of your cluster."),
+        ("-config FILE", "Names the destination and the tables."),
+        ("-source URL", "The TiDB to copy from, and to compare with."),
+        ("-copy", "Copy the existing rows first."),
+        ("-c 1", "Let readers never see half a transaction."),
+        ("-repair", "Repair tables that differ."),
+    ],
     examples: &[
         (
             "Replicate to the MySQL, MariaDB or TiDB that [syncer.to] in drainer.toml names:",

@@ -13,6 +13,13 @@ pub const PROGRAM: Program = Program {
     usage: "pump [FLAGS]",
     about: "Stores the binlogs of a TiDB cluster, and serves them in commit order to drainer and \
             reparo.",
+    main_flags: &[
+        ("-pd-urls URL", "The PD of your cluster."),
+        ("-data-dir DIR", "Where the binlogs go."),
+        ("-capture", "Read from TiKV, so that TiDB needs no setting."),
+        ("-gc DAYS", "How long to keep the binlogs."),
+        ("-save-dropped SIZE", "Room for what DROP and TRUNCATE remove."),
+    ],
     examples: &[
         ("Join a TiDB cluster:", "pump -pd-urls http://pd:2379 -data-dir /data/pump"),
         (

@@ -16,6 +16,10 @@ pub const PROGRAM: Program = Program {
     name: "binlogctl",
     usage: "binlogctl COMMAND [FLAGS]",
     about: "Shows and manages the pumps and drainers of a cluster.",
+    main_flags: &[
+        ("-from pd://HOST:PORT", "The PD of your cluster."),
+        ("-node-id NAME", "The pump or drainer."),
+    ],
     examples: &[
         (
             "After an accident, first keep everything that a recovery may need:",
@@ -172,7 +176,10 @@ pub fn expand_command(args: &mut Vec<OsString>) -> Result<(), EarlyExit> {
         return Ok(());
     };
     if word == "help" {
-        *args = vec!["-help".into()];
+        args.remove(0);
+        args.truncate(1);
+        args.push("-help".into());
+        return expand_command(args);
     } else if PROGRAM
         .commands
         .iter()

@@ -10,6 +10,7 @@ mod actions;
 mod config;
 pub(crate) mod doctor;
 mod encrypt;
+pub(crate) mod help;
 mod hold;
 mod locate;
 mod nodes;

@@ -40,6 +40,7 @@ pub(super) mod tests {
         name: "restore",
         usage: "restore [FLAGS]",
         about: "Restores databases. Reads binlogs.",
+        main_flags: &[],
         examples: &[("Restore one table:", "restore -table shop.orders \\\n  -stop '2026-11-22'")],
         commands: &[("undo", "Undo changes.")],
         env_prefix: "",

@@ -71,4 +71,5 @@ fn bad_command_lines_fail_with_advice() {
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stderr).contains("127.0.0.1:1"), "{}", text(&output.stderr));
 }
+mod help;
 mod names;

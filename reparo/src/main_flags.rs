@@ -1,0 +1,68 @@
+//! The flags with which the help of each command begins.
+
+type Entry = (&'static str, &'static str);
+
+const FROM: Entry = ("-from pd://HOST:PORT", "The PD of your cluster, which knows the pumps.");
+const START: Entry = ("-start TIME", "Start here, for example at 12:30.");
+const BEFORE: Entry = ("-before TIME", "End before this time or commit_ts.");
+const TABLE: Entry = ("-table DB.TABLE", "Only this table.");
+const DRY_RUN: Entry = ("-dry-run", "Only show what would be done.");
+
+pub(crate) const RESCUE: &[Entry] = &[
+    ("-live mysql://…", "Your TiDB, as mysql://USER@HOST:4000."),
+    ("-table DB.TABLE", "Only this table, and also its small changes."),
+    ("-start TIME", "Search from here, instead of the last day."),
+    ("-incident ID", "Take this incident back, after asking."),
+    ("-yes", "Do not ask."),
+];
+
+pub(crate) const RESTORE: &[Entry] = &[
+    FROM,
+    ("-full-backup PATH", "The backup to start from."),
+    BEFORE,
+    ("-into mysql://…", "The server that gets the tables."),
+    ("-rename OLD:NEW", "Restore a database under another name."),
+    DRY_RUN,
+];
+
+pub(crate) const UNDO: &[Entry] = &[
+    FROM,
+    ("-txn COMMIT_TS", "The transaction, as `reparo activity` shows it."),
+    ("-into mysql://…", "Change this database, instead of writing SQL."),
+    ("-by-column", "Keep later changes of other columns."),
+    ("-with-ddl", "Take back a DROP or a TRUNCATE."),
+    DRY_RUN,
+];
+
+pub(crate) const LOOK: &[Entry] =
+    &[FROM, TABLE, ("-key KEY", "Only the row with this key."), START];
+
+pub(crate) const ACTIVITY: &[Entry] =
+    &[FROM, START, ("-table DB.TABLE", "Only this table, with its updates in groups.")];
+
+pub(crate) const DIFF: &[Entry] =
+    &[FROM, TABLE, START, ("-stop TIME", "Compare with the rows at this time.")];
+
+pub(crate) const CHECK: &[Entry] = &[
+    FROM,
+    ("-full-backup PATH", "The backup that the restore started from."),
+    BEFORE,
+    ("-into mysql://…", "The server to check."),
+];
+
+pub(crate) const ACTIONS: &[Entry] = &[("-into mysql://…", "The server that reparo has changed.")];
+
+pub(crate) const WINDOW: &[Entry] =
+    &[FROM, ("-full-backup PATH", "A backup, or a directory of backups.")];
+
+pub(crate) const DRILL: &[Entry] = &[
+    FROM,
+    ("-last DURATION", "How much of the binlogs to restore."),
+    ("-metrics FILE", "The result, for Prometheus' node exporter."),
+];
+
+pub(crate) const BACKUP: &[Entry] = &[
+    ("-live mysql://…", "Your TiDB, as mysql://USER@HOST:4000."),
+    ("-out DIR", "The new backup."),
+    ("-db DB", "Only this database."),
+];
