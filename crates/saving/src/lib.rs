@@ -13,6 +13,8 @@
 mod copy_store;
 mod ddls;
 mod error;
+#[cfg(test)]
+mod fuzz;
 mod gc;
 mod page;
 mod plan;

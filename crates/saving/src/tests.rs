@@ -94,13 +94,18 @@ fn removed_and_expired_rows_leave_all_files() {
 }
 
 /// A pump has written these in the live test `saved_copies_have_late_commits`.
-#[test]
-fn copies_of_format_1_have_their_rows() {
+pub(crate) fn frozen_copies() -> tempfile::TempDir {
     let frozen = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/formats/saved-copies-1");
     let dir = tempfile::tempdir().unwrap();
     for file in Path::new(frozen).read_dir().unwrap().flatten() {
         std::fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
     }
+    dir
+}
+
+#[test]
+fn copies_of_format_1_have_their_rows() {
+    let dir = frozen_copies();
     let copies = CopyStore::open(dir.path()).unwrap();
     let all = copies.list();
     assert_eq!(Vec::from_iter(all.iter().map(|copy| copy.rows)), [3, 3, 2, 2, 2, 2]);

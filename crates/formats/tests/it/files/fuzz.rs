@@ -34,6 +34,9 @@ fn seeds() -> Vec<Vec<u8>> {
             seeds.push(bytes);
         }
     }
+    let doubt = fs::read(fixtures::testdata_dir().join("formats/file-doubt-1.bin")).unwrap();
+    // It is one record among hundreds, and would get few mutations.
+    seeds.extend(vec![doubt[12..doubt.len() - 4].to_vec(); seeds.len() / 10]);
     seeds.retain(|seed| !seed.is_empty());
     seeds
 }
