@@ -1,4 +1,4 @@
-//! The metrics that the alerts need. docs/operate/monitoring.md lists them.
+//! The metrics that the alerts need. docs/reference/monitoring.md lists them.
 //!
 //! Each has the labels `cluster_id`, `kind` and `node_id`, so the rules work with any scrape
 //! configuration.

@@ -50,7 +50,7 @@ pub struct Manual {
 }
 
 impl Manual {
-    /// Reads all pages.
+    /// Reads all pages. A page of the reference continues the guide that has its name.
     pub fn read() -> Result<Self> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut pages = vec![root.join("README.md")];

@@ -1,5 +1,5 @@
 //! Writes row changes as Parquet files: a folder for each table, and in it a folder for each day.
-//! `docs/replicate/parquet.md` describes the files for users.
+//! `docs/reference/parquet.md` describes the files for users.
 //!
 //! This module is internal: its items may change in any release.
 //!

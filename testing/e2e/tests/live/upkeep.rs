@@ -389,7 +389,7 @@ pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
     }
     let error = restored
         .err()
-        .context("this TiDB has the right value: correct docs/replicate/replicas.md")?;
+        .context("this TiDB has the right value: correct docs/reference/replicas.md")?;
     ensure!(error.to_string().contains("repeats in autumn"), "{error}");
     Ok(())
 }

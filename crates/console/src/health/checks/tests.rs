@@ -74,7 +74,7 @@ fn expect(state: &State, verdict: Verdict, findings: &[(Severity, &str)]) -> Str
     let found: Vec<_> =
         report.findings.iter().map(|finding| (finding.severity, finding.check)).collect();
     assert_eq!((report.restore.verdict, &found[..]), (verdict, findings), "{report}");
-    let page = include_str!("../../../../../docs/operate/doctor.md");
+    let page = include_str!("../../../../../docs/reference/monitoring.md");
     assert!(found.iter().all(|(_, check)| page.contains(&format!("| `{check}` |"))), "{found:?}");
     report.to_string()
 }
