@@ -10,6 +10,7 @@ use anyhow::{Context as _, ensure};
 use binlog_types::Ts;
 use tempfile::TempDir;
 
+use crate::tls::Authority;
 use crate::{Process, SqlClient, free_port};
 
 /// TiDB creates its own tables at its first start. With an unoptimised TiKV on a busy machine, that
@@ -189,6 +190,7 @@ pub struct TidbCluster {
     /// The flags of each part.
     flags: [Vec<String>; 3],
     programs: TidbPrograms,
+    scheme: &'static str,
     pd_port: u16,
     client: SqlClient,
     _folder: TempDir,
@@ -201,7 +203,25 @@ impl TidbCluster {
     /// # Errors
     /// When a server does not start.
     pub fn without_tidb(programs: &TidbPrograms, sends_binlogs: bool) -> anyhow::Result<Self> {
+        Self::with_tls(programs, sends_binlogs, None)
+    }
+
+    /// Like [`Self::without_tidb`]. With an `authority`, all ports but that for SQL need one of its
+    /// certificates: <https://docs.pingcap.com/tidb/stable/enable-tls-between-components/>.
+    ///
+    /// # Errors
+    /// When a server does not start.
+    pub fn with_tls(
+        programs: &TidbPrograms,
+        sends_binlogs: bool,
+        authority: Option<&Authority>,
+    ) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
+        let scheme = if authority.is_some() { "https" } else { "http" };
+        let tls = |name, keys| authority.map_or(Ok(String::new()), |ca| ca.settings(name, keys));
+        let pd_tls = tls("pd", ["cacert-path", "cert-path", "key-path"])?;
+        let tikv_tls = tls("tikv", ["ca-path", "cert-path", "key-path"])?;
+        let tidb_tls = tls("tidb", ["cluster-ssl-ca", "cluster-ssl-cert", "cluster-ssl-key"])?;
         let config = |name: &str, text: &str| -> anyhow::Result<String> {
             let path = folder.path().join(format!("{name}.toml"));
             fs::write(&path, text)?;
@@ -211,14 +231,14 @@ impl TidbCluster {
         let pd_port = free_port();
         let sql_port = free_port();
         let pd = vec![
-            config("pd", PD_CONFIG)?,
+            config("pd", &format!("{PD_CONFIG}[security]\n{pd_tls}"))?,
             data_dir("pd"),
             "--name=pd".to_owned(),
-            format!("--client-urls=http://127.0.0.1:{pd_port}"),
-            format!("--peer-urls=http://127.0.0.1:{}", free_port()),
+            format!("--client-urls={scheme}://127.0.0.1:{pd_port}"),
+            format!("--peer-urls={scheme}://127.0.0.1:{}", free_port()),
         ];
         let tikv = vec![
-            config("tikv", TIKV_CONFIG)?,
+            config("tikv", &format!("{TIKV_CONFIG}[security]\n{tikv_tls}"))?,
             data_dir("tikv"),
             format!("--pd-endpoints=127.0.0.1:{pd_port}"),
             format!("--addr=127.0.0.1:{}", free_port()),
@@ -230,7 +250,7 @@ impl TidbCluster {
         } else {
             TIDB_CONFIG.to_owned()
         };
-        let text = text + &session_token_config(folder.path())?;
+        let text = text + &session_token_config(folder.path())? + &tidb_tls;
         let mut tidb = tidb_flags(sql_port);
         tidb.extend([
             config("tidb", &text)?,
@@ -241,6 +261,7 @@ impl TidbCluster {
             processes: [None, None, None],
             flags: [pd, tikv, tidb],
             programs: programs.clone(),
+            scheme,
             pd_port,
             client: SqlClient::new(sql_port),
             _folder: folder,
@@ -307,7 +328,7 @@ impl TidbCluster {
 
     /// The URL of PD, for `-pd-urls`.
     pub fn pd_url(&self) -> String {
-        format!("http://{}", self.pd_address())
+        format!("{}://{}", self.scheme, self.pd_address())
     }
 
     /// A client of TiDB.

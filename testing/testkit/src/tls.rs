@@ -91,6 +91,17 @@ impl Authority {
         self.write(file, certificate.pem() + &issuer.pem(), &key)
     }
 
+    /// Issues a certificate for `name`. Returns lines of TOML that set `keys` to the files of the
+    /// authority, the certificate and its key.
+    ///
+    /// # Errors
+    /// When the files cannot be written.
+    pub fn settings(&self, name: &str, keys: [&str; 3]) -> anyhow::Result<String> {
+        let CertFiles { cert, key } = self.issue(name, name)?;
+        let pairs = keys.into_iter().zip([self.ca(), cert, key]);
+        Ok(pairs.map(|(key, file)| format!("{key} = '{}'\n", file.display())).collect())
+    }
+
     fn write(&self, file: &str, chain: String, key: &KeyPair) -> anyhow::Result<CertFiles> {
         let path = |end: &str| self.folder.path().join(format!("{file}.{end}"));
         let files = CertFiles { cert: path("pem"), key: path("key") };

@@ -31,6 +31,8 @@ mod recipe;
 mod record;
 mod replay;
 mod replicate;
+mod results;
+mod runner;
 mod saving_site;
 mod scenario;
 mod sessions;
@@ -50,17 +52,14 @@ mod upkeep_oracle;
 mod whole_accident;
 
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use anyhow::Context as _;
 use binlog_testkit::{TidbPrograms, TidbVersion};
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
-use parking_lot::Mutex;
+use libtest_mimic::{Arguments, Trial};
 
+use crate::runner::{Live, NEEDS_CLUSTER, Needs, failure, short_set};
 use crate::scenario::Scenario;
-use crate::site::{Mode, Site};
-
-const NEEDS_CLUSTER: &str = "needs a real cluster: ./dev test --cluster DIR";
+use crate::site::Mode;
 
 fn main() -> anyhow::Result<ExitCode> {
     let programs = TidbPrograms::given()?;
@@ -70,9 +69,11 @@ fn main() -> anyhow::Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let scenarios = Scenario::all()?;
-    let live = Live { programs, site: Arc::default() };
+    let live = Live::new(programs);
     let repeats = || generator::seeds_repeat_and_differ().map_err(failure);
     let mut trials = vec![Trial::test("generator::seeds_repeat_and_differ", repeats)];
+    let resumes = || results::only_a_later_run_repeats_a_failure().map_err(failure);
+    trials.push(Trial::test("results::only_a_later_run_repeats_a_failure", resumes));
     trials.extend(undo_oracle::trials_without_a_cluster()?);
     trials.extend(upkeep_oracle::trials_without_a_cluster());
     for mode in Mode::ALL {
@@ -122,6 +123,7 @@ fn main() -> anyhow::Result<ExitCode> {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
         }
         trials.push(live.with_own_cluster(mode, "saved_seeds", shop::saved_seeds));
+        trials.push(live.with_own_cluster(mode, "upgrade", shop::upgrade::under_writes));
         for (name, test) in undo_ddl::saved::TESTS {
             trials.push(live.with_own_cluster(mode, name, move |programs, mode| {
                 saving_site::run(programs, mode, test)
@@ -344,82 +346,14 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
     }
+    let short_set = short_set(&trials)?;
+    if std::env::var_os("BINLOG_SHORT_SET").is_some() {
+        trials.retain(|trial| short_set.iter().any(|name| name == trial.name()));
+    }
     let conclusion = libtest_mimic::run(&Arguments::from_args(), trials);
     // The servers end with the site.
     drop(live);
     Ok(conclusion.exit_code())
-}
-
-fn failure(error: anyhow::Error) -> Failed {
-    format!("{error:#}").into()
-}
-
-/// What a test needs of the cluster.
-#[derive(Clone, Copy, Default)]
-struct Needs {
-    version: TidbVersion,
-    program: Option<&'static str>,
-}
-
-struct Live {
-    programs: Option<TidbPrograms>,
-    /// The clusters that the last test has left in order.
-    site: Arc<Mutex<Option<Site>>>,
-}
-
-impl Live {
-    /// The test needs foreign keys.
-    fn with_own_cluster(
-        &self,
-        mode: Mode,
-        name: &str,
-        test: impl FnOnce(&TidbPrograms, Mode) -> anyhow::Result<()> + Send + 'static,
-    ) -> Trial {
-        let programs = self.programs.clone();
-        let run = move || {
-            let programs = programs.context(NEEDS_CLUSTER)?;
-            match lack(&programs, mode, Needs { version: TidbVersion(6, 6), program: None }) {
-                Some(reason) => Ok(Completion::ignored_with(reason)),
-                None => test(&programs, mode).map(|()| Completion::Completed),
-            }
-        };
-        Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure))
-            .with_ignored_flag(true)
-    }
-
-    fn trial(
-        &self,
-        mode: Mode,
-        name: &str,
-        needs: Needs,
-        test: impl FnOnce(&mut Site) -> anyhow::Result<()> + Send + 'static,
-    ) -> Trial {
-        let programs = self.programs.clone();
-        let shared = Arc::clone(&self.site);
-        let run = move || {
-            let programs = programs.context(NEEDS_CLUSTER)?;
-            if let Some(reason) = lack(&programs, mode, needs) {
-                return Ok(Completion::ignored_with(reason));
-            }
-            let mut shared = shared.lock();
-            let mut site = match shared.take().filter(|site| site.mode == mode) {
-                Some(site) => site,
-                None => Site::start(&programs, mode)?,
-            };
-            let result = test(&mut site).with_context(|| site.pump_logs());
-            match site.clear() {
-                Ok(()) => *shared = Some(site),
-                Err(error) => eprintln!("The next test starts new clusters: {error:#}"),
-            }
-            // The report comes only after the last test, which may be half an hour later.
-            if let Err(error) = &result {
-                eprintln!("{error:#}");
-            }
-            result.map(|()| Completion::Completed)
-        };
-        Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure))
-            .with_ignored_flag(true)
-    }
 }
 
 /// A test that needs servers, but no cluster. `cargo test` shows it as ignored.
@@ -428,15 +362,4 @@ fn trial_with_servers(
     test: impl FnOnce() -> anyhow::Result<()> + Send + 'static,
 ) -> Trial {
     Trial::test(name, || test().map_err(failure)).with_ignored_flag(true)
-}
-
-/// Says why these programs cannot run a test.
-fn lack(programs: &TidbPrograms, mode: Mode, needs: Needs) -> Option<String> {
-    let TidbVersion(major, minor) = needs.version;
-    match needs.program {
-        _ if !mode.works_with(programs) => Some(format!("this TiDB has no {mode}")),
-        _ if programs.version < needs.version => Some(format!("needs TiDB {major}.{minor}")),
-        Some(name) if programs.find(name).is_none() => Some(format!("needs the program {name}")),
-        _ => None,
-    }
 }

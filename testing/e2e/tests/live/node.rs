@@ -1,7 +1,7 @@
 //! A pump or a drainer that a test can kill and start again.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -24,6 +24,16 @@ impl Node {
     /// Starts the program `name` with a new address and data directory. `config` is the text of its
     /// configuration file.
     pub(crate) fn start(name: &'static str, pd_url: &str, config: &str) -> anyhow::Result<Self> {
+        Self::start_from(&program(name).with_file_name(""), name, pd_url, config)
+    }
+
+    /// Like [`Node::start`], with the programs in `dir`. A restart takes today's.
+    pub(crate) fn start_from(
+        dir: &Path,
+        name: &'static str,
+        pd_url: &str,
+        config: &str,
+    ) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let port = free_port();
         let file = folder.path().join("config.toml");
@@ -35,7 +45,7 @@ impl Node {
             format!("-data-dir={}", folder.path().join("data").display()),
             format!("-config={}", file.display()),
         ];
-        let process = launch(name, &flags, port)?;
+        let process = launch(&dir.join(name), &flags, port)?;
         Ok(Node { process, name, flags, port, folder })
     }
 
@@ -73,7 +83,7 @@ impl Node {
     /// Starts the node with its existing data. If it runs, it is killed first.
     pub(crate) fn restart(&mut self) -> anyhow::Result<()> {
         self.process.kill9();
-        self.process = launch(self.name, &self.flags, self.port)?;
+        self.process = launch(&program(self.name), &self.flags, self.port)?;
         Ok(())
     }
 
@@ -103,10 +113,10 @@ impl Drop for Node {
     }
 }
 
-fn launch(name: &str, flags: &[String], port: u16) -> anyhow::Result<Process> {
-    let mut process = Process::start_with_env(program(name), flags, &[("TZ", "UTC")])?;
+fn launch(program: &Path, flags: &[String], port: u16) -> anyhow::Result<Process> {
+    let mut process = Process::start_with_env(program, flags, &[("TZ", "UTC")])?;
     process.wait_for_port(port, PATIENCE)?;
-    if name == "pump" {
+    if program.ends_with("pump") {
         process.wait_for_output("pump is online", PATIENCE)?;
     }
     Ok(process)

@@ -5,6 +5,7 @@ mod accidents;
 mod application;
 mod cases;
 mod ledger;
+pub(crate) mod upgrade;
 mod user;
 
 use std::collections::BTreeSet;
