@@ -9,6 +9,7 @@
 //!   compute.
 
 pub(crate) mod definition;
+mod sqlite_bounds;
 
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
@@ -67,13 +68,17 @@ impl PartitionInfo {
     /// Writes the condition that finds the rows of the partition with this index.
     fn partition_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
         match self.kind {
-            HASH => return self.hash_condition(table, index, syntax),
-            KEY => return self.key_condition(table, index, syntax),
-            _ => {}
+            HASH => self.hash_condition(table, index, syntax),
+            KEY => self.key_condition(table, index, syntax),
+            _ if syntax == Syntax::Sqlite => {
+                self.for_sqlite(table)?.bounds_condition(index, syntax)
+            }
+            _ => self.bounds_condition(index, syntax),
         }
-        if syntax == Syntax::Sqlite && self.compares_differently_in_sqlite(table) {
-            return None;
-        }
+    }
+
+    /// The condition for RANGE and LIST.
+    fn bounds_condition(&self, index: usize, syntax: Syntax) -> Option<String> {
         if let columns @ [_, _, ..] = self.columns.as_deref().unwrap_or_default() {
             let columns: Vec<String> = columns.iter().map(|c| syntax.quote(&c.original)).collect();
             return self.tuple_condition(&columns, index);
@@ -128,20 +133,6 @@ impl PartitionInfo {
             }
             _ => None,
         }
-    }
-
-    /// Whether SQLite, which compares texts by their bytes, would put rows into other partitions.
-    fn compares_differently_in_sqlite(&self, table: &Table) -> bool {
-        let names = self
-            .columns
-            .iter()
-            .flatten()
-            .map(|name| name.original.as_str())
-            .chain([self.expr.trim_matches('`')]);
-        names.filter_map(|name| table.column(name)).any(|column| {
-            let has_other_order = is_wide_number(column) || column.ty.charset.starts_with("gb");
-            column.ty.collate.ends_with("_ci") || self.kind == RANGE && has_other_order
-        })
     }
 
     /// The condition for RANGE COLUMNS and LIST COLUMNS over several columns.

@@ -62,7 +62,7 @@ fn is_portable(table: &Table, column: &Column) -> bool {
     })
 }
 
-fn sqlite_literal(column: &Column, value: &Value) -> String {
+pub(super) fn sqlite_literal(column: &Column, value: &Value) -> String {
     let text = || value.to_text(column).unwrap_or_default();
     let number = || match value {
         Value::Bit(v) => v.to_string(),

@@ -5,13 +5,13 @@ use binlog_database::names::backtick;
 use serde::Deserialize;
 
 /// A name in the JSON of a table definition, which TiDB writes.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct TiDbName {
     #[serde(rename = "O")]
     pub(super) original: String,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct PartitionDefinition {
     pub(super) id: i64,
     pub(super) name: TiDbName,
@@ -21,7 +21,7 @@ pub(super) struct PartitionDefinition {
     pub(super) in_values: Option<Vec<Vec<String>>>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 pub(super) struct PartitionInfo {
     #[serde(rename = "type")]
     pub(super) kind: u8,
@@ -30,7 +30,7 @@ pub(super) struct PartitionInfo {
     #[serde(default)]
     pub(super) columns: Option<Vec<TiDbName>>,
     #[serde(default)]
-    definitions: Option<Vec<PartitionDefinition>>,
+    pub(super) definitions: Option<Vec<PartitionDefinition>>,
     /// Number of partitions, for HASH and KEY.
     #[serde(default)]
     pub(super) num: u64,

@@ -127,3 +127,28 @@ fn the_clause_has_each_partition_by_its_name() {
         assert_eq!(definition::partition_clause(&table).unwrap(), expected);
     }
 }
+
+#[test]
+fn sqlite_gets_a_bound_as_it_stores_that_value() {
+    let text = ColumnType::varchar(9);
+    let bytes = ColumnType { charset: "binary".into(), collate: "binary".into(), ..text.clone() };
+    let time = ColumnType { tp: tp::DATETIME, decimal: 0, ..bytes.clone() };
+    for (ty, bound, expected) in [
+        (&text, r"'a\\tb'", Some(r"'a\tb'")),
+        (&text, r"'it\'s'", Some("'it''s'")),
+        (&bytes, "'a'", Some("x'61'")),
+        (&bytes, "0x61", Some("x'61'")),
+        (&time, "'2026-1-2'", Some("'2026-01-02 00:00:00'")),
+        (&time, "'26-01-02'", None),
+    ] {
+        let definition = serde_json::json!({"id": 1, "name": {"O": "p"}, "in_values": [[bound]]});
+        let json = format!(
+            r#"{{"partition":{{"type":3,"columns":[{{"O":"b"}}],"definitions":[{definition}]}}}}"#
+        );
+        let table = TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty.clone());
+        let table = Table { json: json.into(), ..table.build() };
+        let found =
+            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, Syntax::Sqlite);
+        assert_eq!(found, expected.map(|value| format!("(\"b\" IN ({value}))")), "{bound}");
+    }
+}
