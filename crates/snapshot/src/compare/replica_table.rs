@@ -141,7 +141,9 @@ fn have_same_members(wanted: &Column, found: &Column) -> bool {
         _ => '~',
     };
     let is_shown = |name: &str| name.chars().all(|c| (' '..=last_shown).contains(&c) && c != '\\');
-    let mut members = wanted.ty.elems.iter().zip(&found.ty.elems);
+    // TiDB 6 does not escape a backslash. Before a quote, it hides where the next names begin.
+    let has_clear_end = |name: &&String| !name.ends_with('\\') && !name.contains("\\'");
+    let mut members = wanted.ty.elems.iter().take_while(has_clear_end).zip(&found.ty.elems);
     wanted.ty.tp == found.ty.tp
         && members.all(|(wanted, found)| wanted.trim_end() == found.trim_end() || !is_shown(wanted))
 }
