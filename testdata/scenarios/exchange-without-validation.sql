@@ -4,6 +4,7 @@
 -- expect: the tables are equal or in doubt, also if two partitions then have the same key
 -- may-doubt: misplaced.reading
 -- may-doubt: misplaced.staged
+-- unequal: misplaced.reading
 CREATE DATABASE misplaced;
 USE misplaced;
 CREATE TABLE reading (meter INT NOT NULL PRIMARY KEY, kwh INT NOT NULL) PARTITION BY RANGE (meter) (PARTITION low VALUES LESS THAN (100), PARTITION mid VALUES LESS THAN (200), PARTITION high VALUES LESS THAN (300));

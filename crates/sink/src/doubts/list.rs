@@ -213,6 +213,10 @@ impl List {
         self.add(doubt);
     }
 
+    pub(super) fn has_standing(&self, database: &str, table: &str) -> bool {
+        self.entries.iter().any(|entry| entry.is_standing && entry.has_name(database, table))
+    }
+
     /// Whether the destination is known to have other values or rows in this table, so that it may
     /// lack a row.
     pub(super) fn explains_missing_rows(&self, database: &str, table: &str) -> bool {

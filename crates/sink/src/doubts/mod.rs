@@ -259,6 +259,11 @@ impl Doubts {
         lock(&self.0.list).about(database, table)
     }
 
+    /// Whether the source may have rows of this table in the wrong partition.
+    pub fn may_have_misplaced_rows(&self, database: &str, table: &str) -> bool {
+        lock(&self.0.list).has_standing(database, table)
+    }
+
     /// Ends the doubts about a table, named as [`Doubt::name`] does. Returns whether there was one.
     /// A table that is set aside stays so until [`Doubts::take_back`].
     pub fn trust(&self, name: &str) -> bool {

@@ -38,11 +38,16 @@ pub enum Comparison {
 }
 
 impl Comparison {
-    /// Chooses the method by the definitions of both tables.
+    /// Chooses the method by the definitions of both tables. If the source
+    /// `may_have_misplaced_rows`, a search by key would look in the wrong partition, and miss them.
     ///
     /// # Errors
     /// If the replica cannot be read.
-    pub async fn plan(table: &TablePair, replica: &mut Side) -> Result<Self, Error> {
+    pub async fn plan(
+        table: &TablePair,
+        replica: &mut Side,
+        may_have_misplaced_rows: bool,
+    ) -> Result<Self, Error> {
         if let Some(why) = find_missing_object(replica, &table.target).await? {
             return Ok(Comparison::WrongDefinition(why));
         }
@@ -52,7 +57,7 @@ impl Comparison {
             return Ok(Comparison::WrongDefinition(why));
         }
         let layout = RowLayout::new(source, replica.kind(), |column| found.computes(column));
-        match found.common_key(source) {
+        match found.common_key(source).filter(|_| !may_have_misplaced_rows) {
             Some(key) => {
                 let comparison = RangeComparison::new(table, layout, key, replica).await?;
                 Ok(Comparison::ByRanges(comparison))

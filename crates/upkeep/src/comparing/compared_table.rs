@@ -94,7 +94,10 @@ impl<'a> ComparedTable<'a> {
     pub(super) async fn plan(&self) -> Result<Comparison, Interruption> {
         let mut lane = self.lane().await?;
         let deadline = lane.deadline();
-        let plan = Box::pin(Comparison::plan(&self.table, &mut lane.sides.replica));
+        let target = &self.table.target;
+        let is_misplaced =
+            self.access.doubts.may_have_misplaced_rows(&target.schema, &target.table.name);
+        let plan = Box::pin(Comparison::plan(&self.table, &mut lane.sides.replica, is_misplaced));
         let comparison = deadline.limit(plan).await?;
         lane.give_back().await?;
         Ok(comparison)

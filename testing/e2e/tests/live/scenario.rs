@@ -78,6 +78,8 @@ pub(crate) struct Scenario {
     steps: Vec<Step>,
     /// The tables that a destination may name as in doubt.
     may_doubt: Vec<Name>,
+    /// A table that no repair can make equal in MySQL, as `database.table`.
+    pub(crate) unequal: Option<String>,
     /// The drainers' routes, from the source's name to the destination's.
     pub(crate) routes: Vec<(Name, Name)>,
     /// The tables that the drainers' filter leaves out.
@@ -115,6 +117,7 @@ impl Scenario {
             checks: Vec::new(),
             steps: Vec::new(),
             may_doubt: Vec::new(),
+            unequal: None,
             routes: Vec::new(),
             ignored: Vec::new(),
         };
@@ -162,6 +165,7 @@ impl Scenario {
             ("wait", "") => self.steps.push(Step::Wait),
             ("session", number) => self.steps.push(Step::Session(number.parse()?)),
             ("may-doubt", table) => self.may_doubt.push(parse_name(table)?),
+            ("unequal", table) => self.unequal = Some(table.to_owned()),
             ("ignore", table) => self.ignored.push(parse_name(table)?),
             ("route", tables) => {
                 let (source, target) =

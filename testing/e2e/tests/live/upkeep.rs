@@ -78,9 +78,21 @@ impl Replicas {
 pub(crate) fn scenario(site: &mut Site, scenario: &Scenario) -> Result<()> {
     let followers = Replicas::start(site, "")?;
     scenario.run(&site.source)?;
+    if let Some(table) = &scenario.unequal {
+        return expect_lasting_doubt(&followers.all[0], table);
+    }
     followers.expect_equal(site, &scenario.targets).context("after the repairs")?;
     drop(followers);
     Replicas::start(site, "")?.expect_equal(site, &scenario.targets).context("after the first copy")
+}
+
+fn expect_lasting_doubt(replica: &Replica, table: &str) -> Result<()> {
+    replica.wait_for_status(|status| {
+        let mut tables = status["Tables"].as_array().into_iter().flatten();
+        tables.any(|state| state["table"] == table && state["problem"].is_string())
+            && status["TablesInDoubt"].to_string().contains(table)
+    })?;
+    replica.ctl(&format!("compare -table {table}"), 3).map(drop)
 }
 
 /// Runs the blocks of "Your first replica".
