@@ -92,9 +92,14 @@ impl Reader {
         manual
             .write("etc/tidb-binlog/pump.toml", include_str!("../../../../packaging/pump.toml"))?;
         manual.run("install", "-config-check", "")?;
+        // The doctor would warn of a test machine's disk that nears the default reserve.
+        manual.write("small-disk.toml", "storage.stop-write-at-available-space = '1 MiB'")?;
         manual.replace(
             "-gc 7",
-            format!("-gc 7 -archive '{}' -archive-interval 1s", bucket.url("archive")),
+            format!(
+                "-gc 7 -config small-disk.toml -archive '{}' -archive-interval 1s",
+                bucket.url("archive")
+            ),
         );
         let pump = manual.start("running", "pump -addr", ONLINE)?;
         source.start(TidbPart::Tidb)?;
@@ -289,8 +294,11 @@ impl Reader {
             "drainer.toml",
             &format!("node-id = 'drainer-1'\npd-urls = '{pd}'\n[syncer]\n{syncer}"),
         )?;
+        source.client().sql("DELETE FROM shop.orders WHERE id = 1")?;
         manual.run("replicas", "backup", "")?;
         manual.run("replicas", "restore", "")?;
+        // Only a drainer that goes on where the restore has ended gets this row.
+        source.client().sql("INSERT INTO shop.orders VALUES (1, 'open')")?;
         let mut drainer = manual.start("replicas", "drainer.toml", "replicating")?;
         expect_orders(*mysql)?;
         source.client().sql(
