@@ -14,13 +14,16 @@ use parking_lot::Mutex;
 
 pub(crate) struct Results {
     file: Option<PathBuf>,
+    /// Whether to leave out a test whose last result is a pass.
+    resumes: bool,
+
     /// The locks of the tests that have failed here. They keep other processes from repeating them.
     failed: Mutex<Vec<File>>,
 }
 
 impl Results {
-    pub(crate) fn new(file: Option<PathBuf>) -> Self {
-        Results { file, failed: Mutex::default() }
+    pub(crate) fn new(file: Option<PathBuf>, resumes: bool) -> Self {
+        Results { file, resumes, failed: Mutex::default() }
     }
 
     /// Runs `test`, unless it has passed before or belongs to another process.
@@ -36,8 +39,9 @@ impl Results {
             locked => locked?,
         }
         let mut file = File::options().read(true).append(true).create(true).open(path)?;
-        let passed = format!("{name}\tpassed\t");
-        if std::io::read_to_string(&file)?.lines().any(|line| line.starts_with(&passed)) {
+        let text = std::io::read_to_string(&file)?;
+        let last = text.lines().rev().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
+        if self.resumes && last.is_some_and(|result| result.starts_with("passed")) {
             return Ok(Completion::ignored_with("has passed before"));
         }
         let began = Instant::now();
@@ -56,11 +60,12 @@ impl Results {
 
 pub(crate) fn only_a_later_run_repeats_a_failure() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let open = || Results::new(Some(folder.path().join("results")));
+    let open = |resumes| Results::new(Some(folder.path().join("results")), resumes);
     let is_run = |name| -> Result<bool> {
-        Ok(matches!(open().run(name, || Ok(()))?, Completion::Completed))
+        Ok(matches!(open(true).run(name, || Ok(()))?, Completion::Completed))
     };
-    let first = open();
+    let first = open(false);
+    first.run("bad", || Ok(()))?;
     first.run("good", || Ok(()))?;
     ensure!(first.run("bad", || bail!("a failure")).is_err());
     ensure!(!is_run("bad")?);

@@ -29,7 +29,8 @@ pub(crate) struct Live {
 
 impl Live {
     pub(crate) fn new(programs: Option<TidbPrograms>) -> Self {
-        let results = Results::new(std::env::var_os("BINLOG_RESULTS").map(Into::into));
+        let resumes = std::env::var("BINLOG_RESUMES").is_ok_and(|text| text == "true");
+        let results = Results::new(std::env::var_os("BINLOG_RESULTS").map(Into::into), resumes);
         Live { programs, site: Arc::default(), results: Arc::new(results) }
     }
 
