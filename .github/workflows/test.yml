@@ -1,4 +1,4 @@
-# Lints and tests each change. The live tests and the long ones do not run here: they need a TiDB cluster, or a day.
+# Lints and tests each change. tidb.yml has live tests. The long ones do not run on GitHub: they need a day.
 name: test
 
 on:
