@@ -122,6 +122,8 @@ fn main() -> anyhow::Result<ExitCode> {
         for (name, test) in undo_ddl::TESTS.into_iter().chain(shop::TESTS) {
             trials.push(live.trial(mode, name, has_foreign_keys, test));
         }
+        let test = shop::without_accidents;
+        trials.push(live.with_own_cluster(mode, "rescue_finds_nothing_in_a_quiet_shop", test));
         trials.push(live.with_own_cluster(mode, "saved_seeds", shop::saved_seeds));
         trials.push(live.with_own_cluster(mode, "upgrade", shop::upgrade::under_writes));
         for (name, test) in undo_ddl::saved::TESTS {

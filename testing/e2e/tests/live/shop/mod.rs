@@ -29,13 +29,12 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 21] = [
+pub(crate) const TESTS: [(&str, Test); 20] = [
     ("rescue_of_a_table_that_was_dropped_twice", cases::dropped_twice),
     ("rescue_keeps_the_ids_of_a_waiting_table", cases::ids_of_a_waiting_table),
     ("rescue_of_rows_and_then_their_columns", cases::rows_and_then_their_columns),
     ("rescue_of_columns_and_then_a_schema_load", cases::columns_and_then_a_schema_load),
     ("rescue_saves_the_doubtful_end_of_a_loop", cases::doubtful_end),
-    ("rescue_finds_nothing_in_a_quiet_shop", without_accidents),
     ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
     ("rescue_of_a_corrected_ttl", cases::corrected_ttl),
     ("rescue_of_a_column_and_then_its_table", cases::column_and_then_its_table),
@@ -59,7 +58,9 @@ pub(crate) fn seeds_without_a_pump(programs: &TidbPrograms, mode: Mode) -> Resul
 }
 
 /// Runs for `BINLOG_SHOP_MINUTES`, or one minute. Neither the list nor a pump's alert has anything.
-fn without_accidents(site: &mut Site) -> Result<()> {
+/// The pumps are new, because older ones take a job that they have not seen before for a loop.
+pub(crate) fn without_accidents(programs: &TidbPrograms, mode: Mode) -> Result<()> {
+    let site = &Site::start(programs, mode)?;
     let minutes: u32 = std::env::var("BINLOG_SHOP_MINUTES").map_or(Ok(1), |text| text.parse())?;
     let client = site.source.client();
     let start = site.source.now()?;

@@ -2,10 +2,9 @@
 //! while the shop writes. Its ledger judges the source, and the source judges all copies.
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_e2e::{Manual, checkpoint};
+use binlog_e2e::{Manual, checkpoint, program};
 use binlog_testkit::{
     Authority, BinlogServer, Mysql, Process, S3Server, SqlServer, TidbCluster, TidbPart,
     TidbPrograms, free_port, mysql_client, wait_until,
@@ -15,7 +14,7 @@ use binlog_types::Ts;
 use super::application::Application;
 use super::check_rows;
 use crate::node::Node;
-use crate::site::{Mode, PATIENCE, ends_of_logs, expect_contents, reparo};
+use crate::site::{Mode, PATIENCE, ends_of_logs, expect_contents};
 
 pub(crate) fn under_writes(programs: &TidbPrograms, mode: Mode) -> Result<()> {
     let mut site = Site::start(programs, mode)?;
@@ -51,8 +50,11 @@ impl Site {
     fn start(programs: &TidbPrograms, mode: Mode) -> Result<Self> {
         let earlier = std::env::var_os("BINLOG_EARLIER").context("run ./dev test --cluster DIR")?;
         let earlier = PathBuf::from(earlier);
-        let version = Command::new(earlier.join("reparo")).arg("-V").output()?.stdout;
-        ensure!(version != reparo(&["-V"])?.as_bytes(), "both releases are the same");
+        let size = |file: PathBuf| file.metadata().map(|file| file.len());
+        ensure!(
+            size(earlier.join("tools"))? != size(program("tools"))?,
+            "both releases are the same"
+        );
 
         let authority = Authority::new("cluster")?;
         let keys = ["security.ssl-ca", "security.ssl-cert", "security.ssl-key"];
