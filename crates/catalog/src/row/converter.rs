@@ -369,7 +369,7 @@ impl BufferedRow<'_> {
 fn absent_datum(column: &Column) -> Option<Datum> {
     let value = match &column.origin_default {
         Some(text) if column.time_default(text).is_some() => return None,
-        Some(text) => value_of_text(text, &column.ty).ok()?,
+        Some(text) => value_of_text(column.fitting_default(text), &column.ty).ok()?,
         None if column.ty.is_not_null() => zero_value(&column.ty),
         None => Value::Null,
     };

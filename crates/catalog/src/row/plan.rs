@@ -148,7 +148,8 @@ fn value_if_absent(column: &Column, source: &Table) -> Absent {
     }
     match &column.origin_default {
         Some(raw) if column.time_default(raw).is_some() => Absent::NoValue,
-        Some(raw) => value_of_text(raw, &column.ty).map_or_else(Absent::Unreadable, Absent::Value),
+        Some(raw) => value_of_text(column.fitting_default(raw), &column.ty)
+            .map_or_else(Absent::Unreadable, Absent::Value),
         None if column.ty.is_not_null() => Absent::Value(zero_value(&column.ty)),
         None => Absent::Value(Value::Null),
     }

@@ -144,15 +144,17 @@ impl Column {
     pub fn origin_value(&self) -> Result<Option<Value>, Error> {
         match &self.origin_default {
             Some(raw) if self.time_default(raw).is_some() => Ok(None),
-            // TiDB saves each invalid UTF-8 byte as three bytes, and reads what fits the column.
-            Some(raw) if self.ty.is_bytes() && matches!(self.ty.tp, tp::STRING | tp::VARCHAR) => {
-                let fitting = usize::try_from(self.ty.flen).ok().and_then(|len| raw.get(..len));
-                self.value_of(fitting.unwrap_or(raw)).map(Some)
-            }
-            Some(raw) => self.value_of(raw).map(Some),
+            Some(raw) => self.value_of(self.fitting_default(raw)).map(Some),
             None if self.ty.is_not_null() => Ok(Some(self.zero())),
             None => Ok(Some(Value::Null)),
         }
+    }
+
+    /// TiDB saves each invalid UTF-8 byte of a default as three bytes, and reads what fits.
+    pub(super) fn fitting_default<'a>(&self, raw: &'a [u8]) -> &'a [u8] {
+        let is_cut = self.ty.is_bytes() && matches!(self.ty.tp, tp::STRING | tp::VARCHAR);
+        let length = usize::try_from(self.ty.flen).ok().filter(|_| is_cut);
+        length.and_then(|length| raw.get(..length)).unwrap_or(raw)
     }
 
     /// Parses the text of a DEFAULT. For BIT, the bytes are big-endian.
