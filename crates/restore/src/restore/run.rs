@@ -3,7 +3,7 @@
 use binlog_catalog::Event;
 use binlog_changes::LastImages;
 use binlog_pull::EventBatch;
-use binlog_range::{CheckedRange, RangeReader, RangeSettings};
+use binlog_range::{CheckedRange, RangeReader};
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::counts::Counts;
 use binlog_task::reading::progress_bar::ProgressBar;
@@ -41,7 +41,7 @@ pub async fn restore(
         None if settings.continue_last => return Err(Error::ContinueNeedsDatabase),
         None => None,
     };
-    let mut checked_range = Box::pin(open_range(&settings.range_after(start)?)).await?;
+    let mut checked_range = Box::pin(open_range(settings, start)).await?;
     let requested = checked_range.requested_range;
     if requested.is_empty() {
         tracing::warn!("nothing to restore: the range {requested} is empty");
@@ -189,15 +189,20 @@ pub async fn restore(
 
 /// Opens the range. If the pumps have not reached a new backup yet, waits for them. An empty range
 /// would leave no position in the destination, from which a drainer or `-continue` can go on.
-async fn open_range(settings: &RangeSettings) -> Result<CheckedRange, Error> {
-    let opened = CheckedRange::open_unchecked(settings).await?;
+async fn open_range(
+    settings: &RestoreSettings,
+    start: Option<CommitTs>,
+) -> Result<CheckedRange, Error> {
+    let asked = settings.range_after(start)?;
+    let opened = CheckedRange::open_unchecked(&asked).await?;
     let range = opened.requested_range;
-    let is_behind = settings.bounds.through.is_none() && range.through < range.after;
-    if is_behind && opened.feed.wait_for_watermark(range.after.ts().next().into()).await.is_ok() {
-        drop(opened);
-        return Ok(CheckedRange::open_unchecked(settings).await?);
+    let has_backup = settings.backup.is_some() || !settings.loaded_tables.is_empty();
+    if !has_backup || asked.bounds.through.is_some() || range.through >= range.after {
+        return Ok(opened);
     }
-    Ok(opened)
+    opened.feed.wait_for_watermark(range.after.ts().next().into()).await?;
+    drop(opened);
+    Ok(CheckedRange::open_unchecked(&asked).await?)
 }
 
 /// Reads the whole range and compares it with the destination, before anything is restored. Returns
