@@ -65,6 +65,9 @@ pub fn main(mut args: Vec<OsString>) -> ExitCode {
 /// line without the program's name.
 pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
+    if args == ["help", "console"] {
+        args = vec!["console".into(), "-help".into()];
+    }
     // The console has the flags of reparo, because it reads binlogs.
     if args.first().is_some_and(|word| word == "console") {
         return binlog_console::main(args.split_off(1));
