@@ -50,3 +50,4 @@ jobs:
         with:
           name: results-${{ matrix.version }}
           path: /cache/tidb-binlog/target/results/*.tsv
+          if-no-files-found: error
