@@ -175,7 +175,7 @@ fn jdbc_shows_what_it_shows_of_mysql(site: &mut Site) -> Result<()> {
             let mut browser = Follower::start(driver, port)?;
             let status = browser.process.wait(PATIENCE)?;
             ensure!(status.success(), "{driver}: {}", browser.process.output());
-            browser.delivered()
+            browser.delivered().map(|text| with_sorted_identifiers(&text))
         };
         let (expected, found) = (browse(mysql.port())?, browse(server.port)?);
         ensure!(expected.contains("INDEX_NAME=by_user"), "{driver} shows no keys:\n{expected}");
@@ -183,4 +183,14 @@ fn jdbc_shows_what_it_shows_of_mysql(site: &mut Site) -> Result<()> {
         ensure!(expected == found, "{driver}, with MySQL and with the drainer: {first:#?}");
     }
     Ok(())
+}
+
+/// The driver asks for the columns that identify a row without ORDER BY, and MySQL's order varies.
+fn with_sorted_identifiers(text: &str) -> String {
+    let mut lines: Vec<&str> = text.lines().collect();
+    let is_identifier = |line: &str| line.starts_with("identifier ");
+    for columns in lines.chunk_by_mut(|one, next| is_identifier(one) && is_identifier(next)) {
+        columns.sort_unstable();
+    }
+    lines.join("\n")
 }

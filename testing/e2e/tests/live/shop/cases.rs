@@ -239,7 +239,11 @@ pub(super) fn stale_schema(site: &mut Site) -> Result<()> {
     site.source.kill9(TidbPart::Tidb);
     site.source.start(TidbPart::Tidb)?;
     case.client.at(early).sql("SELECT * FROM shop.t")?;
-    let is_stale = case.client.at(wanted).sql("SELECT price FROM shop.t")?.trim() != "1.49";
+    let is_stale = match case.client.at(wanted).sql("SELECT price FROM shop.t") {
+        // A real TiKV refuses a row that lacks the old column.
+        Err(error) if error.to_string().contains("missing data for NOT NULL column") => true,
+        price => price?.trim() != "1.49",
+    };
     eprintln!("this TiDB takes a stale schema: {is_stale}");
     let second = copy("second", &wanted.to_string());
     if is_stale {
