@@ -70,6 +70,7 @@ fn settings(console: &Console, command: &Command<'_>) -> anyhow::Result<RescueSe
         has_source: true,
         condition: None,
         counters: Vec::new(),
+        keep_newer: Vec::new(),
         new_ids: Vec::new(),
         batch_rows: DEFAULT_BATCH_ROWS,
         memory: console.settings.memory.clone(),

@@ -74,6 +74,12 @@ pub(crate) async fn add_lost_parts(
                 QualifiedName::of(&part.table),
                 part.name
             ));
+        } else {
+            verdict.notes.push(format!(
+                "{} has {} again.",
+                QualifiedName::of(&part.table),
+                part.name
+            ));
         }
     }
     cluster.session.execute("SET SESSION foreign_key_checks = 0").await?;

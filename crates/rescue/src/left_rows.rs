@@ -3,7 +3,7 @@
 //! **Invariant:** a counter changes in the transaction that saves its row as `counted`. Such an
 //! entry is never removed, so no later run changes the counter again.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{HashMap, HashSet};
 
 use anyhow::Result;
 use binlog_catalog::internals::{QualifiedName, RESCUE_PREFIX};
@@ -22,6 +22,7 @@ use sha2::{Digest as _, Sha256};
 use crate::cluster::Cluster;
 use crate::counters;
 use crate::plan::{Plan, Undo};
+use crate::verdict::ColumnQuestions;
 
 const CHUNK_ROWS: usize = 200;
 const CHUNK_BYTES: usize = 256 << 10;
@@ -33,8 +34,7 @@ pub(crate) struct Tally {
     pub(crate) counted: u64,
     pub(crate) left: u64,
     pub(crate) reset_by_others: u64,
-    /// The columns for which `-counters` would bring more rows back.
-    pub(crate) candidates: BTreeSet<String>,
+    pub(crate) questions: ColumnQuestions,
 }
 
 /// Plans the undo again, without the rows that any undo in this database has brought back.
@@ -59,6 +59,16 @@ pub(crate) fn saved_rows_query(cluster: &Cluster, first: CommitTs) -> String {
         "SELECT * FROM {} WHERE incident = {first} AND state = 'left'",
         RESCUE_ROWS.quoted(&cluster.session)
     )
+}
+
+/// The [`hash_of`] each row that an earlier run has corrected.
+pub(crate) async fn corrected_rows(
+    cluster: &mut Cluster,
+    first: CommitTs,
+) -> Result<HashSet<String>> {
+    let is_counted = format!("WHERE incident = {first} AND state = 'counted'");
+    let hashes = RESCUE_ROWS.select_column(&mut cluster.session, "row_hash", &is_counted).await?;
+    Ok(hashes.into_iter().collect())
 }
 
 /// Which rows of a plan to save.
@@ -221,49 +231,47 @@ impl Saver<'_> {
     }
 
     async fn settle(&mut self, row: &OpenRow, tally: &mut Tally) -> Result<Fate, Error> {
-        let candidates = counters::candidates(row);
-        let reason =
-            if let Some(update) = counters::correction(row, &self.cluster.settings.counters) {
-                match self.cluster.session.execute(&update).await {
-                    Ok(1) => {
-                        tally.counted += 1;
-                        return Ok(Fate { state: "counted", reason: counted_reason(row) });
-                    }
-                    Ok(_) => "it has changed during the rescue",
-                    Err(error)
-                        if error.is_refused_value()
-                            || error.is_refused_row()
-                            || error.is_duplicate_key() =>
-                    {
-                        "the table refuses the corrected counter"
-                    }
-                    Err(error) => return Err(error),
+        let reason = if let Some(update) = counters::correction(row, &self.cluster.settings) {
+            match self.cluster.session.execute(&update).await {
+                Ok(1) => {
+                    tally.counted += 1;
+                    return Ok(Fate { state: "counted", reason: counted_reason(row) });
                 }
-            } else {
-                tally.candidates.extend(candidates.iter().flatten().cloned());
-                match &row.hindrance {
-                    Hindrance::Reason(reason) => reason,
-                    Hindrance::Unknown => {
-                        "the table has refused it, or a row that changes together with it is left"
-                    }
-                    Hindrance::ResetByOthers if candidates.is_some() => {
-                        "it has its old value again. In a counter, that may be chance"
-                    }
-                    Hindrance::ResetByOthers
-                        if row.before.is_none() && !self.plan.incident.ddls.is_empty() =>
-                    {
-                        "it was loaded, and deleted since. If the old table had its key, that \
+                Ok(_) => "it has changed during the rescue",
+                Err(error)
+                    if error.is_refused_value()
+                        || error.is_refused_row()
+                        || error.is_duplicate_key() =>
+                {
+                    "the table refuses the corrected counter"
+                }
+                Err(error) => return Err(error),
+            }
+        } else {
+            match &row.hindrance {
+                Hindrance::Reason(reason) => reason,
+                Hindrance::Unknown => {
+                    "the table has refused it, or a row that changes together with it is left"
+                }
+                Hindrance::ResetByOthers if counters::has_only_counters(row) => {
+                    "it has its old value again. In a counter, that may be chance"
+                }
+                Hindrance::ResetByOthers
+                    if row.before.is_none() && !self.plan.incident.ddls.is_empty() =>
+                {
+                    "it was loaded, and deleted since. If the old table had its key, that \
                          row is back"
-                    }
-                    Hindrance::ResetByOthers => {
-                        tally.reset_by_others += row.copies;
-                        return Ok(Fate {
-                            state: "reset",
-                            reason: "others have put it back".to_owned(),
-                        });
-                    }
                 }
-            };
+                Hindrance::ResetByOthers => {
+                    tally.reset_by_others += row.copies;
+                    return Ok(Fate {
+                        state: "reset",
+                        reason: "others have put it back".to_owned(),
+                    });
+                }
+            }
+        };
+        counters::ask(row, &self.cluster.settings, &mut tally.questions);
         tally.left += row.copies;
         Ok(Fate { state: "left", reason: reason.to_owned() })
     }
@@ -285,7 +293,7 @@ fn counted_reason(row: &OpenRow) -> String {
 
 /// Identifies a row's damage. For a counter, that does not depend on how the incident was found.
 /// Entries keep the hash, so its input must not change.
-fn hash_of(row: &OpenRow, first: CommitTs) -> String {
+pub(crate) fn hash_of(row: &OpenRow, first: CommitTs) -> String {
     let steps = row.columns.iter().flat_map(|column| &column.steps);
     let damaged_at = steps.map(|step| step.first_commit_ts).min().unwrap_or(first);
     let table = &row.first_table.table;

@@ -98,6 +98,19 @@ impl Plan {
                 "-counters {name}: the incident has updated no such DB.TABLE.COLUMN"
             );
         }
+        for name in &cluster.settings.keep_newer {
+            let table = name.rsplit_once('.').unwrap_or_default().0;
+            let mut altered = self.incident.ddls.iter().flat_map(|harmful| &harmful.tables);
+            ensure!(
+                columns.clone().any(|column| column.is_same_name(name))
+                    || altered.any(|altered| has_name(altered, table)),
+                "-keep-newer {name}: the incident has changed no such DB.TABLE.COLUMN"
+            );
+            ensure!(
+                !cluster.settings.counters.iter().any(|counter| counter.is_same_name(name)),
+                "-counters and -keep-newer both name {name}: choose one"
+            );
+        }
         for name in &cluster.settings.new_ids {
             ensure!(
                 self.may_give_new_ids(name),
@@ -227,7 +240,11 @@ pub(crate) fn undo_of_ddl(
     let mut settings =
         undo_settings(cluster, &[record], filter_of(harmful.tables.iter().map(QualifiedName::of))?);
     settings.transactions = vec![TransactionId::Either(record.commit_ts.raw())];
-    let rules = RescueRules { new_ids: cluster.settings.new_ids.clone(), ..RescueRules::default() };
+    let rules = RescueRules {
+        new_ids: cluster.settings.new_ids.clone(),
+        keep_newer: cluster.settings.keep_newer.clone(),
+        ..RescueRules::default()
+    };
     Ok(Undo { settings, context: context.for_rescue(rules) })
 }
 

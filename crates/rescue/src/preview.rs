@@ -13,7 +13,7 @@ use binlog_undo_ddl::{DdlUndoReport, undo_ddl};
 
 use crate::cluster::Cluster;
 use crate::counters;
-use crate::left_rows::rest_of;
+use crate::left_rows::{corrected_rows, hash_of, rest_of};
 use crate::plan::{Plan, undo_of_ddl};
 use crate::verdict::Questions;
 
@@ -76,12 +76,16 @@ async fn of_run(
     let mut counted = 0_u64;
     let mut left = 0;
     let mut samples = Vec::new();
+    let corrected = corrected_rows(cluster, plan.first).await?;
     rest.for_each_open_row(|row| {
-        if counters::correction(&row, &cluster.settings.counters).is_some() {
+        if !corrected.is_empty() && corrected.contains(&hash_of(&row, plan.first)) {
+            return Ok(());
+        }
+        if counters::correction(&row, &cluster.settings).is_some() {
             counted += 1;
         } else if row.hindrance != Hindrance::Unknown {
             left += row.copies;
-            questions.counters.extend(counters::candidates(&row).into_iter().flatten());
+            counters::ask(&row, &cluster.settings, &mut questions.columns);
             if samples.len() < MAX_SAMPLES {
                 samples.extend(later_update(row, context));
             }
@@ -89,9 +93,7 @@ async fn of_run(
         Ok(())
     })?;
     if counted > 0 {
-        lines.push(format!(
-            "correct the counters of {counted} rows, unless an earlier run has done so"
-        ));
+        lines.push(format!("correct {counted} rows that have changed since, by your answers"));
     }
     if left > 0 {
         lines.push(format!("leave {left} rows that have changed since, and save their values"));

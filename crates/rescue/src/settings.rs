@@ -21,6 +21,8 @@ pub struct RescueSettings {
     pub condition: Option<Condition>,
     /// The columns to which the application only adds, as `DB.TABLE.COLUMN`.
     pub counters: Vec<String>,
+    /// The columns whose newer values are right, as `DB.TABLE.COLUMN`.
+    pub keep_newer: Vec<String>,
     /// The tables whose old rows may get new ids, as `DB.TABLE`.
     pub new_ids: Vec<String>,
     /// The rows of one transaction.

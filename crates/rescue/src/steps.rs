@@ -240,6 +240,7 @@ impl Rescue<'_> {
         verdict.left_rows += report.left_rows;
         verdict.notes.extend_from_slice(&report.warnings);
         verdict.differences.extend_from_slice(&report.differences);
+        verdict.questions.columns.keep_newer.extend(report.newer_columns);
         verdict.questions.new_ids.extend(
             report.tables_for_new_ids.into_iter().filter(|name| self.plan.may_give_new_ids(name)),
         );
@@ -310,7 +311,7 @@ impl Rescue<'_> {
 
         if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
             let goal = if run.rows.keys().any(|effect| effect.verb != Verb::Insert) {
-                "To take the rescue back, without its counters"
+                "To take the rescue back, without its counters and -keep-newer"
             } else {
                 "To insert the loaded rows again"
             };
@@ -331,7 +332,8 @@ impl Rescue<'_> {
         add_remarks(verdict, rest.report());
         let tally = Saver { cluster, plan, first }.save(rest, Rows::All).await?;
         verdict.left_rows += tally.left;
-        verdict.questions.counters.extend(tally.candidates);
+        verdict.questions.columns.counters.extend(tally.questions.counters);
+        verdict.questions.columns.keep_newer.extend(tally.questions.keep_newer);
         if tally.reset_by_others > 0 {
             verdict
                 .notes

@@ -22,8 +22,15 @@ pub struct Verdict {
 #[derive(Debug, Default)]
 pub(crate) struct Questions {
     pub(crate) command: String,
-    pub(crate) counters: BTreeSet<String>,
+    pub(crate) columns: ColumnQuestions,
     pub(crate) new_ids: BTreeSet<String>,
+}
+
+/// The columns for which each of these flags would bring more rows back.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ColumnQuestions {
+    pub(crate) counters: BTreeSet<String>,
+    pub(crate) keep_newer: BTreeSet<String>,
 }
 
 impl Questions {
@@ -37,13 +44,27 @@ impl Questions {
 
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if !self.counters.is_empty() {
-            lines.push(
-                "Does your application only add to and subtract from these columns, and has \
-                 nobody repaired them by hand? Then this gives each one now + before - after:"
-                    .to_owned(),
-            );
-            lines.push(self.command_with("-counters", &self.counters));
+        let ColumnQuestions { counters, keep_newer } = &self.columns;
+        if counters.union(keep_newer).nth(1).is_some() {
+            lines.push("Answer for each of these columns. You can combine the flags.".to_owned());
+        }
+        // Each command answers one question, because a number need not be a counter.
+        for name in counters.union(keep_newer) {
+            let only = BTreeSet::from([name.clone()]);
+            if counters.contains(name) {
+                lines.push(format!(
+                    "Does your application only add to and subtract from {name}, and has nobody \
+                     repaired it by hand? Then this gives it now + before - after:"
+                ));
+                lines.push(self.command_with("-counters", &only));
+            }
+            if keep_newer.contains(name) {
+                lines.push(format!(
+                    "Are the newer values of {name} right, and not computed from the damaged \
+                     ones? Then this keeps them, and brings the rest of these rows back:"
+                ));
+                lines.push(self.command_with("-keep-newer", &only));
+            }
         }
         if !self.new_ids.is_empty() {
             lines.push(
@@ -90,7 +111,8 @@ impl Verdict {
             "left_rows": self.left_rows,
             "notes": self.notes,
             "differences": self.differences,
-            "counters": self.questions.counters,
+            "counters": self.questions.columns.counters,
+            "keep_newer": self.questions.columns.keep_newer,
             "new_ids": self.questions.new_ids,
             "verdict": self.last_line(),
         })

@@ -51,6 +51,8 @@ pub struct Context {
 pub struct RescueRules {
     /// The tables whose old rows get new ids if newer rows have theirs, as `DB.TABLE`.
     pub new_ids: Vec<String>,
+    /// The columns whose newer values are right, as `DB.TABLE.COLUMN`.
+    pub keep_newer: Vec<String>,
     /// Only these changes are selected. `None`: all.
     pub chosen: Option<Arc<ChosenChanges>>,
     /// The undo of a DDL only fills side tables, and raises the counters of the tables that exist.

@@ -16,6 +16,8 @@ pub struct DdlUndoReport {
     pub left_rows: u64,
     /// The tables in which `-new-ids` would bring more rows back.
     pub tables_for_new_ids: Vec<String>,
+    /// The columns for which `-keep-newer` would leave fewer rows.
+    pub newer_columns: std::collections::BTreeSet<String>,
     /// The lines that the user must read although nothing is left.
     pub warnings: Vec<String>,
     /// The problems, and where the left rows are.
@@ -37,6 +39,7 @@ impl DdlUndoReport {
             warnings: Vec::new(),
             differences: Vec::new(),
             tables_for_new_ids: Vec::new(),
+            newer_columns: Default::default(),
             lines: vec![format!("the DDL at {through} ({time}): {}", words.join(" "))],
             problem_count: 0,
             is_dry_run,

@@ -58,12 +58,12 @@ impl RescueTask {
             return invalid("name your TiDB: reparo rescue -live mysql://USER@HOST:PORT");
         };
         is_json(&std::mem::take(&mut flags.format))?;
-        if flags.incident.is_empty()
-            && (flags.yes || !flags.counters.is_empty() || !flags.new_ids.is_empty())
+        let answers = [&flags.counters, &flags.keep_newer, &flags.new_ids];
+        if flags.incident.is_empty() && (flags.yes || answers.iter().any(|names| !names.is_empty()))
         {
             return invalid(
-                "-yes, -counters and -new-ids need -incident. Without them, the command lists \
-                 the incidents",
+                "-yes, -keep-newer, -counters and -new-ids need -incident. Without them, the \
+                 command lists the incidents",
             );
         }
         if !flags.condition.is_empty() && flags.table.is_empty() {
@@ -91,6 +91,7 @@ impl RescueTask {
             has_source: invocation.has_source(),
             condition: invocation.request()?.condition,
             counters: flags.counters.clone(),
+            keep_newer: flags.keep_newer.clone(),
             new_ids: flags.new_ids.clone(),
             batch_rows,
             memory: invocation.memory()?,

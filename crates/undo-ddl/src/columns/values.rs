@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use binlog_catalog::Column;
 use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::names::backtick;
 use binlog_snapshot::SnapshotReader;
 use binlog_task::Error;
@@ -159,6 +160,14 @@ impl BackfillPass {
         Ok(present.into_keys().collect())
     }
 
+    /// The columns that `-keep-newer` does not name.
+    fn unconfirmed_columns(&self, run: &Run<'_>, table: &TableUndo) -> Vec<String> {
+        let kept = run.context.rescue.iter().flat_map(|rules| &rules.keep_newer);
+        let table = QualifiedName::of(&table.before);
+        let names = self.columns.iter().map(|column| format!("{table}.{}", column.pair.live.name));
+        names.filter(|name| !kept.clone().any(|given| given.is_same_name(name))).collect()
+    }
+
     /// Writes the values, and reads them again.
     async fn write(
         &mut self,
@@ -210,9 +219,13 @@ impl BatchWork for BackfillPass {
             }
         }
         let superseded = side.find(&mut run.server, &is_superseded, rows.len()).await?;
-        if table.lineage.is_narrowed || table.lineage.is_adopted {
+        let unconfirmed = self.unconfirmed_columns(run, table);
+        if (table.lineage.is_narrowed || table.lineage.is_adopted) && !unconfirmed.is_empty() {
             // The newer value may come from the damaged one, or from the same migration.
             side.mark(&mut run.server, &superseded, RowState::Conflict).await?;
+            if !superseded.is_empty() {
+                run.report.newer_columns.extend(unconfirmed);
+            }
         } else {
             table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
         }
