@@ -31,7 +31,7 @@ impl fmt::Display for Severity {
 pub struct Finding {
     /// How urgent it is.
     pub severity: Severity,
-    /// The name of the check, for scripts. `docs/operate/doctor.md` lists all.
+    /// The name of the check, for scripts. `docs/reference/monitoring.md` lists all.
     pub check: &'static str,
     /// What it is about, for example `pump p1`.
     pub subject: String,
