@@ -11,6 +11,7 @@ const DRY_RUN: Entry = ("-dry-run", "Only show what would be done.");
 pub(crate) const RESCUE: &[Entry] = &[
     ("-live mysql://…", "Your TiDB, as mysql://USER@HOST:4000."),
     ("-table DB.TABLE", "Only this table, and also its small changes."),
+    ("-where CONDITION", "With -table: only what has changed such rows."),
     ("-start TIME", "Search from here, instead of the last day."),
     ("-incident ID", "Take this incident back, after asking."),
     ("-yes", "Do not ask."),

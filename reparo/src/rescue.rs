@@ -23,7 +23,8 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         say(&Box::pin(cluster.hold_gc()).await?);
         with_server.live = Some(server.clone());
     }
-    let mut listing = Box::pin(Listing::search(&mut cluster, context)).await?;
+    let mut listing =
+        Box::pin(Listing::search_for(&mut cluster, task.incident.as_deref(), context)).await?;
     let Some(id) = &task.incident else {
         Box::pin(listing.add_earlier_drops(&mut cluster, context)).await;
         listing.find_authors(&with_server).await;

@@ -4,7 +4,7 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! 1. `cluster` connects, holds TiKV's GC, and finds the source of the changes.
-//! 2. `listing` searches for incidents.
+//! 2. `listing` searches for incidents, and `matching` for the transactions of `-where`.
 //! 3. `plan` orders the steps for one of them, and `narrowing` applies `-table` and `-where`.
 //! 4. `steps` runs the undos of rows and of DDLs. `left_rows` saves what they leave, with the help
 //!    of `counters`. `definitions` brings indexes and constraints back. `ttl` stops a
@@ -21,6 +21,7 @@ mod earlier_drops;
 mod embedded;
 mod left_rows;
 mod listing;
+mod matching;
 mod narrowing;
 mod orphans;
 mod plan;

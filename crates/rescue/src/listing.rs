@@ -21,9 +21,16 @@ use serde_json::{Value, json};
 use crate::cluster::Cluster;
 use crate::deadline::Deadline;
 use crate::earlier_drops;
+use crate::matching::Matches;
 
 /// The text shows so many incidents, and so many small changes.
 const MAX_SHOWN: usize = 20;
+
+/// Ends the id of transactions that only `-where` has chosen. So no command means some of their
+/// rows in one search, and all in the next.
+pub(crate) const CHOSEN_SUFFIX: &str = "-whole";
+pub(crate) const WHOLE_TRANSACTIONS: &str =
+    "only -where has chosen these transactions. The rescue takes back ALL their changes";
 
 /// The incidents, newest first. With `-table`, the table's small changes follow them.
 #[derive(Debug)]
@@ -39,6 +46,7 @@ pub struct Listing {
 #[derive(Debug)]
 struct Entry {
     incident: Incident,
+    id: String,
     author: Option<String>,
     deadline: Option<Deadline>,
     command: String,
@@ -50,6 +58,18 @@ impl Listing {
     /// # Errors
     /// If the changes cannot be read, or come from another cluster.
     pub async fn search(cluster: &mut Cluster, context: &Context) -> Result<Self> {
+        Box::pin(Self::search_for(cluster, None, context)).await
+    }
+
+    /// Like [`Listing::search`], but may stop once it has the incident `id`.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn search_for(
+        cluster: &mut Cluster,
+        id: Option<&str>,
+        context: &Context,
+    ) -> Result<Self> {
         cluster.choose_source().await?;
         let mut source = Box::pin(open_range(cluster)).await?;
         let settings = &cluster.settings;
@@ -67,11 +87,11 @@ impl Listing {
         let gaps = source.gaps.iter().chain(&found.gaps).map(|gap| {
             let Range { after, through } = gap.gap.range;
             format!(
-                "Not searched from {} to {}: {} ({})",
+                "Not searched from {} to {}, in {}: {}",
                 local_time(after.ts()),
                 local_time(through.ts()),
-                gap.gap.reason,
-                gap.holder
+                gap.holder,
+                gap.gap.reason
             )
         });
         let mut notes: Vec<String> =
@@ -93,18 +113,27 @@ impl Listing {
             };
             small.retain(|one| is_selected(one) && !is_listed(one));
             incidents.extend(small);
-            notes.push(
-                "Small changes that look like the application's are not listed. `reparo look` \
-                 shows them all."
-                    .to_owned(),
-            );
-            if found.finder.has_counts() {
+            if found.finder.has_counts() && settings.condition.is_none() {
                 notes.push(
                     "So large a range may lack other small changes, too: give a later -start."
                         .to_owned(),
                 );
             }
         }
+        let mut chosen = Vec::new();
+        if settings.condition.is_none() {
+            notes.push(
+                "-table DB.TABLE lists small changes, too. To find those that look like the \
+                 application's, also describe their rows with -where."
+                    .to_owned(),
+            );
+        } else if !incidents.iter().any(|incident| id == Some(&incident.id())) {
+            let mut matches = Box::pin(Matches::find(&source, settings, context)).await?;
+            incidents.retain(|incident| matches.take(incident));
+            chosen = Box::pin(matches.into_incidents(&source, &found.finder, &mut notes, context))
+                .await?;
+        }
+        let first_chosen = incidents.len();
         let mut listing = Listing {
             entries: Vec::new(),
             range: source.range,
@@ -115,7 +144,7 @@ impl Listing {
         };
         let problems = listing.copies.problems.iter();
         listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
-        for incident in incidents {
+        for (position, incident) in incidents.into_iter().chain(chosen).enumerate() {
             let copies = incident.ddls.iter().flat_map(|one| listing.copies.of_job(one.ddl.job_id));
             let unusable =
                 copies.filter(|copy| !copy.is_complete() && incident.undone != Undone::Yes);
@@ -128,8 +157,9 @@ impl Listing {
             let deadline = cluster.held.and_then(|held| {
                 Deadline::of(&incident, &settings.range.tables, &listing.copies, held, needs_tikv)
             });
-            let command = listing.command_for(&incident);
-            listing.entries.push(Entry { incident, author: None, deadline, command });
+            let id = incident.id() + if position >= first_chosen { CHOSEN_SUFFIX } else { "" };
+            let command = listing.command_for(&id);
+            listing.entries.push(Entry { incident, id, author: None, deadline, command });
         }
         Ok(listing)
     }
@@ -160,6 +190,7 @@ impl Listing {
             settings.range.bounds.after = period.after;
             settings.range.bounds.through = Some(period.through);
             settings.range.required_names = Default::default();
+            settings.condition = None;
             settings.command += &format!(" -start {}", period.after.ts().next());
             let asked = std::mem::replace(&mut cluster.settings, settings);
             let earlier = Box::pin(Listing::search(cluster, context)).await;
@@ -196,7 +227,7 @@ impl Listing {
     }
 
     pub(crate) fn find(&self, id: &str) -> Result<&Incident> {
-        match self.entries.iter().find(|entry| entry.incident.id() == id) {
+        match self.entries.iter().find(|entry| entry.id == id) {
             Some(entry) => Ok(&entry.incident),
             None => bail!(
                 "there is no incident {id} {}, or it has other members now. Nothing was \
@@ -220,16 +251,16 @@ impl Listing {
         context: &Context,
     ) -> Result<Option<String>> {
         cluster.settings.range.bounds.through = None;
-        let listing = Listing::search(cluster, context).await?;
+        let listing = Listing::search_for(cluster, Some(id), context).await?;
         let mut open =
             listing.entries.iter().filter(|entry| entry.is_open()).map(|entry| &entry.incident);
         Ok(open
             .find(|one| one.first() == first && one.id() != id)
-            .map(|one| listing.command_for(one)))
+            .map(|one| listing.command_for(&one.id())))
     }
 
-    pub(crate) fn command_for(&self, incident: &Incident) -> String {
-        format!("{} -incident {}", self.command, incident.id())
+    pub(crate) fn command_for(&self, id: &str) -> String {
+        format!("{} -incident {id}", self.command)
     }
 
     fn range_text(&self) -> String {
@@ -244,6 +275,7 @@ impl Listing {
     pub fn to_json(&self) -> Value {
         let incidents = self.entries.iter().map(|entry| {
             let mut object = incident_json(&entry.incident, &self.masks);
+            object["id"] = json!(entry.id);
             object["author"] = json!(entry.author);
             object["rescue"] = json!(entry.is_open().then_some(&entry.command));
             object["undoable_until"] = json!(entry.deadline.and_then(Deadline::time));
@@ -289,6 +321,9 @@ impl fmt::Display for Listing {
                 for line in details(&entry.incident, &self.masks) {
                     writeln!(f, "  {line}")?;
                 }
+                if entry.id.ends_with(CHOSEN_SUFFIX) {
+                    writeln!(f, "  {WHOLE_TRANSACTIONS}")?;
+                }
                 if let Some(author) = &entry.author {
                     writeln!(f, "  run by {author}")?;
                 }
@@ -308,11 +343,7 @@ impl fmt::Display for Listing {
             range += ", or earlier";
         }
         match self.entries.iter().filter(|entry| entry.is_open()).count() {
-            0 => write!(
-                f,
-                "No open incident {range}. -start searches further back, and -table DB.TABLE \
-                 lists small changes, too."
-            ),
+            0 => write!(f, "No open incident {range}. An earlier -start searches further back."),
             open => write!(
                 f,
                 "{open} open incident(s) {range}. Each command shows its plan, and asks. Begin \

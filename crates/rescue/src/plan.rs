@@ -16,7 +16,7 @@ use binlog_undo::UndoSettings;
 use binlog_undo_ddl::parts;
 
 use crate::cluster::Cluster;
-use crate::listing::Listing;
+use crate::listing::{CHOSEN_SUFFIX, Listing};
 use crate::narrowing;
 
 /// The selected part of an incident.
@@ -27,6 +27,8 @@ pub struct Plan {
     pub(crate) id: String,
     pub(crate) first: CommitTs,
     pub(crate) may_have_grown: bool,
+    /// Whether `-where` has chosen the transactions, and not the rows of an incident.
+    pub(crate) is_chosen: bool,
     /// The command that runs this plan, without `-yes`.
     pub command: String,
     /// Describes what `-table` and `-where` select. `None`: the whole incident.
@@ -52,11 +54,14 @@ impl Plan {
         context: &Context,
     ) -> Result<Self> {
         let incident = listing.find(id)?.clone();
+        let is_chosen = id.ends_with(CHOSEN_SUFFIX);
         let mut plan = Plan {
+            is_chosen,
             id: incident.id(),
             first: incident.first(),
-            may_have_grown: listing.may_lack_end_of(&incident),
-            command: listing.command_for(&incident),
+            // Later transactions of the same kind may well be right.
+            may_have_grown: !is_chosen && listing.may_lack_end_of(&incident),
+            command: listing.command_for(id),
             incident,
             part: None,
             chosen: None,
@@ -67,7 +72,9 @@ impl Plan {
              was changed"
         );
         plan.check_answers(cluster)?;
-        Box::pin(plan.narrow(cluster, context)).await?;
+        if !is_chosen {
+            Box::pin(plan.narrow(cluster, context)).await?;
+        }
 
         Ok(plan)
     }

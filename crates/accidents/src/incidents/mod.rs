@@ -5,6 +5,7 @@
 //! out. `migrations` groups DDLs. If pumps have only counted a part of the range, `peaks` tells
 //! which minutes must be read. `recent` applies the same rules inside a pump.
 
+mod chosen;
 mod incident;
 mod migrations;
 mod outline;
@@ -22,6 +23,7 @@ use binlog_catalog::internals::{
 use binlog_catalog::{Event, Transaction};
 use binlog_types::{CommitTs, Range, RecordId};
 
+pub use self::chosen::ChosenRuns;
 pub use self::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
 use self::migrations::Migrations;
 pub use self::migrations::parts_of;
@@ -128,6 +130,11 @@ impl Finder {
     /// The runs that are too small to stand out, newest first.
     pub fn small_changes(&self) -> Vec<Incident> {
         self.with_states(self.runs.small().map(Incident::of_run).collect(), &[])
+    }
+
+    /// These runs as incidents, newest first.
+    pub fn chosen(&self, runs: ChosenRuns) -> Vec<Incident> {
+        self.with_states(runs.finish().map(Incident::of_run).collect(), &[])
     }
 
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {

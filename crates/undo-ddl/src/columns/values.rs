@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use binlog_catalog::Column;
-use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::names::backtick;
 use binlog_snapshot::SnapshotReader;

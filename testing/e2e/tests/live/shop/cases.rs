@@ -3,68 +3,11 @@
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::{Manual, printed_command};
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{SqlClient, TidbPart, wait_until};
+use binlog_testkit::{TidbPart, wait_until};
 
 use super::accidents::run_ttl_job;
-use super::user::User;
+use super::case::{Case, NUMBERS};
 use crate::site::{PATIENCE, Site};
-
-const NUMBERS: &str =
-    "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100)";
-
-struct Case {
-    client: SqlClient,
-    user: User,
-}
-
-impl Case {
-    /// In `tables`, `$ROWS` selects from the numbers `i` up to 100.
-    fn new(site: &Site, tables: &str, accident: &str) -> Result<Self> {
-        let client = site.source.client();
-        client.sql(&format!(
-            "CREATE DATABASE shop; USE shop; {}",
-            tables.replace("$ROWS", &format!("{NUMBERS} SELECT"))
-        ))?;
-        let case = Case { client, user: User::new(site, site.source.now()?)? };
-        case.sql(accident)?;
-        Ok(case)
-    }
-
-    fn sql(&self, sql: &str) -> Result<String> {
-        Ok(self.client.sql(&format!("USE shop; {sql}"))?.trim_end().replace(['\t', '\n'], " "))
-    }
-
-    fn expect(&self, query: &str, expected: &str) -> Result<()> {
-        let found = self.sql(query)?;
-        ensure!(found == expected, "{}{query} gives {found}, not {expected}", self.user.transcript);
-        Ok(())
-    }
-
-    fn newest(&mut self, flags: &str) -> Result<String> {
-        self.user.list(flags)?.into_iter().next().with_context(|| self.user.transcript.clone())
-    }
-
-    fn run(&mut self, command: &str, code: i32, part: &str) -> Result<()> {
-        let answer = self.user.run(command)?;
-        ensure!(
-            answer.code == Some(code) && answer.text.contains(part),
-            "{}expected {code} and {part}",
-            self.user.transcript
-        );
-        Ok(())
-    }
-
-    /// The undo of the first member of the newest incident.
-    fn undo_command(&mut self, site: &Site) -> Result<String> {
-        let command = self.newest("")?;
-        let commit_ts = command.rsplit([' ', 'x']).nth(1).context("an id")?;
-        Ok(format!(
-            "reparo undo -from pd://{} -txn {commit_ts} -into {}",
-            site.source.pd_address(),
-            self.client.url()
-        ))
-    }
-}
 
 pub(super) fn one_customer(site: &mut Site) -> Result<()> {
     let tables = "
@@ -412,4 +355,62 @@ pub(super) fn dropped_twice(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.run(&command, 0, "The incident is undone: 100 rows")?;
     case.expect("SELECT SUM(v = id) FROM t", "100")
+}
+
+/// A job charges a fee again, in transactions like those of the application.
+pub(super) fn double_fee(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE riders (id INT PRIMARY KEY, cents INT); INSERT riders $ROWS i, 900 FROM n;
+        CREATE TABLE charges (id INT PRIMARY KEY AUTO_INCREMENT, rider INT, kind TEXT)";
+    let charge = |id: u32, kind: &str, cents: u32| {
+        format!(
+            "BEGIN; UPDATE riders SET cents = cents - {cents} WHERE id = {id};
+             INSERT charges (rider, kind) VALUES ({id}, '{kind}'); COMMIT;"
+        )
+    };
+    let day: String =
+        (1..=20).map(|id| charge(id, "fee", 100) + &charge(id / 2 + 1, "ride", 1)).collect();
+    let mut case = Case::new(site, tables, &format!("{day} DELETE FROM charges WHERE id = 2"))?;
+    ensure!(case.user.list("")?.is_empty(), case.user.transcript);
+    let fees = "-table shop.charges -where \"kind = 'fee'\"";
+    ensure!(case.user.list(fees)?.len() == 1, case.user.transcript);
+    let command = case.newest(fees)?;
+    case.run(&command, 1, "takes back ALL their changes")?;
+    for returned in [40, 0] {
+        let verdict = format!("The incident is undone: {returned} rows");
+        case.run(&format!("{command} -counters shop.riders.cents -yes"), 0, &verdict)?;
+    }
+    case.expect("SELECT SUM(900 - cents) FROM riders", "20")?;
+    case.expect("SELECT kind, COUNT(*) FROM charges GROUP BY 1", "ride 19")?;
+    ensure!(case.user.list(fees)?.is_empty(), case.user.transcript);
+    Ok(())
+}
+
+/// The application adds to one damaged column, sets a second one, and leaves a third alone.
+pub(super) fn newer_values(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, km INT, station INT, note VARCHAR(9));
+        INSERT t $ROWS i, 500, 24, 'old note' FROM n";
+    let accident = "UPDATE t SET km = 0, station = 1, note = NULL;
+        UPDATE t SET km = km + 3, station = 34 WHERE id = 1;
+        UPDATE t SET station = 35 WHERE id = 2";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "-counters shop.t.km\n")?;
+    let command = format!("{command} -counters shop.t.km");
+    case.run(&command, 1, "-keep-newer shop.t.station\n")?;
+    case.run(&format!("{command} -keep-newer shop.t.km"), 1, "choose one")?;
+    case.run(&format!("{command} -keep-newer shop.t.station"), 0, "undone: 2 rows")?;
+    case.expect("SELECT km, station, note FROM t WHERE id < 3", "503 34 old note 500 35 old note")?;
+
+    case.sql(
+        "SET sql_mode = ''; ALTER TABLE t MODIFY note VARCHAR(3);
+         UPDATE t SET note = 'new' WHERE id = 1",
+    )?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "-keep-newer shop.t.note\n")?;
+    case.run(&format!("{command} -keep-newer shop.t.note"), 0, "The incident is undone")?;
+    case.expect("SHOW TABLES; SELECT note FROM t WHERE id < 3", "t new old note")?;
+    ensure!(case.user.list("")?.is_empty(), case.user.transcript);
+    Ok(())
 }

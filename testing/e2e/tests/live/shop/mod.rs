@@ -3,6 +3,7 @@
 
 mod accidents;
 mod application;
+mod case;
 mod cases;
 mod ledger;
 pub(crate) mod upgrade;
@@ -29,7 +30,9 @@ use crate::site::{Mode, Site, Target};
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 20] = [
+pub(crate) const TESTS: [(&str, Test); 22] = [
+    ("rescue_of_a_double_fee", cases::double_fee),
+    ("rescue_keeps_newer_values", cases::newer_values),
     ("rescue_of_a_table_that_was_dropped_twice", cases::dropped_twice),
     ("rescue_keeps_the_ids_of_a_waiting_table", cases::ids_of_a_waiting_table),
     ("rescue_of_rows_and_then_their_columns", cases::rows_and_then_their_columns),

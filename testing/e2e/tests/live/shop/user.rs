@@ -1,7 +1,7 @@
 //! A person who knows only TiDB's address, and runs what reparo prints.
 
 use anyhow::{Result, ensure};
-use binlog_e2e::{Shell, printed_command};
+use binlog_e2e::Shell;
 use binlog_types::Ts;
 
 use crate::site::Site;
@@ -62,14 +62,22 @@ impl User {
                 last.starts_with("The ") && last.contains(verdict),
                 "the last line is no verdict: {last}"
             );
-            let is_true = |next: &&str| !next.contains(".price") && next != command;
-            match printed_command(&answer.text, "reparo rescue -live", "-incident")
-                .ok()
-                .filter(is_true)
-            {
+            let lines = answer.text.lines().map(str::trim);
+            let mut offers = lines.filter(|line| line.starts_with("reparo rescue -live"));
+            match offers.find(|next| next != command && is_true(next)) {
                 Some(next) => next.clone_into(command),
                 None => return Ok(answer),
             }
         }
+    }
+}
+
+/// Whether the answer at the end of a command is true of the shop, which sets prices and cities.
+fn is_true(command: &str) -> bool {
+    let is_set = command.ends_with(".price") || command.ends_with(".city");
+    match command.rsplit(' ').nth(1) {
+        Some("-counters") => !is_set,
+        Some("-keep-newer") => is_set,
+        _ => true,
     }
 }
