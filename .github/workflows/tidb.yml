@@ -1,4 +1,4 @@
-# Runs twenty minutes of the live tests with released versions of TiDB, PD and TiKV.
+# Runs a short set of the live tests with released versions of TiDB, PD and TiKV.
 name: tidb
 
 on:
