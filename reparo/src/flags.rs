@@ -67,7 +67,7 @@ binlog_cli::settings! {
             /// Your application only adds to these columns. If they have changed since the
             /// incident, they get now + before - after.
             counters: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),
-                        /// What your application has written into these columns since the incident
+            /// What your application has written into these columns since the incident
                         /// is right. It
             /// stays, and the other columns of such rows come back.
             keep_newer: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),

@@ -20,7 +20,7 @@ struct NewerColumn {
     /// `DB.TABLE.COLUMN`.
     name: String,
     may_be_counter: bool,
-    /// Otherwise a loop has overwritten the newer value.
+    /// Otherwise a later step of a loop may have overwritten the newer value.
     has_newer_value: bool,
 }
 
@@ -39,9 +39,8 @@ impl NewerColumn {
         open.is_written_later.then(|| NewerColumn {
             name: format!("{}.{}", QualifiedName::of(&row.table), column.name),
             may_be_counter: is_exact && !has_null,
-            has_newer_value: now
-                .zip(open.steps.last())
-                .is_some_and(|(now, last)| *now != last.after),
+            has_newer_value: open.steps.len() == 1
+                || now.zip(open.steps.last()).is_some_and(|(now, last)| *now != last.after),
         })
     }
 

@@ -13,6 +13,7 @@
 //!
 //! The playground has no TiDB. There, `embedded` takes the place of the last two steps.
 
+mod claims;
 mod cluster;
 mod counters;
 mod deadline;

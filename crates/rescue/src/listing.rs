@@ -26,9 +26,6 @@ use crate::matching::Matches;
 /// The text shows so many incidents, and so many small changes.
 const MAX_SHOWN: usize = 20;
 
-/// Ends the id of transactions that only `-where` has chosen. So no command means some of their
-/// rows in one search, and all in the next.
-pub(crate) const CHOSEN_SUFFIX: &str = "-whole";
 pub(crate) const WHOLE_TRANSACTIONS: &str =
     "only -where has chosen these transactions. The rescue takes back ALL their changes";
 
@@ -46,7 +43,7 @@ pub struct Listing {
 #[derive(Debug)]
 struct Entry {
     incident: Incident,
-    id: String,
+
     author: Option<String>,
     deadline: Option<Deadline>,
     command: String,
@@ -120,7 +117,7 @@ impl Listing {
                 );
             }
         }
-        let mut chosen = Vec::new();
+
         if settings.condition.is_none() {
             notes.push(
                 "-table DB.TABLE lists small changes, too. To find those that look like the \
@@ -128,12 +125,16 @@ impl Listing {
                     .to_owned(),
             );
         } else if !incidents.iter().any(|incident| id == Some(&incident.id())) {
-            let mut matches = Box::pin(Matches::find(&source, settings, context)).await?;
-            incidents.retain(|incident| matches.take(incident));
-            chosen = Box::pin(matches.into_incidents(&source, &found.finder, &mut notes, context))
-                .await?;
+            if let Some(mut matches) = Box::pin(Matches::find(&source, settings, context)).await? {
+                incidents.retain(|incident| matches.may_include(incident));
+                // A small change is listed twice: with only these rows, and as a whole.
+                found.finder.incidents(source.range).iter().for_each(|large| matches.remove(large));
+                let runs = matches.into_runs(&source, &mut cluster.session, &mut notes, context);
+                incidents.extend(found.finder.chosen(Box::pin(runs).await?.into_iter()));
+            } else {
+                notes.push("-where matches too much to filter this list: give -start.".to_owned());
+            }
         }
-        let first_chosen = incidents.len();
         let mut listing = Listing {
             entries: Vec::new(),
             range: source.range,
@@ -144,7 +145,7 @@ impl Listing {
         };
         let problems = listing.copies.problems.iter();
         listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
-        for (position, incident) in incidents.into_iter().chain(chosen).enumerate() {
+        for incident in incidents {
             let copies = incident.ddls.iter().flat_map(|one| listing.copies.of_job(one.ddl.job_id));
             let unusable =
                 copies.filter(|copy| !copy.is_complete() && incident.undone != Undone::Yes);
@@ -157,9 +158,8 @@ impl Listing {
             let deadline = cluster.held.and_then(|held| {
                 Deadline::of(&incident, &settings.range.tables, &listing.copies, held, needs_tikv)
             });
-            let id = incident.id() + if position >= first_chosen { CHOSEN_SUFFIX } else { "" };
-            let command = listing.command_for(&id);
-            listing.entries.push(Entry { incident, id, author: None, deadline, command });
+            let command = listing.command_for(&incident);
+            listing.entries.push(Entry { incident, author: None, deadline, command });
         }
         Ok(listing)
     }
@@ -227,7 +227,7 @@ impl Listing {
     }
 
     pub(crate) fn find(&self, id: &str) -> Result<&Incident> {
-        match self.entries.iter().find(|entry| entry.id == id) {
+        match self.entries.iter().find(|entry| entry.incident.id() == id) {
             Some(entry) => Ok(&entry.incident),
             None => bail!(
                 "there is no incident {id} {}, or it has other members now. Nothing was \
@@ -251,16 +251,17 @@ impl Listing {
         context: &Context,
     ) -> Result<Option<String>> {
         cluster.settings.range.bounds.through = None;
-        let listing = Listing::search_for(cluster, Some(id), context).await?;
+        cluster.settings.condition = None;
+        let listing = Listing::search(cluster, context).await?;
         let mut open =
             listing.entries.iter().filter(|entry| entry.is_open()).map(|entry| &entry.incident);
         Ok(open
             .find(|one| one.first() == first && one.id() != id)
-            .map(|one| listing.command_for(&one.id())))
+            .map(|one| listing.command_for(one)))
     }
 
-    pub(crate) fn command_for(&self, id: &str) -> String {
-        format!("{} -incident {id}", self.command)
+    pub(crate) fn command_for(&self, incident: &Incident) -> String {
+        format!("{} -incident {}", self.command, incident.id())
     }
 
     fn range_text(&self) -> String {
@@ -275,7 +276,7 @@ impl Listing {
     pub fn to_json(&self) -> Value {
         let incidents = self.entries.iter().map(|entry| {
             let mut object = incident_json(&entry.incident, &self.masks);
-            object["id"] = json!(entry.id);
+
             object["author"] = json!(entry.author);
             object["rescue"] = json!(entry.is_open().then_some(&entry.command));
             object["undoable_until"] = json!(entry.deadline.and_then(Deadline::time));
@@ -321,7 +322,7 @@ impl fmt::Display for Listing {
                 for line in details(&entry.incident, &self.masks) {
                     writeln!(f, "  {line}")?;
                 }
-                if entry.id.ends_with(CHOSEN_SUFFIX) {
+                if entry.incident.run.choice.is_some() {
                     writeln!(f, "  {WHOLE_TRANSACTIONS}")?;
                 }
                 if let Some(author) = &entry.author {

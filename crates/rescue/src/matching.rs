@@ -1,17 +1,20 @@
 //! Applies `-where` to the list. It also finds a mistake that looks like the application's work,
 //! such as a job that has run twice.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Result, ensure};
-use binlog_accidents::incidents::{ChosenRuns, Finder, Incident, MAX_PAUSE_MILLIS};
+use anyhow::Result;
+use binlog_accidents::incidents::{ChosenRuns, Incident, MAX_PAUSE_MILLIS, Run};
 use binlog_catalog::Event;
+use binlog_database::Session;
 use binlog_range::CheckedRange;
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
 use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_types::{Range, RecordId};
+use sha2::{Digest as _, Sha256};
 
+use crate::claims::{self, CHOSEN};
 use crate::settings::RescueSettings;
 
 const MAX_TRANSACTIONS: usize = 1 << 20;
@@ -22,75 +25,97 @@ const MAX_PERIODS: usize = 20;
 pub(crate) struct Matches(BTreeSet<RecordId>);
 
 impl Matches {
+    /// `None`: there are too many.
     pub(crate) async fn find(
         source: &CheckedRange,
         settings: &RescueSettings,
         context: &Context,
-    ) -> Result<Self> {
+    ) -> Result<Option<Self>> {
         let mut filter = ChangeFilter::new(Vec::new(), settings.condition.clone());
         let mut reader =
             source.feed.open_reader(source.range, settings.range.tables.clone()).await?;
         let mut records = BTreeSet::new();
+        // A table may have had the condition's columns for only a part of the range.
+        let mut misfit = None;
         read_events(source.range, &mut reader, "looking for these rows", context, |event| {
             let Event::Transaction(txn) = event else { return Ok(true) };
-            for change in &txn.changes {
-                if filter.selects(txn, change)? {
-                    records.insert(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts });
-                    break;
-                }
+            let is_selected = |change| {
+                filter.selects(txn, change).unwrap_or_else(|error| {
+                    misfit = Some(error);
+                    false
+                })
+            };
+            if txn.changes.iter().any(is_selected) {
+                records.insert(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts });
             }
             Ok(records.len() <= MAX_TRANSACTIONS)
         })
         .await?;
-        ensure!(
-            records.len() <= MAX_TRANSACTIONS,
-            "-where selects more than {MAX_TRANSACTIONS} transactions: give -start and -stop"
-        );
-        Ok(Matches(records))
+        match misfit {
+            Some(error) if records.is_empty() => Err(error.into()),
+            _ => Ok((records.len() <= MAX_TRANSACTIONS).then_some(Matches(records))),
+        }
     }
 
-    /// Removes the members of `incident`. Returns whether it may have changed such a row.
-    pub(crate) fn take(&mut self, incident: &Incident) -> bool {
-        let taken = incident.members().filter(|member| self.0.remove(member)).count();
-        taken > 0 || !incident.ddls.is_empty()
+    /// Whether `incident` may have changed such a row.
+    pub(crate) fn may_include(&self, incident: &Incident) -> bool {
+        !incident.ddls.is_empty() || incident.members().any(|member| self.0.contains(&member))
     }
 
-    /// Groups the remaining transactions by their time and their shape, newest first.
-    pub(crate) async fn into_incidents(
+    pub(crate) fn remove(&mut self, incident: &Incident) {
+        for member in incident.members() {
+            self.0.remove(&member);
+        }
+    }
+
+    /// Groups the transactions by their time, their shape, and the rescue that has claimed them.
+    pub(crate) async fn into_runs(
         self,
         source: &CheckedRange,
-        finder: &Finder,
+        session: &mut Session,
         notes: &mut Vec<String>,
         context: &Context,
-    ) -> Result<Vec<Incident>> {
+    ) -> Result<Vec<Run>> {
         let records = Vec::from_iter(self.0);
         let millis = |record: &RecordId| record.commit_ts.ts().physical();
-        let mut periods =
-            records.chunk_by(|one, next| millis(next) - millis(one) <= MAX_PAUSE_MILLIS).rev();
-        let mut incidents = Vec::new();
-        for period in periods.by_ref().take(MAX_PERIODS) {
+        let periods: Vec<&[RecordId]> =
+            records.chunk_by(|one, next| millis(next) - millis(one) <= MAX_PAUSE_MILLIS).collect();
+        if periods.len() > MAX_PERIODS {
+            notes.push(
+                "-where also selects earlier transactions. Give -stop to see them.".to_owned(),
+            );
+        }
+        let mut runs = Vec::new();
+        for period in &periods[periods.len().saturating_sub(MAX_PERIODS)..] {
+            // The account may still lack the right to read the claims. A rescue checks them again.
+            let owners = claims::owners(session, period).await.unwrap_or_default();
             let range = Range {
                 after: period[0].commit_ts.ts().prev().into(),
                 through: period[period.len() - 1].commit_ts,
             };
             let mut reader = source.open_selective_reader(range, Vec::new(), None).await?;
-            let mut runs = ChosenRuns::default();
+            let mut by_owner: BTreeMap<Option<&String>, ChosenRuns> = BTreeMap::new();
             read_events(range, &mut reader, "reading their transactions", context, |event| {
                 let Event::Transaction(txn) = event else { return Ok(true) };
                 let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
                 if period.binary_search(&record).is_ok() {
-                    runs.add(txn);
+                    by_owner.entry(owners.get(&record)).or_default().add(txn);
                 }
                 Ok(true)
             })
             .await?;
-            incidents.extend(finder.chosen(runs));
+            runs.extend(by_owner.into_values().flat_map(ChosenRuns::finish).map(with_choice));
         }
-        if periods.next().is_some() {
-            notes.push(
-                "-where also selects earlier transactions. Give -stop to see them.".to_owned(),
-            );
-        }
-        Ok(incidents)
+        Ok(runs)
     }
+}
+
+/// The database keeps the digest, so its input must not change.
+fn with_choice(run: Run) -> Run {
+    let mut digest = Sha256::new();
+    for record in &run.records {
+        digest.update(format!("{}-{} ", record.commit_ts, record.start_ts));
+    }
+    let digest = format!("{:x}", digest.finalize());
+    Run { choice: Some(format!("{CHOSEN}{digest:.8}")), ..run }
 }

@@ -16,7 +16,7 @@ use binlog_undo::UndoSettings;
 use binlog_undo_ddl::parts;
 
 use crate::cluster::Cluster;
-use crate::listing::{CHOSEN_SUFFIX, Listing};
+use crate::listing::Listing;
 use crate::narrowing;
 
 /// The selected part of an incident.
@@ -54,14 +54,14 @@ impl Plan {
         context: &Context,
     ) -> Result<Self> {
         let incident = listing.find(id)?.clone();
-        let is_chosen = id.ends_with(CHOSEN_SUFFIX);
+        let is_chosen = incident.run.choice.is_some();
         let mut plan = Plan {
             is_chosen,
             id: incident.id(),
             first: incident.first(),
             // Later transactions of the same kind may well be right.
             may_have_grown: !is_chosen && listing.may_lack_end_of(&incident),
-            command: listing.command_for(id),
+            command: listing.command_for(&incident),
             incident,
             part: None,
             chosen: None,
@@ -95,14 +95,18 @@ impl Plan {
     }
 
     fn check_answers(&self, cluster: &Cluster) -> Result<()> {
-        let effects = self.incident.run.rows.keys();
+        let selected = &cluster.settings.range.tables;
+        let effects = self.incident.run.rows.keys().filter(|Effect { table, .. }| {
+            self.is_chosen || selected.allows(&table.database, &table.table)
+        });
         let columns = effects.flat_map(|effect| {
             effect.columns.iter().map(|column| format!("{}.{column}", effect.table))
         });
         for name in &cluster.settings.counters {
             ensure!(
                 columns.clone().any(|column| column.is_same_name(name)),
-                "-counters {name}: the incident has updated no such DB.TABLE.COLUMN"
+                "-counters {name}: the incident has updated no such DB.TABLE.COLUMN, or -table \
+                 leaves it out"
             );
         }
         for name in &cluster.settings.keep_newer {
@@ -218,6 +222,7 @@ impl Plan {
         let tables = run.rows.keys().map(|effect| effect.table.clone());
         let mut settings = undo_settings(cluster, &run.records, filter_of(tables)?);
         settings.conflicts_through = Some(cluster.now().await?);
+        settings.selection_text += run.choice.as_deref().unwrap_or_default();
         if let Some(part) = self.part.as_ref().filter(|_| self.chosen.is_some()) {
             settings.selection_text += &format!(", only {part}");
         }

@@ -22,7 +22,7 @@ use crate::listing::Listing;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::preview::try_ddl;
 use crate::verdict::Verdict;
-use crate::{definitions, embedded, orphans, ttl};
+use crate::{claims, definitions, embedded, orphans, ttl};
 
 const LOCK: &str = "tidb_binlog_reparo_rescue";
 
@@ -70,6 +70,7 @@ pub async fn run(
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
         return Ok(verdict);
     }
+    Box::pin(claims::claim(session, &plan.id, &plan.incident.run.records)).await?;
     write_mark(cluster, plan, "rescuing").await?;
     let mut rescue = Rescue { cluster, plan, context, verdict };
     Box::pin(rescue.all_steps(announce))
@@ -240,6 +241,7 @@ impl Rescue<'_> {
         verdict.left_rows += report.left_rows;
         verdict.notes.extend_from_slice(&report.warnings);
         verdict.differences.extend_from_slice(&report.differences);
+        verdict.questions.deletes_old_values = true;
         verdict.questions.columns.keep_newer.extend(report.newer_columns);
         verdict.questions.new_ids.extend(
             report.tables_for_new_ids.into_iter().filter(|name| self.plan.may_give_new_ids(name)),
@@ -311,7 +313,7 @@ impl Rescue<'_> {
 
         if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
             let goal = if run.rows.keys().any(|effect| effect.verb != Verb::Insert) {
-                "To take the rescue back, without its counters and -keep-newer"
+                "To take the rescue back, except for rows of -counters and -keep-newer"
             } else {
                 "To insert the loaded rows again"
             };
@@ -354,8 +356,9 @@ impl Rescue<'_> {
 /// Whether `undo -of-undo` has run for one of the incident's steps, and has not been reversed.
 async fn is_taken_back(session: &mut Session, plan: &Plan) -> Result<bool> {
     let range = plan.range();
+    let choice = plan.incident.run.choice.as_deref().unwrap_or_default();
     let own = format!(
-        "WHERE selection LIKE '%, a rescue of %' AND through_ts > {} AND through_ts <= {}",
+        "WHERE selection LIKE '%, a rescue of %{choice}' AND through_ts > {} AND through_ts <= {}",
         range.after, range.through
     );
     for mut id in UNDO.select_column(session, "id", &own).await? {

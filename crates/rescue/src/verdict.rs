@@ -23,6 +23,8 @@ pub struct Verdict {
 pub(crate) struct Questions {
     pub(crate) command: String,
     pub(crate) columns: ColumnQuestions,
+    /// After a DDL, `-keep-newer` removes the old values from their side table.
+    pub(crate) deletes_old_values: bool,
     pub(crate) new_ids: BTreeSet<String>,
 }
 
@@ -59,9 +61,14 @@ impl Questions {
                 lines.push(self.command_with("-counters", &only));
             }
             if keep_newer.contains(name) {
+                let effect = if self.deletes_old_values {
+                    "DELETES the saved old values of these rows"
+                } else {
+                    "brings the rest of these rows back"
+                };
                 lines.push(format!(
                     "Are the newer values of {name} right, and not computed from the damaged \
-                     ones? Then this keeps them, and brings the rest of these rows back:"
+                     ones? Then this keeps them, and {effect}:"
                 ));
                 lines.push(self.command_with("-keep-newer", &only));
             }

@@ -42,7 +42,8 @@ impl ChosenRuns {
         }
     }
 
-    pub(super) fn finish(mut self) -> impl Iterator<Item = Run> {
+    /// One run for each shape.
+    pub fn finish(mut self) -> impl Iterator<Item = Run> {
         self.end_transaction();
         self.runs.into_values()
     }

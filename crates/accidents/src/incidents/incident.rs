@@ -23,6 +23,8 @@ pub struct Run {
     /// Small transactions of the same kind just after it. They look like the application's, but one
     /// may be the last batch of a loop, or the last row of a load.
     pub possible_ends: Vec<RecordId>,
+    /// If a user has chosen the transactions: what tells them from another choice.
+    pub choice: Option<String>,
 }
 
 /// What a [`LostPart`] is.
@@ -104,7 +106,8 @@ impl Incident {
 
     /// The commit_ts of its first member, and the number of members. So an id names what was shown.
     pub fn id(&self) -> String {
-        format!("{}x{}", self.first(), self.members().count())
+        let choice = self.run.choice.as_deref().unwrap_or_default();
+        format!("{}x{}{choice}", self.first(), self.members().count())
     }
 
     /// Reads [`Incident::first`] from an id.

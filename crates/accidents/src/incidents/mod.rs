@@ -133,8 +133,8 @@ impl Finder {
     }
 
     /// These runs as incidents, newest first.
-    pub fn chosen(&self, runs: ChosenRuns) -> Vec<Incident> {
-        self.with_states(runs.finish().map(Incident::of_run).collect(), &[])
+    pub fn chosen(&self, runs: impl Iterator<Item = Run>) -> Vec<Incident> {
+        self.with_states(runs.map(Incident::of_run).collect(), &[])
     }
 
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {

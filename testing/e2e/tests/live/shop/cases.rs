@@ -376,7 +376,17 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
     ensure!(case.user.list(fees)?.len() == 1, case.user.transcript);
     let command = case.newest(fees)?;
     case.run(&command, 1, "takes back ALL their changes")?;
-    for returned in [40, 0] {
+    let some = case.newest(&fees.replace("kind", "rider IN (2, 3) AND kind"))?;
+    case.run(&format!("{some} -counters shop.riders.cents -yes"), 0, "undone: 4 rows")?;
+    // No other choice may refund these two again.
+    case.run(&format!("{command} -counters shop.riders.cents -yes"), 1, "Nothing was changed")?;
+    let one = case.newest(&fees.replace("kind", "rider = 3 AND kind"))?;
+    case.run(&format!("{one} -counters shop.riders.cents -yes"), 1, "some of these transactions")?;
+    let claims = "SELECT COUNT(*) FROM tidb_binlog_reparo.rescue_rows_1 WHERE incident = 0 AND \
+                  state = 'claimed' AND row_hash REGEXP '^[0-9]+-[0-9]+$' AND reason LIKE '%x2-%'";
+    case.expect(claims, "2")?;
+    let command = case.newest(fees)?;
+    for returned in [36, 0] {
         let verdict = format!("The incident is undone: {returned} rows");
         case.run(&format!("{command} -counters shop.riders.cents -yes"), 0, &verdict)?;
     }
@@ -393,7 +403,7 @@ pub(super) fn newer_values(site: &mut Site) -> Result<()> {
         INSERT t $ROWS i, 500, 24, 'old note' FROM n";
     let accident = "UPDATE t SET km = 0, station = 1, note = NULL;
         UPDATE t SET km = km + 3, station = 34 WHERE id = 1;
-        UPDATE t SET station = 35 WHERE id = 2";
+        UPDATE t SET station = 35 WHERE id = 2; UPDATE t SET station = 1 WHERE id = 2";
     let mut case = Case::new(site, tables, accident)?;
     let command = case.newest("")? + " -yes";
     case.run(&command, 1, "-counters shop.t.km\n")?;
@@ -401,7 +411,7 @@ pub(super) fn newer_values(site: &mut Site) -> Result<()> {
     case.run(&command, 1, "-keep-newer shop.t.station\n")?;
     case.run(&format!("{command} -keep-newer shop.t.km"), 1, "choose one")?;
     case.run(&format!("{command} -keep-newer shop.t.station"), 0, "undone: 2 rows")?;
-    case.expect("SELECT km, station, note FROM t WHERE id < 3", "503 34 old note 500 35 old note")?;
+    case.expect("SELECT km, station, note FROM t WHERE id < 3", "503 34 old note 500 1 old note")?;
 
     case.sql(
         "SET sql_mode = ''; ALTER TABLE t MODIFY note VARCHAR(3);
