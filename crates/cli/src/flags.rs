@@ -185,12 +185,14 @@ pub struct Group {
     pub flags: &'static [Flag],
     /// Whether the help lists only the names of the flags.
     pub names_only: bool,
+    /// The names of flags, each with the help that it has in this command.
+    pub own_help: &'static [(&'static str, &'static str)],
 }
 
 impl Group {
     /// Creates a group without a note.
     pub const fn new(title: &'static str, flags: &'static [Flag]) -> Self {
-        Group { title, note: "", flags, names_only: false }
+        Group { title, note: "", flags, names_only: false, own_help: &[] }
     }
 
     /// Creates the group of flags that the Go version of TiDB Binlog has, and that have no effect
@@ -211,6 +213,18 @@ impl Group {
     #[must_use]
     pub const fn note(self, note: &'static str) -> Self {
         Group { note, ..self }
+    }
+
+    /// Gives some flags another help, because their usual one is about other commands.
+    #[must_use]
+    pub const fn own_help(self, own_help: &'static [(&'static str, &'static str)]) -> Self {
+        Group { own_help, ..self }
+    }
+
+    /// Returns `flag` with the help that it has in this group.
+    pub fn described(&self, flag: &Flag) -> Flag {
+        let own = self.own_help.iter().find(|(name, _)| *name == flag.name);
+        Flag { help: own.map_or(flag.help, |(_, help)| help), ..*flag }
     }
 }
 

@@ -73,7 +73,7 @@ fn push_group(out: &mut String, group: &Group, settings: Vec<&Flag>) {
         push_wrapped(out, &names.join(" "), 4);
     } else {
         for flag in flags {
-            push_entry(out, &name_with_value(flag), &flag.help_with_default());
+            push_entry(out, &name_with_value(flag), &group.described(flag).help_with_default());
         }
         if !keys.is_empty() {
             let keys: Vec<&str> = keys.iter().map(|flag| flag.key).collect();

@@ -164,6 +164,7 @@ pub(crate) const NOT_SUPPORTED: Group = Group {
     note: "Oracle. The drainer refuses settings that ask for it:",
     names_only: true,
     flags: &[],
+    own_help: &[],
 };
 
 pub(crate) const COMPATIBILITY: Group = Group::compatibility(&[

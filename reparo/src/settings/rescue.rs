@@ -127,6 +127,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_help_describes_no_other_command() {
+        let help = RESCUE.help();
+        for word in ["`restore`", "`activity`", "`backup`", "-with-ddl", "parquet"] {
+            assert!(!help.contains(word), "{word}: {help}");
+        }
+        assert!(help.contains(&format!("Default: {DEFAULT_BATCH_ROWS}.")), "{help}");
+    }
+
+    #[test]
     fn a_printed_command_keeps_the_selection_but_not_the_consent() {
         let args = [
             "-live",

@@ -8,8 +8,8 @@ pub(super) fn command(name: &str, program: &Program, help: impl Fn(&Flag) -> Str
     let mut command = Command::new(name.to_owned()).about(first_sentence(program.about).to_owned());
     for (group, flags) in program.accepted_groups() {
         let flags = flags.into_iter().filter(|flag| !flag.name.is_empty());
-        command =
-            command.args(flags.map(|flag| arg(flag).help(help(flag)).help_heading(group.title)));
+        let args = flags.map(|flag| arg(flag).help(help(&group.described(flag))));
+        command = command.args(args.map(|arg| arg.help_heading(group.title)));
     }
     command.disable_help_flag(true).disable_help_subcommand(true)
 }
