@@ -106,6 +106,8 @@ pub struct UndoReport {
     pub(super) cascade_advice: Option<String>,
     /// The conflicts that are further copies of a keyless row, and have no line of their own.
     further_copies: u64,
+    /// The conflicts that this run has seen, by `db.table`.
+    conflicts_by_table: BTreeMap<String, u64>,
     /// The selected DDLs, and whether `-with-ddl` can bring back what they have removed.
     selected_ddls: BTreeMap<CommitTs, bool>,
     /// The undo runs with `-overwrite`, so that is no advice.
@@ -135,7 +137,10 @@ impl UndoReport {
         self.last_selected = commit_ts;
     }
 
-    pub(super) fn add_conflict(&mut self, conflict: Conflict, copies: u64) {
+    pub(super) fn add_conflict(&mut self, conflict: Conflict, change: &GuardedChange) {
+        let GuardedChange { table, copies, .. } = change;
+        let name = format!("{}.{}", table.schema, table.table.name);
+        *self.conflicts_by_table.entry(name).or_default() += copies;
         self.conflict_count += copies;
         self.further_copies += copies.saturating_sub(1);
         // The other rows of a large unit must not crowd out the row that holds it.
@@ -259,7 +264,7 @@ impl UndoReport {
     pub(super) fn skip(&mut self, change: &GuardedChange, phase: Phase, reason: &str) {
         let count = self.row_count(&change.table, phase);
         *count = count.saturating_sub(change.copies);
-        self.add_conflict(Conflict::from_change(change, reason, &self.masks), change.copies);
+        self.add_conflict(Conflict::from_change(change, reason, &self.masks), change);
     }
 
     /// Records that so many rows needed no change, because they have their earlier values.

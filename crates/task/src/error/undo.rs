@@ -162,7 +162,7 @@ pub enum UndoError {
     /// A number after `-txn` is the start_ts or the commit_ts of several selected transactions.
     #[error(
         "several transactions have the timestamp {ts}: {candidates}. `reparo look -txn {ts}` shows \
-         them. Give -txn those that you mean, in this form"
+         them. Give -txn those that you mean in the same form, which is COMMIT_TS-START_TS"
     )]
     AmbiguousTransaction {
         /// The value of `-txn`.

@@ -109,7 +109,7 @@ impl UndoPlan {
                     report.lacks_unique_values |=
                         matches!(hold, SkipReason::ValueTaken | SkipReason::ValueWantedTwice);
                     let conflict = Conflict::from_change(&change, hold.reason(), &report.masks);
-                    report.add_conflict(conflict, change.copies);
+                    report.add_conflict(conflict, &change);
                     return Ok(());
                 }
             };
@@ -282,7 +282,7 @@ fn change_to_make(action: Action, report: &mut UndoReport) -> Option<GuardedChan
             *report.impossible_rows.entry(reason).or_default() += copies;
         }
         Action::Conflict { conflict, change, dependents, is_in_other_columns } => {
-            report.add_conflict(conflict, change.copies);
+            report.add_conflict(conflict, &change);
             report.add_dependents(dependents);
             report.conflicts_in_other_columns += u64::from(is_in_other_columns);
         }

@@ -8,6 +8,9 @@ use binlog_types::{CommitTs, local_time};
 
 use super::{Conflict, UndoReport, transaction_text};
 
+/// More conflicts than these get a summary.
+const FEW_CONFLICTS: usize = 10;
+
 impl UndoReport {
     fn write_loss(&self, f: &mut fmt::Formatter<'_>, loss: &Loss) -> fmt::Result {
         let text = |(advice, command): (String, Option<String>)| match command {
@@ -129,6 +132,11 @@ impl fmt::Display for UndoReport {
                 "these{more} later transactions caused the conflicts; -with-dependents takes them \
                  back, too"
             )?;
+        }
+        if self.conflicts.len() > FEW_CONFLICTS && self.skipped_before == 0 {
+            for (table, count) in &self.conflicts_by_table {
+                writeln!(f, "{count} of the conflicts are in {table}")?;
+            }
         }
         if let count @ 1.. = self.conflicts_in_other_columns {
             writeln!(

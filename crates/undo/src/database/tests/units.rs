@@ -113,6 +113,7 @@ async fn a_large_unit_that_is_being_skipped_stays_whole_after_an_interruption() 
     run_until(&settings, moved_emails(), &server, 100).await.unwrap_err();
     let report = run(&settings, moved_emails()).await.unwrap();
     assert_eq!(report.outcome(), "0 rows came back, 200 are left");
+    assert!(report.to_string().contains("\n200 of the conflicts are in shop."), "{report}");
     assert_eq!(count(&server, "shop.users WHERE email = CONCAT('old', id % 200 + 1)"), USERS - 1);
 }
 
