@@ -13,6 +13,7 @@ use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{Error, literal};
 use binlog_sink::BEGIN_SQL;
+use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::{RESCUE_ROWS, UNDO, mark_statement};
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
@@ -22,6 +23,7 @@ use sha2::{Digest as _, Sha256};
 use crate::cluster::Cluster;
 use crate::counters;
 use crate::plan::{Plan, Undo};
+use crate::same_values::SameValues;
 use crate::verdict::ColumnQuestions;
 
 const CHUNK_ROWS: usize = 200;
@@ -35,6 +37,7 @@ pub(crate) struct Tally {
     pub(crate) left: u64,
     pub(crate) reset_by_others: u64,
     pub(crate) questions: ColumnQuestions,
+    pub(crate) same_values: SameValues,
 }
 
 /// Plans the undo again, without the rows that any undo in this database has brought back.
@@ -87,6 +90,7 @@ pub(crate) struct Saver<'a> {
     pub(crate) plan: &'a Plan,
     /// The commit_ts of the first transaction that the undo takes back.
     pub(crate) first: CommitTs,
+    pub(crate) context: &'a Context,
 }
 
 impl Saver<'_> {
@@ -235,6 +239,7 @@ impl Saver<'_> {
             match self.cluster.session.execute(&update).await {
                 Ok(1) => {
                     tally.counted += 1;
+                    tally.same_values.add_corrected(row, &self.context.masks);
                     return Ok(Fate { state: "counted", reason: counted_reason(row) });
                 }
                 Ok(_) => "it has changed during the rescue",

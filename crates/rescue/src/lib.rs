@@ -27,6 +27,7 @@ mod narrowing;
 mod orphans;
 mod plan;
 mod preview;
+mod same_values;
 mod settings;
 mod steps;
 mod ttl;

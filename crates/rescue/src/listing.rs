@@ -1,10 +1,12 @@
 //! Lists the incidents of a range.
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::fmt;
 
 use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS};
+use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, Run};
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::{DDL_UNDO_FINISHED, RESCUE_FINISHED, RESCUE_PREFIX};
 use binlog_inspect::incidents::{SEARCH_MILLIS, details, incident_json, search, title};
@@ -23,11 +25,8 @@ use crate::deadline::Deadline;
 use crate::earlier_drops;
 use crate::matching::Matches;
 
-/// The text shows so many incidents, and so many small changes.
+/// The text shows so many entries of one transaction, and so many others.
 const MAX_SHOWN: usize = 20;
-
-pub(crate) const WHOLE_TRANSACTIONS: &str =
-    "only -where has chosen these transactions. The rescue takes back ALL their changes";
 
 /// The incidents, newest first. With `-table`, the table's small changes follow them.
 #[derive(Debug)]
@@ -128,9 +127,12 @@ impl Listing {
             if let Some(mut matches) = Box::pin(Matches::find(&source, settings, context)).await? {
                 incidents.retain(|incident| matches.may_include(incident));
                 // A small change is listed twice: with only these rows, and as a whole.
-                found.finder.incidents(source.range).iter().for_each(|large| matches.remove(large));
+                let large = found.finder.incidents(source.range);
+                large.iter().for_each(|one| matches.remove(one));
                 let runs = matches.into_runs(&source, &mut cluster.session, &mut notes, context);
                 incidents.extend(found.finder.chosen(Box::pin(runs).await?.into_iter()));
+                let large: HashSet<String> = large.iter().map(Incident::id).collect();
+                incidents.sort_by_key(|one| (!large.contains(&one.id()), Reverse(one.first())));
             } else {
                 notes.push("-where matches too much to filter this list: give -start.".to_owned());
             }
@@ -264,6 +266,18 @@ impl Listing {
         format!("{} -incident {}", self.command, incident.id())
     }
 
+    /// Neither single changes nor runs can crowd the others out.
+    fn shown(&self) -> impl Iterator<Item = &Entry> {
+        let mut single = 0;
+        let mut others = 0;
+        self.entries.iter().filter(move |entry| {
+            let seen =
+                if entry.incident.run.records.len() == 1 { &mut single } else { &mut others };
+            *seen += 1;
+            *seen <= MAX_SHOWN
+        })
+    }
+
     fn range_text(&self) -> String {
         format!(
             "from {} to {}",
@@ -297,6 +311,17 @@ impl Entry {
     }
 }
 
+/// Warns that the rescue of chosen transactions goes beyond the rows of `-where`.
+pub(crate) fn warning_of_choice(run: &Run) -> Option<String> {
+    run.choice.as_ref()?;
+    Some(format!(
+        "only -where has chosen these transactions, by {} of their {} changed rows. The rescue \
+         takes back ALL their changes",
+        run.matching_rows,
+        run.rows.values().sum::<u64>()
+    ))
+}
+
 /// Opens the range with all tables, because a cascade may leave the selected ones.
 async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
     let asked = &cluster.settings.range;
@@ -316,14 +341,14 @@ async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
 
 impl fmt::Display for Listing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for entry in self.entries.iter().take(MAX_SHOWN) {
+        for entry in self.shown() {
             writeln!(f, "{}", title(&entry.incident))?;
             if entry.is_open() {
                 for line in details(&entry.incident, &self.masks) {
                     writeln!(f, "  {line}")?;
                 }
-                if entry.incident.run.choice.is_some() {
-                    writeln!(f, "  {WHOLE_TRANSACTIONS}")?;
+                if let Some(warning) = warning_of_choice(&entry.incident.run) {
+                    writeln!(f, "  {warning}")?;
                 }
                 if let Some(author) = &entry.author {
                     writeln!(f, "  run by {author}")?;
@@ -335,7 +360,7 @@ impl fmt::Display for Listing {
             }
             writeln!(f)?;
         }
-        if let more @ 1.. = self.entries.len().saturating_sub(MAX_SHOWN) {
+        if let more @ 1.. = self.entries.len() - self.shown().count() {
             writeln!(f, "{more} more are not shown. Give -stop, -table or -format json.")?;
         }
         self.notes.iter().try_for_each(|note| writeln!(f, "{note}"))?;

@@ -1,7 +1,7 @@
 //! Applies `-where` to the list. It also finds a mistake that looks like the application's work,
 //! such as a job that has run twice.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::Result;
 use binlog_accidents::incidents::{ChosenRuns, Incident, MAX_PAUSE_MILLIS, Run};
@@ -21,8 +21,8 @@ const MAX_TRANSACTIONS: usize = 1 << 20;
 /// Each one costs a read of all tables.
 const MAX_PERIODS: usize = 20;
 
-/// The transactions that have changed a row which `-table` and `-where` select.
-pub(crate) struct Matches(BTreeSet<RecordId>);
+/// The transactions that have changed rows which `-table` and `-where` select, and how many.
+pub(crate) struct Matches(BTreeMap<RecordId, usize>);
 
 impl Matches {
     /// `None`: there are too many.
@@ -34,19 +34,21 @@ impl Matches {
         let mut filter = ChangeFilter::new(Vec::new(), settings.condition.clone());
         let mut reader =
             source.feed.open_reader(source.range, settings.range.tables.clone()).await?;
-        let mut records = BTreeSet::new();
+        let mut records = BTreeMap::new();
         // A table may have had the condition's columns for only a part of the range.
         let mut misfit = None;
         read_events(source.range, &mut reader, "looking for these rows", context, |event| {
             let Event::Transaction(txn) = event else { return Ok(true) };
-            let is_selected = |change| {
+            let selected = txn.changes.iter().filter(|change| {
                 filter.selects(txn, change).unwrap_or_else(|error| {
                     misfit = Some(error);
                     false
                 })
-            };
-            if txn.changes.iter().any(is_selected) {
-                records.insert(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts });
+            });
+            if let rows @ 1.. = selected.count() {
+                // A large transaction comes in several events.
+                let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+                *records.entry(record).or_default() += rows;
             }
             Ok(records.len() <= MAX_TRANSACTIONS)
         })
@@ -59,7 +61,7 @@ impl Matches {
 
     /// Whether `incident` may have changed such a row.
     pub(crate) fn may_include(&self, incident: &Incident) -> bool {
-        !incident.ddls.is_empty() || incident.members().any(|member| self.0.contains(&member))
+        !incident.ddls.is_empty() || incident.members().any(|member| self.0.contains_key(&member))
     }
 
     pub(crate) fn remove(&mut self, incident: &Incident) {
@@ -76,7 +78,7 @@ impl Matches {
         notes: &mut Vec<String>,
         context: &Context,
     ) -> Result<Vec<Run>> {
-        let records = Vec::from_iter(self.0);
+        let records = Vec::from_iter(self.0.keys().copied());
         let millis = |record: &RecordId| record.commit_ts.ts().physical();
         let periods: Vec<&[RecordId]> =
             records.chunk_by(|one, next| millis(next) - millis(one) <= MAX_PAUSE_MILLIS).collect();
@@ -105,6 +107,9 @@ impl Matches {
             })
             .await?;
             runs.extend(by_owner.into_values().flat_map(ChosenRuns::finish).map(with_choice));
+        }
+        for run in &mut runs {
+            run.matching_rows = run.records.iter().map(|record| self.0[record]).sum();
         }
         Ok(runs)
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use binlog_accidents::damage::damaged_tables;
 use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SqlName as _};
 use binlog_catalog::{TableFilter, TableRef};
@@ -110,11 +111,9 @@ impl Plan {
             );
         }
         for name in &cluster.settings.keep_newer {
-            let table = name.rsplit_once('.').unwrap_or_default().0;
-            let mut altered = self.incident.ddls.iter().flat_map(|harmful| &harmful.tables);
             ensure!(
                 columns.clone().any(|column| column.is_same_name(name))
-                    || altered.any(|altered| has_name(altered, table)),
+                    || self.lost_columns(selected).iter().any(|column| column.is_same_name(name)),
                 "-keep-newer {name}: the incident has changed no such DB.TABLE.COLUMN"
             );
             ensure!(
@@ -130,6 +129,16 @@ impl Plan {
             );
         }
         Ok(())
+    }
+
+    /// The columns that the incident has dropped or narrowed, as `DB.TABLE.COLUMN`.
+    fn lost_columns(&self, selected: &TableFilter) -> Vec<String> {
+        let mut names = Vec::new();
+        for lost in self.incident.ddls.iter().flat_map(|one| damaged_tables(&one.ddl, selected)) {
+            let table = QualifiedName::of(&lost.before);
+            names.extend(lost.damage.columns().iter().map(|old| format!("{table}.{}", old.name)));
+        }
+        names
     }
 
     /// A loaded row with the same id is the same row. And children that return need the old ids.

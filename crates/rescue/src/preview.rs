@@ -14,7 +14,7 @@ use binlog_undo_ddl::{DdlUndoReport, undo_ddl};
 use crate::cluster::Cluster;
 use crate::counters;
 use crate::left_rows::{corrected_rows, hash_of, rest_of};
-use crate::listing::WHOLE_TRANSACTIONS;
+use crate::listing::warning_of_choice;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::verdict::Questions;
 
@@ -30,7 +30,7 @@ pub async fn preview(cluster: &mut Cluster, plan: &Plan, context: &Context) -> R
     let mut questions = Questions { command: plan.command.clone(), ..Questions::default() };
     if incident.ddls.is_empty() {
         lines.extend(details(incident, &context.masks).into_iter().map(indented));
-        lines.extend(plan.is_chosen.then(|| indented(WHOLE_TRANSACTIONS.to_owned())));
+        lines.extend(warning_of_choice(&incident.run).map(indented));
         lines.push(plan.part.as_ref().map_or("The plan:".to_owned(), |part| {
             format!("The plan for {part}, with the children of these rows:")
         }));

@@ -259,7 +259,7 @@ impl Rescue<'_> {
         let undo = plan.changes_of(cluster, &load.records, context)?;
         let loaded = Box::pin(binlog_undo::plan_undo(&undo.settings, &undo.context)).await?;
         let first = load.records[0].commit_ts;
-        let tally = Saver { cluster, plan, first }.save(loaded, Rows::Missing).await?;
+        let tally = Saver { cluster, plan, first, context }.save(loaded, Rows::Missing).await?;
         if tally.left > 0 {
             verdict.differences.push(format!(
                 "perhaps {} inserts of the application. They were deleted with the load, and \
@@ -276,7 +276,7 @@ impl Rescue<'_> {
         let Some(first) = run.possible_ends.first().map(|one| one.commit_ts) else { return Ok(()) };
         let undo = plan.changes_of(cluster, &run.possible_ends, context)?;
         let changes = Box::pin(binlog_undo::plan_undo(&undo.settings, &undo.context)).await?;
-        Saver { cluster, plan, first }.save(changes, Rows::Doubtful).await?;
+        Saver { cluster, plan, first, context }.save(changes, Rows::Doubtful).await?;
         verdict.differences.push(format!(
             "perhaps {what}. {} small transactions were taken for the application's. This shows \
              their rows: {}",
@@ -303,6 +303,9 @@ impl Rescue<'_> {
         let changed = report
             .as_ref()
             .map_or(0, |report| report.changed_rows().saturating_sub(report.skipped_before));
+        if let Some(report) = report.as_ref().filter(|_| plan.incident.ddls.is_empty()) {
+            add_deleted_rows(verdict, report);
+        }
         if run.unlisted > 0 {
             verdict.differences.push(format!(
                 "the last {} transactions are too many for one rescue. Search again with -start {}",
@@ -324,7 +327,7 @@ impl Rescue<'_> {
             report.filter(|report| report.is_complete() && report.unchanged_rows == 0)
         {
             add_remarks(verdict, &report);
-            Saver { cluster, plan, first }.clear().await?;
+            Saver { cluster, plan, first, context }.clear().await?;
             return Ok(changed);
         }
 
@@ -332,7 +335,9 @@ impl Rescue<'_> {
         let undo = plan.undo_of_run(cluster, run, context).await?;
         let rest = rest_of(cluster, &undo).await?;
         add_remarks(verdict, rest.report());
-        let tally = Saver { cluster, plan, first }.save(rest, Rows::All).await?;
+        let tally = Saver { cluster, plan, first, context }.save(rest, Rows::All).await?;
+        let set_columns = cluster.settings.keep_newer.iter().chain(&tally.questions.keep_newer);
+        verdict.notes.extend(set_columns.filter_map(|column| tally.same_values.note(column)));
         verdict.left_rows += tally.left;
         verdict.questions.columns.counters.extend(tally.questions.counters);
         verdict.questions.columns.keep_newer.extend(tally.questions.keep_newer);
@@ -379,6 +384,18 @@ fn reversal_of(id: &str) -> String {
         "WHERE done_changes > 0 AND selection LIKE {}",
         literal::text(&format!("%of the undo {id}"))
     )
+}
+
+fn add_deleted_rows(verdict: &mut Verdict, report: &UndoReport) {
+    // The counts include the rows that an interrupted run has left.
+    let up_to = if report.skipped_before > 0 { "up to " } else { "" };
+    for (table, rows) in report.tables.iter().filter(|(_, rows)| rows.deleted > 0) {
+        verdict.has_deleted_rows = true;
+        verdict.notes.push(format!(
+            "{table}: deleted {up_to}{} rows that the incident had inserted, or given another key",
+            rows.deleted
+        ));
+    }
 }
 
 fn add_remarks(verdict: &mut Verdict, report: &UndoReport) {

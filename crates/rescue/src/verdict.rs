@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 pub struct Verdict {
     /// The rows that this run has brought back.
     pub returned_rows: u64,
+    /// Whether `returned_rows` also counts deleted rows, which the incident had inserted.
+    pub(crate) has_deleted_rows: bool,
     pub(crate) left_rows: u64,
     pub(crate) notes: Vec<String>,
     pub(crate) differences: Vec<String>,
@@ -95,18 +97,12 @@ impl Verdict {
         let Verdict { returned_rows, left_rows, .. } = self;
         let what =
             if self.is_partial { "The selected part of the incident" } else { "The incident" };
+        let fate = if self.has_deleted_rows { "came back or were deleted" } else { "came back" };
+        let done = format!("{returned_rows} rows {fate} in this run");
         match left_rows {
-            _ if self.is_complete() => {
-                format!("{what} is undone: {returned_rows} rows came back in this run.")
-            }
-            0 => format!(
-                "{what} is NOT fully undone: {returned_rows} rows came back in this run, but \
-                 see NOT UNDONE."
-            ),
-            _ => format!(
-                "{what} is NOT fully undone: {returned_rows} rows came back in this run, and \
-                 {left_rows} are left."
-            ),
+            _ if self.is_complete() => format!("{what} is undone: {done}."),
+            0 => format!("{what} is NOT fully undone: {done}, but see NOT UNDONE."),
+            _ => format!("{what} is NOT fully undone: {done}, and {left_rows} are left."),
         }
     }
 

@@ -55,10 +55,7 @@ pub(super) async fn show_plan(
         let obstacle = obstacle(run, table).await?;
         match obstacle.or_else(|| columns::why_values_stay(table)) {
             Some(why) => run.report.problem(format!("{name}: {why}")),
-            None if table.lineage.is_narrowed => run.report.say(format!(
-                "{name}: would widen the columns again, and fill the rows whose values nobody \
-                 has written since"
-            )),
+            None if table.lineage.is_narrowed => run.report.say(widening_plan(table)),
             None if table.lineage.is_adopted && table.damage.columns().is_empty() => {
                 run.report.say(format!("{name}: would {}", Damage::Truncated.remedy()))
             }
@@ -66,6 +63,16 @@ pub(super) async fn show_plan(
         }
     }
     Ok(())
+}
+
+fn widening_plan(table: &TableUndo) -> String {
+    let columns = Vec::from_iter(table.damage.columns().iter().map(|old| old.name.as_str()));
+    format!(
+        "{}: would give {} the old type and the old values. A row that was deleted since stays \
+         deleted, and a value that was written since stays",
+        table.name(),
+        columns.join(", ")
+    )
 }
 
 pub(super) fn only_raises_counters(run: &Run<'_>) -> bool {

@@ -92,7 +92,7 @@ async fn account_for_rows(run: &mut Run<'_>, table: &mut TableUndo) -> Result<u6
             }
             _ => "were there already, with all their values",
         };
-        run.report.say(format!("{name}: {} rows {fate}", entry.needless_rows));
+        run.report.warn(format!("{name}: {} rows {fate}", entry.needless_rows));
     }
     let mut waiting = 0;
     for (state, count) in side.count_by_state(&mut run.server).await? {

@@ -25,6 +25,8 @@ pub struct Run {
     pub possible_ends: Vec<RecordId>,
     /// If a user has chosen the transactions: what tells them from another choice.
     pub choice: Option<String>,
+    /// How many of the changed rows match the condition of that choice.
+    pub matching_rows: usize,
 }
 
 /// What a [`LostPart`] is.

@@ -159,11 +159,11 @@ impl BackfillPass {
         Ok(present.into_keys().collect())
     }
 
-    /// The columns that `-keep-newer` does not name.
+    /// The columns that `-keep-newer` does not name. It takes their names from before the DDL.
     fn unconfirmed_columns(&self, run: &Run<'_>, table: &TableUndo) -> Vec<String> {
         let kept = run.context.rescue.iter().flat_map(|rules| &rules.keep_newer);
         let table = QualifiedName::of(&table.before);
-        let names = self.columns.iter().map(|column| format!("{table}.{}", column.pair.live.name));
+        let names = self.columns.iter().map(|column| format!("{table}.{}", column.pair.side.name));
         names.filter(|name| !kept.clone().any(|given| given.is_same_name(name))).collect()
     }
 

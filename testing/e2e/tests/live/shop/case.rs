@@ -1,10 +1,10 @@
 //! A quiet database with one accident, and its user.
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_testkit::SqlClient;
+use binlog_testkit::{SqlClient, wait_until};
 
 use super::user::User;
-use crate::site::Site;
+use crate::site::{PATIENCE, Site};
 
 pub(super) const NUMBERS: &str =
     "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100)";
@@ -49,6 +49,22 @@ impl Case {
             self.user.transcript
         );
         Ok(())
+    }
+
+    /// Runs a command, and kills it as soon as `query` gives another result.
+    pub(super) fn kill_at_a_change(&mut self, command: &str, query: &str) -> Result<()> {
+        let client = self.client;
+        let before = client.sql(query)?;
+        let waiting = tempfile::NamedTempFile::new()?;
+        let path = waiting.path().display();
+        let line = format!("{command} & while [ -e {path} ]; do sleep 0.1; done; kill -9 $!");
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                wait_until(PATIENCE, || client.sql(query).is_ok_and(|now| now != before));
+                drop(waiting);
+            });
+            self.run(&line, 0, "")
+        })
     }
 
     /// The undo of the first member of the newest incident.

@@ -112,7 +112,12 @@ pub(super) fn formats(site: &mut Site) -> Result<()> {
         "SELECT old_id, n FROM tidb_binlog_reparo.new_ids_1, t WHERE id = new_id AND table_name \
          = 'shop.t'",
         "1 470",
-    )
+    )?;
+
+    let claim = std::fs::read_to_string(testdata_dir().join("formats/rescue-1-claim.sql"))?;
+    case.client.run_script(&format!("DELETE FROM shop.t;\n{claim}"))?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "the rescue of 7x2-whole-0a1b2c3d has some of these transactions")
 }
 
 pub(super) fn special_definitions(site: &mut Site) -> Result<()> {
@@ -375,9 +380,17 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
     let fees = "-table shop.charges -where \"kind = 'fee'\"";
     ensure!(case.user.list(fees)?.len() == 1, case.user.transcript);
     let command = case.newest(fees)?;
-    case.run(&command, 1, "takes back ALL their changes")?;
+    case.run(&command, 1, "by 20 of their 40 changed rows. The rescue takes back ALL")?;
+    let all = case.user.list("-table shop.charges -where 'id > 0'")?;
+    ensure!(all.iter().any(|one| one.contains("x40-whole-")), case.user.transcript);
+    ensure!(all.iter().rev().map(|one| one.rsplit([' ', 'x']).nth(1)).is_sorted(), "{all:?}");
     let some = case.newest(&fees.replace("kind", "rider IN (2, 3) AND kind"))?;
-    case.run(&format!("{some} -counters shop.riders.cents -yes"), 0, "undone: 4 rows")?;
+    case.run(
+        &format!("{some} -counters shop.riders.cents -yes"),
+        0,
+        "undone: 4 rows came back or were deleted",
+    )?;
+    ensure!(case.user.transcript.contains("shop.charges: deleted 2 rows"), case.user.transcript);
     // No other choice may refund these two again.
     case.run(&format!("{command} -counters shop.riders.cents -yes"), 1, "Nothing was changed")?;
     let one = case.newest(&fees.replace("kind", "rider = 3 AND kind"))?;
@@ -386,6 +399,9 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
                   state = 'claimed' AND row_hash REGEXP '^[0-9]+-[0-9]+$' AND reason LIKE '%x2-%'";
     case.expect(claims, "2")?;
     let command = case.newest(fees)?;
+    let fees_left = "SELECT COUNT(*) FROM shop.charges WHERE kind = 'fee'";
+    case.kill_at_a_change(&format!("{command} -yes -batch 2 -rate 1"), fees_left)?;
+    case.expect(&format!("SELECT ({fees_left}) BETWEEN 1 AND 17"), "1")?;
     for returned in [36, 0] {
         let verdict = format!("The incident is undone: {returned} rows");
         case.run(&format!("{command} -counters shop.riders.cents -yes"), 0, &verdict)?;
@@ -403,22 +419,29 @@ pub(super) fn newer_values(site: &mut Site) -> Result<()> {
         INSERT t $ROWS i, 500, 24, 'old note' FROM n";
     let accident = "UPDATE t SET km = 0, station = 1, note = NULL;
         UPDATE t SET km = km + 3, station = 34 WHERE id = 1;
-        UPDATE t SET station = 35 WHERE id = 2; UPDATE t SET station = 1 WHERE id = 2";
+        UPDATE t SET station = 35 WHERE id = 2; UPDATE t SET station = 1 WHERE id = 2;
+        UPDATE t SET km = km + 1, station = 1 WHERE id = 3";
     let mut case = Case::new(site, tables, accident)?;
     let command = case.newest("")? + " -yes";
     case.run(&command, 1, "-counters shop.t.km\n")?;
     let command = format!("{command} -counters shop.t.km");
     case.run(&command, 1, "-keep-newer shop.t.station\n")?;
+    ensure!(case.user.transcript.contains("very value, as in (id = 3)\n"), case.user.transcript);
+    ensure!(!case.user.transcript.contains("value in shop.t.note"), case.user.transcript);
     case.run(&format!("{command} -keep-newer shop.t.km"), 1, "choose one")?;
     case.run(&format!("{command} -keep-newer shop.t.station"), 0, "undone: 2 rows")?;
     case.expect("SELECT km, station, note FROM t WHERE id < 3", "503 34 old note 500 1 old note")?;
 
     case.sql(
         "SET sql_mode = ''; ALTER TABLE t MODIFY note VARCHAR(3);
-         UPDATE t SET note = 'new' WHERE id = 1",
+         UPDATE t SET note = 'new' WHERE id = 1; DELETE FROM t WHERE id = 100",
     )?;
-    let command = case.newest("")? + " -yes";
+    let command = case.newest("")?;
+    case.run(&command, 1, "would give note the old type")?;
+    let command = command + " -yes";
+    case.run(&format!("{command} -keep-newer shop.t.ntoe"), 1, "no such DB.TABLE.COLUMN")?;
     case.run(&command, 1, "-keep-newer shop.t.note\n")?;
+    ensure!(case.user.transcript.contains("1 rows were deleted since"), case.user.transcript);
     case.run(&format!("{command} -keep-newer shop.t.note"), 0, "The incident is undone")?;
     case.expect("SHOW TABLES; SELECT note FROM t WHERE id < 3", "t new old note")?;
     ensure!(case.user.list("")?.is_empty(), case.user.transcript);
