@@ -10,30 +10,15 @@ use crate::scenario::Scenario;
 use crate::sessions::Sessions;
 use crate::site::Site;
 
-/// `BINLOG_TYPES=year,json` names the types that are converted.
-pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
-    let chosen = std::env::var("BINLOG_TYPES").ok();
-    let is_chosen = |ty: &&Type| {
-        chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == ty.name))
-    };
+pub(crate) fn into_all_types(site: &mut Site, old: &Type) -> Result<()> {
     let oracle = Oracle::start(site)?;
-    let mut total = Verdict::default();
-    for old in TYPES.iter().filter(is_chosen) {
-        let fitting = fitting_values(site.source.client(), old)?;
-        let targets = TYPES.iter().zip(&fitting).filter(|(new, _)| new.name != old.name);
-        let scenarios = targets
-            .map(|(new, fitting)| scenario(old, new, fitting))
-            .collect::<Result<Vec<_>>>()?;
-        let verdict = oracle.judge(site, &scenarios)?;
-        eprintln!(
-            "from {}: {verdict}\n  in doubt, but equal: {}",
-            old.sql,
-            equal_in_doubt(old, &verdict).join(", ")
-        );
-        total.add(verdict);
-    }
-    eprintln!("{}", total.counts());
-    ensure!(total.faults.is_empty(), "{} faults", total.faults.len());
+    let fitting = fitting_values(site.source.client(), old)?;
+    let targets = TYPES.iter().zip(&fitting).filter(|(new, _)| new.name != old.name);
+    let scenarios =
+        targets.map(|(new, fitting)| scenario(old, new, fitting)).collect::<Result<Vec<_>>>()?;
+    let verdict = oracle.judge(site, &scenarios)?;
+    eprintln!("{verdict}\n  in doubt, but equal: {}", equal_in_doubt(old, &verdict).join(", "));
+    ensure!(verdict.faults.is_empty(), "{} faults", verdict.faults.len());
     Ok(())
 }
 

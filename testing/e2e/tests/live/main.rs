@@ -26,6 +26,7 @@ mod mysql_moments;
 mod mysql_replicas;
 mod node;
 mod oracle;
+mod parts;
 mod printed_commands;
 mod recipe;
 mod record;
@@ -54,10 +55,10 @@ mod whole_accident;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use binlog_testkit::{TidbPrograms, TidbVersion};
+use binlog_testkit::TidbPrograms;
 use libtest_mimic::{Arguments, Trial};
 
-use crate::runner::{Live, NEEDS_CLUSTER, Needs, failure, short_set};
+use crate::runner::{FOREIGN_KEYS, Live, NEEDS_CLUSTER, Needs, failure, short_set};
 use crate::scenario::Scenario;
 use crate::site::Mode;
 
@@ -104,27 +105,27 @@ fn main() -> anyhow::Result<ExitCode> {
             }
         });
         if mode == Mode::Capture {
-            let needs = Needs { version: TidbVersion(6, 6), program: None };
-            trials.push(live.trial(mode, "sharing_pumps", needs, shared_capture::equals_one_pump));
-            let test = shop::seeds_without_a_pump;
-            trials.push(live.with_own_cluster(mode, "rescue_seeds_without_a_pump", test));
+            trials.push(live.trial(
+                mode,
+                "sharing_pumps",
+                FOREIGN_KEYS,
+                shared_capture::equals_one_pump,
+            ));
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
         }
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
-        let has_foreign_keys = Needs { version: TidbVersion(6, 6), program: None };
         for (name, test) in console::tests(mode) {
-            trials.push(live.trial(mode, name, has_foreign_keys, test));
+            trials.push(live.trial(mode, name, FOREIGN_KEYS, test));
         }
         for (name, test) in mysql_clients::TESTS {
             trials.push(live.trial(mode, name, Needs::default(), test));
         }
         for (name, test) in undo_ddl::TESTS.into_iter().chain(shop::TESTS) {
-            trials.push(live.trial(mode, name, has_foreign_keys, test));
+            trials.push(live.trial(mode, name, FOREIGN_KEYS, test));
         }
         let test = shop::without_accidents;
         trials.push(live.with_own_cluster(mode, "rescue_finds_nothing_in_a_quiet_shop", test));
-        trials.push(live.with_own_cluster(mode, "saved_seeds", shop::saved_seeds));
         trials.push(live.with_own_cluster(mode, "upgrade", shop::upgrade::under_writes));
         for (name, test) in undo_ddl::saved::TESTS {
             trials.push(live.with_own_cluster(mode, name, move |programs, mode| {
@@ -132,7 +133,7 @@ fn main() -> anyhow::Result<ExitCode> {
             }));
         }
         for (name, test) in whole_accident::tests(mode) {
-            trials.push(live.trial(mode, name, has_foreign_keys, test));
+            trials.push(live.trial(mode, name, FOREIGN_KEYS, test));
         }
         for (name, test) in mysql_moments::TESTS {
             trials.push(live.trial(mode, name, Needs::default(), test));
@@ -146,13 +147,6 @@ fn main() -> anyhow::Result<ExitCode> {
                 "mysql_replica_from_dumpling",
                 tool("dumpling"),
                 mysql_replicas::from_dumpling,
-            ),
-            live.trial(mode, "generated_seeds", has_foreign_keys, generator::judge_seeds),
-            live.trial(
-                mode,
-                "balancer_with_seeds",
-                has_foreign_keys,
-                generator::judge_seeds_behind_a_balancer,
             ),
             live.trial(
                 mode,
@@ -171,12 +165,6 @@ fn main() -> anyhow::Result<ExitCode> {
                 "balancer_before_a_first_copy",
                 Needs::default(),
                 balancers::a_first_copy_outlasts_the_faults,
-            ),
-            live.trial(
-                mode,
-                "conversions_of_all_pairs",
-                Needs::default(),
-                conversions::of_all_pairs,
             ),
             live.trial(
                 mode,
@@ -199,7 +187,7 @@ fn main() -> anyhow::Result<ExitCode> {
                 backups::table_before_a_drop,
             ),
             live.trial(mode, "our_backup_under_writes", Needs::default(), backups::by_reparo),
-            live.trial(mode, "a_restored_ttl_is_off", has_foreign_keys, backups::with_a_ttl),
+            live.trial(mode, "a_restored_ttl_is_off", FOREIGN_KEYS, backups::with_a_ttl),
             live.trial(mode, "dumpling_under_writes", tool("dumpling"), backups::by_dumpling),
             live.trial(mode, "br_under_writes", tool("br"), backups::by_br),
             live.trial(mode, "br_into_the_source", tool("br"), doubts::br_into_the_source),
@@ -240,10 +228,9 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 printed_commands::there_and_back,
             ),
-            live.trial(mode, "undo_seeds", Needs::default(), undo_oracle::seeds_in_tidb),
             live.trial(mode, "undo_files", Needs::default(), undo_oracle::files_in_tidb),
             live.trial(mode, "undo_in_the_zone_of_the_server", Needs::default(), undo::server_zone),
-            live.trial(mode, "undo_names_the_children", has_foreign_keys, undo::left_out_children),
+            live.trial(mode, "undo_names_the_children", FOREIGN_KEYS, undo::left_out_children),
             live.trial(
                 mode,
                 "finding_wrong_updates",
@@ -253,13 +240,13 @@ fn main() -> anyhow::Result<ExitCode> {
             live.trial(
                 mode,
                 "finding_a_cascade",
-                has_foreign_keys,
+                FOREIGN_KEYS,
                 finding::cascade_of_an_unknown_author,
             ),
             live.trial(
                 mode,
                 "undo_of_generated_columns",
-                has_foreign_keys,
+                FOREIGN_KEYS,
                 undo_generated::in_the_zone_of_the_writer,
             ),
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
@@ -277,9 +264,8 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 upkeep::repeated_hour,
             ),
-            live.trial(mode, "upkeep_seeds", has_foreign_keys, upkeep_oracle::seeds_in_tidb),
-            live.trial(mode, "upkeep_files", has_foreign_keys, upkeep_oracle::files_in_tidb),
-            live.trial(mode, "upkeep_staged", has_foreign_keys, staged::all_files),
+            live.trial(mode, "upkeep_files", FOREIGN_KEYS, upkeep_oracle::files_in_tidb),
+            live.trial(mode, "upkeep_staged", FOREIGN_KEYS, staged::all_files),
             live.trial(
                 mode,
                 "upkeep_sets_tables_aside",
@@ -347,6 +333,9 @@ fn main() -> anyhow::Result<ExitCode> {
             ),
             live.trial(mode, "bank_under_kill_9", Needs::default(), bank::survives_kills),
         ]);
+    }
+    for mode in Mode::ALL {
+        trials.extend(parts::trials(&live, mode)?);
     }
     let short_set = short_set(&trials)?;
     if std::env::var_os("BINLOG_SHORT_SET").is_some() {

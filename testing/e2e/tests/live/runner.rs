@@ -20,6 +20,8 @@ pub(crate) struct Needs {
     pub(crate) program: Option<&'static str>,
 }
 
+pub(crate) const FOREIGN_KEYS: Needs = Needs { version: TidbVersion(6, 6), program: None };
+
 pub(crate) struct Live {
     programs: Option<TidbPrograms>,
     /// The clusters that the last test has left in order.
@@ -41,12 +43,22 @@ impl Live {
         name: &str,
         test: impl FnOnce(&TidbPrograms, Mode) -> Result<()> + Send + 'static,
     ) -> Trial {
-        let needs = Needs { version: TidbVersion(6, 6), program: None };
+        self.alone(mode, name, FOREIGN_KEYS, move |programs| test(programs, mode))
+    }
+
+    /// Stops the shared clusters before the test.
+    pub(crate) fn alone(
+        &self,
+        mode: Mode,
+        name: &str,
+        needs: Needs,
+        test: impl FnOnce(&TidbPrograms) -> Result<()> + Send + 'static,
+    ) -> Trial {
         let shared = Arc::clone(&self.site);
         self.with_programs(mode, name, needs, move |programs| {
             // Idle clusters need CPU, too.
             drop(shared.lock().take());
-            test(programs, mode)
+            test(programs)
         })
     }
 

@@ -55,19 +55,19 @@ fn set_conditions(oracle: &mut Oracle, seed: u64) {
     oracle.key_rule = KEY_RULES[group % KEY_RULES.len()];
 }
 
-pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
+pub(crate) fn judge_seeds(site: &mut Site, seeds: Range<u64>) -> Result<()> {
     let oracle = Oracle::start(site)?;
-    judge_with(site, oracle, 0..25)
+    judge_with(site, oracle, seeds)
 }
 
-pub(crate) fn judge_seeds_behind_a_balancer(site: &mut Site) -> Result<()> {
+pub(crate) fn judge_seeds_behind_a_balancer(site: &mut Site, seeds: Range<u64>) -> Result<()> {
     let oracle = Oracle::behind_a_balancer(site)?;
-    judge_with(site, oracle, 0..5)
+    judge_with(site, oracle, seeds)
 }
 
 /// Runs all seeds. Then shrinks the first one that has failed.
-fn judge_with(site: &mut Site, mut oracle: Oracle, default: Range<u64>) -> Result<()> {
-    let seeds: Vec<u64> = seeds(default)?.collect();
+fn judge_with(site: &mut Site, mut oracle: Oracle, seeds: Range<u64>) -> Result<()> {
+    let seeds: Vec<u64> = seeds.collect();
     let mut total = Verdict::default();
     let mut failed = Vec::new();
     for group in seeds.chunks(SEEDS_AT_ONCE) {

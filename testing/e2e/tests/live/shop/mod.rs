@@ -10,6 +10,7 @@ pub(crate) mod upgrade;
 mod user;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -23,14 +24,16 @@ use self::accidents::KINDS;
 use self::application::Application;
 use self::ledger::Ledger;
 use self::user::User;
-use crate::generator::seeds;
 use crate::node::Node;
 use crate::saving_site;
 use crate::site::{Mode, Site, Target};
 
+/// One for each kind of accident.
+pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
+
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 22] = [
+pub(crate) const TESTS: [(&str, Test); 21] = [
     ("rescue_of_a_double_fee", cases::double_fee),
     ("rescue_keeps_newer_values", cases::newer_values),
     ("rescue_of_a_table_that_was_dropped_twice", cases::dropped_twice),
@@ -45,7 +48,6 @@ pub(crate) const TESTS: [(&str, Test); 22] = [
     ("rescue_by_the_guide", cases::by_the_guide),
     ("rescue_of_a_loop_that_goes_on", cases::second_day),
     ("rescue_of_an_older_dump", cases::older_dump),
-    ("rescue_seeds", judge_seeds),
     ("rescue_of_one_customer", cases::one_customer),
     ("rescue_of_a_required_column", cases::required_column),
     ("rescue_on_a_terminal", cases::terminal),
@@ -56,8 +58,12 @@ pub(crate) const TESTS: [(&str, Test); 22] = [
 ];
 
 /// The rescue reads from TiKV. That needs a cluster without the pumps of the site.
-pub(crate) fn seeds_without_a_pump(programs: &TidbPrograms, mode: Mode) -> Result<()> {
-    judge_seeds(&mut Site::with_pumps(programs, mode, 0)?)
+pub(crate) fn seeds_without_a_pump(
+    programs: &TidbPrograms,
+    mode: Mode,
+    seeds: Range<u64>,
+) -> Result<()> {
+    judge_seeds(&mut Site::with_pumps(programs, mode, 0)?, seeds)
 }
 
 /// Runs for `BINLOG_SHOP_MINUTES`, or one minute. Neither the list nor a pump's alert has anything.
@@ -98,8 +104,7 @@ fn expect_no_alert(pump: &Node, since: Ts) -> Result<()> {
     Ok(())
 }
 
-fn judge_seeds(site: &mut Site) -> Result<()> {
-    let seeds = seeds(0..KINDS.len() as u64)?;
+pub(crate) fn judge_seeds(site: &mut Site, seeds: Range<u64>) -> Result<()> {
     let mut faults = Vec::new();
     let mut not_right = 0;
     for seed in seeds.clone() {
@@ -177,16 +182,20 @@ fn check_ending(
     Ok(rows)
 }
 
-/// Each seed has one of the DDL accidents on a Friday, in a new cluster. The rescue comes after GC.
-pub(crate) fn saved_seeds(programs: &TidbPrograms, mode: Mode) -> Result<()> {
+pub(crate) fn ddl_accidents() -> Vec<(&'static str, &'static str)> {
     let removes_data = |(_, text): &(&str, &str)| {
         ["TRUNCATE", "DROP TABLE", "DROP COLUMN", "MODIFY", "$DUMP", "$FILE"]
             .iter()
             .any(|word| text.contains(word))
     };
-    let kinds = Vec::from_iter(KINDS.into_iter().filter(removes_data));
+    KINDS.into_iter().filter(removes_data).collect()
+}
+
+/// Each seed has one of the DDL accidents on a Friday, in a new cluster. The rescue comes after GC.
+pub(crate) fn saved_seeds(programs: &TidbPrograms, mode: Mode, seeds: Range<u64>) -> Result<()> {
+    let kinds = ddl_accidents();
     let mut faults = Vec::new();
-    for seed in seeds(0..kinds.len() as u64)? {
+    for seed in seeds {
         let (name, template) = kinds[seed as usize % kinds.len()];
         let result = saving_site::run(programs, mode, |site| {
             let rows = judge_on_monday(site, template, &mut SmallRng::seed_from_u64(seed));

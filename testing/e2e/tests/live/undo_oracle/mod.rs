@@ -34,7 +34,6 @@ const QUICK_SEEDS: Range<u64> = 0..100;
 /// Each undo of these needs a new store and its index.
 const QUICK_SEEDS_WITH_INDEX: Range<u64> = 0..30;
 const LONG_SEEDS: Range<u64> = 0..2000;
-const LIVE_SEEDS: Range<u64> = 0..300;
 /// In a real cluster, a scenario mostly waits for DDL and for the pumps' watermarks.
 const LIVE_SCENARIOS_AT_ONCE: usize = 8;
 
@@ -72,8 +71,8 @@ fn judge_with_index(mode: Mode, scenarios: &[Scenario]) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn seeds_in_tidb(site: &mut Site) -> Result<()> {
-    judge_in_tidb(site, &generated(generator::seeds(LIVE_SEEDS)?, site.mode)?)
+pub(crate) fn seeds_in_tidb(site: &mut Site, seeds: Range<u64>) -> Result<()> {
+    judge_in_tidb(site, &generated(seeds, site.mode)?)
 }
 
 pub(crate) fn files_in_tidb(site: &mut Site) -> Result<()> {

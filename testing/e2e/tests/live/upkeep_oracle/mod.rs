@@ -57,24 +57,24 @@ pub(crate) fn trials_without_a_cluster() -> [Trial; 2] {
     let seeds = if is_long { LONG_SEEDS } else { QUICK_SEEDS };
     [
         crate::trial_with_servers("upkeep_oracle::seeds", || {
-            generated(seeds, Reach::StandIn).and_then(judge_on_stand_in)
+            judge_on_stand_in(generated(crate::generator::seeds(seeds)?, Reach::StandIn))
         }),
         crate::trial_with_servers("upkeep_oracle::files", || files().and_then(judge_on_stand_in)),
     ]
 }
 
-pub(crate) fn seeds_in_tidb(site: &mut Site) -> Result<()> {
-    judge_in_tidb(site, &generated(LONG_SEEDS, Reach::Tidb)?)
+pub(crate) fn seeds_in_tidb(site: &mut Site, seeds: Range<u64>) -> Result<()> {
+    judge_in_tidb(site, &generated(seeds, Reach::Tidb))
 }
 
 pub(crate) fn files_in_tidb(site: &mut Site) -> Result<()> {
     judge_in_tidb(site, &files()?)
 }
 
-fn generated(default: Range<u64>, reach: Reach) -> Result<Vec<Scenario>> {
+fn generated(seeds: Range<u64>, reach: Reach) -> Vec<Scenario> {
     let scenario =
         |seed| Scenario { name: format!("seed-{seed}"), text: scenario_text(seed, reach) };
-    Ok(crate::generator::seeds(default)?.map(scenario).collect())
+    seeds.map(scenario).collect()
 }
 
 fn files() -> Result<Vec<Scenario>> {
