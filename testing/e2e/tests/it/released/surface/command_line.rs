@@ -15,7 +15,10 @@ const COMMANDS: [(&str, &str); 6] = [
     ("pump", ""),
     ("drainer", ""),
     ("arbiter", ""),
-    ("reparo", " restore undo look activity diff check actions window drill backup plan prove"),
+    (
+        "reparo",
+        " restore undo look activity diff check actions window drill backup plan prove rescue",
+    ),
     (
         "binlogctl",
         " console pumps drainers pause-pump pause-drainer offline-pump offline-drainer update-pump \
