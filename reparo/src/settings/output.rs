@@ -225,6 +225,7 @@ impl DestDb {
     /// scheme. `flag` names the flag in errors.
     fn with_url(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
         let shown = binlog_cli::without_password(url);
+        let variable = if flag == "live" { LIVE_PASSWORD_VARIABLE } else { PASSWORD_VARIABLE };
         match ServerUrl::parse(url, MYSQL_PORT) {
             Ok(ServerUrl { user, address: HostPort { host, port } }) => {
                 let user = if user.is_empty() { self.user.clone() } else { user };
@@ -233,7 +234,7 @@ impl DestDb {
             Err(ServerUrlError::Scheme) => Ok(None),
             Err(ServerUrlError::Password) => invalid(format!(
                 "-{flag} must not contain a password, because other users of this machine can see \
-                 it. Set the environment variable {PASSWORD_VARIABLE}, or name a file in the \
+                 it. Set the environment variable {variable}, or name a file in the \
                  configuration file ([dest-db] password-file)"
             )),
             Err(ServerUrlError::Database) => invalid(format!(
@@ -319,6 +320,8 @@ mod tests {
             password.contains("Reparo_DEST_DB_PASSWORD") && !password.contains("secret"),
             "{password}"
         );
+        let live = DestDb::default().with_url("live", "mysql://me:secret@db").err().unwrap();
+        assert!(live.to_string().contains("Reparo_LIVE_DB_PASSWORD"), "{live}");
         assert!(output("into = 'mysql://db/shop'").unwrap_err().contains("-rename"));
         assert!(output("into = 'shop'").unwrap_err().contains("sqlite:FILE"));
     }
