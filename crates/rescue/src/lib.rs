@@ -21,6 +21,7 @@ mod definitions;
 mod earlier_drops;
 mod embedded;
 mod left_rows;
+mod likely_keys;
 mod listing;
 mod matching;
 mod narrowing;

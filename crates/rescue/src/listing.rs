@@ -6,9 +6,9 @@ use std::fmt;
 
 use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, Run};
+use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, Run, StaleSwap};
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{DDL_UNDO_FINISHED, RESCUE_FINISHED, RESCUE_PREFIX};
+use binlog_catalog::internals::{DDL_UNDO_FINISHED, QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX};
 use binlog_inspect::incidents::{SEARCH_MILLIS, details, incident_json, search, title};
 use binlog_inspect::{Authorship, who_ran};
 use binlog_range::saved::SavedCopies;
@@ -42,7 +42,8 @@ pub struct Listing {
 #[derive(Debug)]
 struct Entry {
     incident: Incident,
-
+    /// Its tables that the user has not selected.
+    left_out: Vec<String>,
     author: Option<String>,
     deadline: Option<Deadline>,
     command: String,
@@ -92,12 +93,11 @@ impl Listing {
         });
         let mut notes: Vec<String> =
             gaps.chain(source.feed.notes_on_tables(source.range)).collect();
-        let is_selected = |incident: &Incident| {
-            incident
-                .tables()
-                .iter()
-                .any(|name| settings.range.tables.allows(&name.database, &name.table))
-        };
+        let allows =
+            |name: &QualifiedName| settings.range.tables.allows(&name.database, &name.table);
+        let swaps = found.finder.stale_swaps().iter().rev().filter(|swap| allows(&swap.table));
+        notes.extend(swaps.take(MAX_SHOWN).map(warning_of_swap));
+        let is_selected = |incident: &Incident| incident.tables().iter().any(allows);
         let mut incidents = found.finder.incidents(source.range);
         incidents.retain(is_selected);
         if !settings.range.required_names.tables.is_empty() {
@@ -161,7 +161,9 @@ impl Listing {
                 Deadline::of(&incident, &settings.range.tables, &listing.copies, held, needs_tikv)
             });
             let command = listing.command_for(&incident);
-            listing.entries.push(Entry { incident, author: None, deadline, command });
+            let others = incident.tables().into_iter().filter(|name| !allows(name));
+            let left_out = others.map(|name| name.to_string()).collect();
+            listing.entries.push(Entry { incident, left_out, author: None, deadline, command });
         }
         Ok(listing)
     }
@@ -322,6 +324,14 @@ pub(crate) fn warning_of_choice(run: &Run) -> Option<String> {
     ))
 }
 
+fn warning_of_swap(StaleSwap { table, copy, commit_ts }: &StaleSwap) -> String {
+    format!(
+        "WARNING: {copy} has replaced {table} at {} (commit_ts {commit_ts}), and may lack its \
+         last changes. No rescue brings them back: see docs/reference/undo-ddl.md#a-stale-copy",
+        local_time(commit_ts.ts())
+    )
+}
+
 /// Opens the range with all tables, because a cascade may leave the selected ones.
 async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
     let asked = &cluster.settings.range;
@@ -349,6 +359,9 @@ impl fmt::Display for Listing {
                 }
                 if let Some(warning) = warning_of_choice(&entry.incident.run) {
                     writeln!(f, "  {warning}")?;
+                }
+                if !entry.incident.ddls.is_empty() && !entry.left_out.is_empty() {
+                    writeln!(f, "  the command leaves out {}", entry.left_out.join(", "))?;
                 }
                 if let Some(author) = &entry.author {
                     writeln!(f, "  run by {author}")?;

@@ -1,63 +1,139 @@
 //! Chooses some rows of a run, and the children that refer to them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use binlog_accidents::incidents::Run;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_catalog::{ChangeKind, Event, RowChange};
+use binlog_catalog::{ChangeKind, Event, RowChange, TableFilter, TableRef, Transaction};
 use binlog_changes::equal_values::Equality;
 use binlog_database::definitions::{self, ForeignKey};
 use binlog_range::{CheckedRange, RangeSettings};
-use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
 use binlog_task::selection::change_filter::{ChangeFilter, ChosenChanges};
-use binlog_types::RecordId;
+use binlog_task::{Context, Error};
+use binlog_types::{RecordId, TableId};
 
 use crate::cluster::Cluster;
+use crate::likely_keys::likely_keys;
+
+/// The part of a run that `-table` and `-where` select.
+#[derive(Debug)]
+pub(crate) struct Choice {
+    pub(crate) changes: Arc<ChosenChanges>,
+    /// The transactions that have any of them.
+    pub(crate) records: BTreeSet<RecordId>,
+    /// What was guessed, and what is left out.
+    pub(crate) notes: Vec<String>,
+}
 
 /// A foreign key, and the values that the chosen parents have lost.
 struct Link {
     key: ForeignKey,
+    is_guessed: bool,
     parents: HashSet<Vec<u8>>,
 }
 
-/// Reads `range` until no more children turn up, because these may come before their parents.
+struct Chooser<'a> {
+    selected: &'a TableFilter,
+    filter: ChangeFilter,
+    links: Vec<Link>,
+    changes: ChosenChanges,
+    records: BTreeSet<RecordId>,
+    /// The tables that have lost rows.
+    deleted_from: BTreeMap<TableId, TableRef>,
+    /// These two describe the last pass.
+    left_out: BTreeMap<QualifiedName, u64>,
+    has_new_parents: bool,
+}
+
 pub(crate) async fn choose(
     cluster: &mut Cluster,
     run: &Run,
     range: &RangeSettings,
     context: &Context,
-) -> Result<ChosenChanges> {
+) -> Result<Choice> {
     let keys = cluster.session.read(definitions::all_foreign_keys()).await?;
-    let mut links: Vec<Link> =
-        keys.into_iter().map(|key| Link { key, parents: HashSet::new() }).collect();
-    let selected = &cluster.settings.range.tables;
-    let mut filter = ChangeFilter::new(Vec::new(), cluster.settings.condition.clone());
     let source = Box::pin(CheckedRange::open(range)).await?;
-    let mut chosen = ChosenChanges::default();
-    let mut has_new_parents = true;
-    while std::mem::take(&mut has_new_parents) {
-        let mut reader = source.open_reader().await?;
-        read_events(source.range, &mut reader, "choosing rows", context, |event| {
-            let Event::Transaction(txn) = event else { return Ok(true) };
-            let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
-            for change in txn.changes.iter().filter(|_| run.records.binary_search(&record).is_ok())
-            {
-                let is_named = selected.allows(&change.table.schema, &change.table.table.name)
-                    && filter.selects(txn, change)?;
-                if (is_named || links.iter().any(|link| link.has_child(change)))
-                    && chosen.insert(change)
-                {
-                    links.iter_mut().for_each(|link| has_new_parents |= link.add_parent(change));
-                }
-            }
-            Ok(true)
-        })
-        .await?;
+    let link = |key, is_guessed| Link { key, is_guessed, parents: HashSet::new() };
+    let mut chooser = Chooser {
+        selected: &cluster.settings.range.tables,
+        filter: ChangeFilter::new(Vec::new(), cluster.settings.condition.clone()),
+        links: keys.iter().map(|key| link(key.clone(), false)).collect(),
+        changes: ChosenChanges::default(),
+        records: BTreeSet::new(),
+        deleted_from: BTreeMap::new(),
+        left_out: BTreeMap::new(),
+        has_new_parents: false,
+    };
+    Box::pin(chooser.read(&source, run, context)).await?;
+    ensure!(!chooser.changes.is_empty(), "-table and -where select no row of this incident");
+
+    let guessed = likely_keys(&Vec::from_iter(chooser.deleted_from.values()), &keys);
+    if cluster.settings.condition.is_some() && !guessed.is_empty() {
+        chooser.links.extend(guessed.into_iter().map(|key| link(key, true)));
+        Box::pin(chooser.read(&source, run, context)).await?;
     }
-    ensure!(!chosen.is_empty(), "-table and -where select no row of this incident");
-    Ok(chosen)
+    let notes = chooser.notes();
+    Ok(Choice { changes: Arc::new(chooser.changes), records: chooser.records, notes })
+}
+
+impl Chooser<'_> {
+    /// Reads until no more children turn up, because these may come before their parents.
+    async fn read(&mut self, source: &CheckedRange, run: &Run, context: &Context) -> Result<()> {
+        self.has_new_parents = true;
+        while std::mem::take(&mut self.has_new_parents) {
+            self.left_out.clear();
+            let mut reader = source.open_reader().await?;
+            read_events(source.range, &mut reader, "choosing rows", context, |event| {
+                let Event::Transaction(txn) = event else { return Ok(true) };
+                let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+                if run.records.binary_search(&record).is_ok() {
+                    self.add(record, txn)?;
+                }
+                Ok(true)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, record: RecordId, txn: &Transaction) -> Result<(), Error> {
+        for change in &txn.changes {
+            let table = &change.table;
+            let is_delete = matches!(change.kind, ChangeKind::Delete(_));
+            if is_delete {
+                self.deleted_from.entry(table.table.id).or_insert_with(|| table.clone());
+            }
+            let is_named = self.selected.allows(&table.schema, &table.table.name)
+                && self.filter.selects(txn, change)?;
+            if !is_named && !self.links.iter().any(|link| link.has_child(change)) {
+                *self.left_out.entry(QualifiedName::of(table)).or_default() += 1;
+                continue;
+            }
+            self.changes.insert(change);
+            self.records.insert(record);
+            for link in self.links.iter_mut().filter(|link| is_delete || !link.is_guessed) {
+                self.has_new_parents |= link.add_parent(change);
+            }
+        }
+        Ok(())
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let guessed = self.links.iter().filter(|link| link.is_guessed && !link.parents.is_empty());
+        let guesses = guessed.map(|Link { key, .. }| {
+            format!(
+                "NOTE: {}.{} has no foreign key. By its name, it is taken to refer to {}",
+                key.child, key.columns[0].child, key.parent
+            )
+        });
+        let left_out = self.left_out.iter().map(|(table, changes)| {
+            format!("{table}: {changes} other changes of the incident are not selected")
+        });
+        guesses.chain(left_out).collect()
+    }
 }
 
 impl Link {

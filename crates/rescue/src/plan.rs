@@ -1,7 +1,6 @@
 //! What a rescue does about one incident, and the settings of its undos.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use binlog_accidents::damage::damaged_tables;
@@ -9,7 +8,6 @@ use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SqlName as _};
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_database::Grants;
-use binlog_task::selection::change_filter::ChosenChanges;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, RescueRules};
 use binlog_types::{CommitTs, Range, RecordId};
@@ -18,7 +16,7 @@ use binlog_undo_ddl::parts;
 
 use crate::cluster::Cluster;
 use crate::listing::Listing;
-use crate::narrowing;
+use crate::narrowing::{self, Choice};
 
 /// The selected part of an incident.
 #[derive(Debug)]
@@ -34,7 +32,7 @@ pub struct Plan {
     pub command: String,
     /// Describes what `-table` and `-where` select. `None`: the whole incident.
     pub(crate) part: Option<String>,
-    chosen: Option<Arc<ChosenChanges>>,
+    chosen: Option<Choice>,
 }
 
 /// One call of an undo.
@@ -83,6 +81,11 @@ impl Plan {
     /// The smallest range with all selected members.
     pub fn range(&self) -> Range {
         self.incident.range()
+    }
+
+    /// What the user must know about the selected part.
+    pub(crate) fn notes(&self) -> &[String] {
+        self.chosen.as_ref().map_or(&[], |chosen| &chosen.notes)
     }
 
     fn only_deletes(&self, cluster: &Cluster) -> bool {
@@ -174,7 +177,7 @@ impl Plan {
         if self.incident.ddls.is_empty() {
             let range = cluster.range(self.incident.range(), filter_of(tables)?);
             let chosen = narrowing::choose(cluster, &self.incident.run, &range, context).await?;
-            self.chosen = Some(Arc::new(chosen));
+            self.chosen = Some(chosen);
         }
         for harmful in &mut self.incident.ddls {
             harmful.tables.retain(|table| is_selected(&QualifiedName::of(table)));
@@ -232,10 +235,14 @@ impl Plan {
         let mut settings = undo_settings(cluster, &run.records, filter_of(tables)?);
         settings.conflicts_through = Some(cluster.now().await?);
         settings.selection_text += run.choice.as_deref().unwrap_or_default();
-        if let Some(part) = self.part.as_ref().filter(|_| self.chosen.is_some()) {
+        let mut rules = RescueRules::default();
+        if let Some((part, chosen)) = self.part.as_ref().zip(self.chosen.as_ref()) {
             settings.selection_text += &format!(", only {part}");
+            // An undo refuses a transaction of which it selects nothing.
+            settings.transactions =
+                chosen.records.iter().copied().map(TransactionId::Both).collect();
+            rules.chosen = Some(chosen.changes.clone());
         }
-        let rules = RescueRules { chosen: self.chosen.clone(), ..RescueRules::default() };
         Ok(Undo { settings, context: context.for_rescue(rules) })
     }
 

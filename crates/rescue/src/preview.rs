@@ -74,6 +74,7 @@ async fn of_run(
             rows.inserted, rows.updated, rows.deleted
         ));
     }
+    lines.extend_from_slice(plan.notes());
     lines.extend(rest.report().notes.iter().cloned());
     let mut counted = 0_u64;
     let mut left = 0;

@@ -70,6 +70,7 @@ pub async fn run(
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
         return Ok(verdict);
     }
+    verdict.notes.extend_from_slice(plan.notes());
     Box::pin(claims::claim(session, &plan.id, &plan.incident.run.records)).await?;
     write_mark(cluster, plan, "rescuing").await?;
     let mut rescue = Rescue { cluster, plan, context, verdict };

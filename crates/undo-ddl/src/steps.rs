@@ -55,7 +55,7 @@ pub(super) async fn show_plan(
         let obstacle = obstacle(run, table).await?;
         match obstacle.or_else(|| columns::why_values_stay(table)) {
             Some(why) => run.report.problem(format!("{name}: {why}")),
-            None if table.lineage.is_narrowed => run.report.say(widening_plan(table)),
+            None if has_its_columns(table) => run.report.say(filling_plan(table)),
             None if table.lineage.is_adopted && table.damage.columns().is_empty() => {
                 run.report.say(format!("{name}: would {}", Damage::Truncated.remedy()))
             }
@@ -65,10 +65,18 @@ pub(super) async fn show_plan(
     Ok(())
 }
 
-fn widening_plan(table: &TableUndo) -> String {
+/// Whether the harmed columns were only narrowed, or are there again.
+fn has_its_columns(table: &TableUndo) -> bool {
+    let harmed = table.damage.columns();
+    let mut followed = harmed.iter().map(|old| table.lineage.column(&old.name));
+    !harmed.is_empty() && followed.all(|column| column.is_some_and(|one| one.dropped_by.is_none()))
+}
+
+fn filling_plan(table: &TableUndo) -> String {
     let columns = Vec::from_iter(table.damage.columns().iter().map(|old| old.name.as_str()));
+    let width = if table.lineage.is_narrowed { "the old type and " } else { "" };
     format!(
-        "{}: would give {} the old type and the old values. A row that was deleted since stays \
+        "{}: would give {} {width}the old values. A row that was deleted since stays \
          deleted, and a value that was written since stays",
         table.name(),
         columns.join(", ")

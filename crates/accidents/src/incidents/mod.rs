@@ -12,6 +12,7 @@ mod outline;
 mod peaks;
 mod recent;
 mod runs;
+mod swaps;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +34,8 @@ use self::peaks::Minutes;
 pub use self::recent::RecentIncidents;
 pub use self::runs::MAX_PAUSE_MILLIS;
 use self::runs::Runs;
+pub use self::swaps::StaleSwap;
+use self::swaps::Swaps;
 use crate::accident::{Accident, Undone};
 use crate::detector::Detector;
 
@@ -44,6 +47,7 @@ pub struct Finder {
     open: OpenOutline,
     runs: Runs,
     migrations: Migrations,
+    swaps: Swaps,
     minutes: Minutes,
     /// The last state of each mark of a rescue, or of the undo of a DDL.
     marks: HashMap<String, String>,
@@ -60,6 +64,7 @@ impl Finder {
                 self.detector.add_event(event);
                 self.migrations.add_ddl(ddl);
                 self.runs.add_ddl(ddl);
+                self.swaps.add_ddl(ddl);
             }
         }
     }
@@ -93,6 +98,7 @@ impl Finder {
             );
         }
         self.migrations.add_transaction(&outline);
+        self.swaps.add_transaction(&outline);
         self.runs.add(outline);
     }
 
@@ -116,9 +122,15 @@ impl Finder {
             times.push(incident.range());
             times.extend(self.minutes.loads_of(&incident));
         }
+        times.extend(&self.swaps.times);
         let mut times = times.into_iter().map(peaks::with_margin).collect();
         Range::join(&mut times);
         times
+    }
+
+    /// The swaps that may have lost changes, in commit order. They are no incidents.
+    pub fn stale_swaps(&self) -> &[StaleSwap] {
+        &self.swaps.stale
     }
 
     /// The incidents, newest first. `range` is what was searched.

@@ -178,8 +178,12 @@ impl Conversions {
 
     /// With `ddl`, values survive a DROP COLUMN that is undone later.
     fn add_projection(&mut self, projection: Projection, ddl: Option<&Ddl>) {
-        let loss_note =
-            |name: &str| format!("column {name} was dropped; its values cannot be restored");
+        let loss_note = |name: &str| {
+            format!(
+                "column {name} was dropped; its values cannot be restored. To keep them, take that \
+                 DDL back first, and then these rows, both with `reparo rescue`"
+            )
+        };
         for column in projection.dropped() {
             self.notes.push(loss_note(&column.name));
             if let Some(ddl) = ddl {

@@ -332,6 +332,7 @@ pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
         UPDATE t SET n = 1 WHERE id = 1";
     let mut case = Case::new(site, tables, accident)?;
     let commands = case.user.list("")?;
+    case.run(&commands[0], 1, "would give city the old values")?;
     case.run(&format!("{} -yes", commands[0]), 1, "It had `city` varchar(9)")?;
     ensure!(!case.user.transcript.contains("is narrower"), case.user.transcript);
     case.run(&format!("{} -yes", commands[1]), 1, "99 rows came back in this run, and 1 are")?;

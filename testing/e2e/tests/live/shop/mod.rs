@@ -5,6 +5,7 @@ mod accidents;
 mod application;
 mod case;
 mod cases;
+mod clean_ups;
 mod ledger;
 pub(crate) mod upgrade;
 mod user;
@@ -33,7 +34,9 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 21] = [
+pub(crate) const TESTS: [(&str, Test); 23] = [
+    ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
+    ("rescue_warns_of_a_stale_copy", clean_ups::stale_copy),
     ("rescue_of_a_double_fee", cases::double_fee),
     ("rescue_keeps_newer_values", cases::newer_values),
     ("rescue_of_a_table_that_was_dropped_twice", cases::dropped_twice),
