@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use binlog_types::{CommitTs, DoubtCause, JobId, SchemaVersion, StartTs, TableId};
 
-use super::Interpreter;
 use super::remarks::doubt_about;
+use super::{Interpreter, Start};
 use crate::ddl::with_exact_strings;
 use crate::history::EarlyJob;
 use crate::meta::{Job, job_type};
@@ -97,8 +97,11 @@ impl Interpreter {
         if finished_ts <= after.max(commit_ts.raw()) {
             return false;
         }
-        let moves = after < last_change_ts
-            && self.early.next_stop.is_none_or(|stop| stop.raw() >= finished_ts);
+        // A checkpoint may lie in that time. Its schema version then tells whether the record has
+        // passed, unless another DDL has overtaken this one.
+        let is_ahead = after < last_change_ts
+            || matches!(self.start, Start::Version(version) if version < job.version);
+        let moves = is_ahead && self.early.next_stop.is_none_or(|stop| stop.raw() >= finished_ts);
         if !moves {
             let reason = "rows that were written during a DDL were applied before it";
             let mut doubt = doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, reason);

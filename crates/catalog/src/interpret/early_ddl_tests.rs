@@ -220,6 +220,15 @@ fn rows_keep_the_column_that_a_running_alter_has_added() {
     assert_eq!(changes(&mut interpreter, 31, &body), [ChangeKind::Insert(wide)]);
 }
 
+/// A killed run may have applied the DDL there already. At its own record, it would run again.
+#[test]
+fn a_ddl_moves_again_after_a_restart_between_its_last_change_and_its_record() {
+    let mut interpreter = during_drop_partition("`id`");
+    interpreter.move_ddls_early(CommitTs::new(48));
+    assert_eq!(moved(&mut interpreter, 49, &insert(3, 2)).job_id, JobId(JOB));
+    assert!(matches!(interpret(&mut interpreter, 50, &ddl(JOB)).unwrap(), Interpreted::Skipped(_)));
+}
+
 /// The user may stop just before the DDL, to get the partition back.
 #[test]
 fn a_ddl_does_not_move_across_a_stop() {
