@@ -1,7 +1,5 @@
 -- source: the generator, seed 65
 -- needs: 6.6
--- expect: a TiDB destination warns when it reads the default of Col14, which raises a needless doubt
--- may-doubt: S65_Öther db.t11
 CREATE DATABASE `s65_shop`;
 CREATE DATABASE `S65_Öther db`;
 USE `s65_shop`;

@@ -11,7 +11,7 @@ use binlog_types::server_message_without_values;
 use sqlx::Row as _;
 
 use crate::connection::{Connection, TimeLimit, Warning};
-use crate::definitions::{self, ColumnInfo};
+use crate::definitions::{self, ColumnAttributes, ColumnInfo};
 use crate::error_class::{NO_DEFAULT_VALUE, REFUSED_VALUE};
 use crate::shorten_sql;
 
@@ -25,6 +25,7 @@ const CHANGED_BY_DDL: [u32; 2] = [1071, 1246];
 
 /// Warning code: the server has cut a value.
 const DATA_TRUNCATED: u32 = 1265;
+const TOO_LONG_IN_TIDB: &str = "Data Too Long, field len";
 
 impl Connection {
     /// Runs a statement without strict mode, and logs the values that the server changed.
@@ -86,7 +87,14 @@ impl Connection {
     /// Returns the server's warning if the server coerced a value of the last statement. That
     /// statement must have written to `schema`.`table`.
     pub async fn take_changed_value(&mut self, schema: &str, table: &str) -> Option<String> {
-        let warnings = std::mem::take(&mut self.changed_values);
+        let mut warnings = std::mem::take(&mut self.changed_values);
+        if warnings.iter().any(|warning| warning.message.starts_with(TOO_LONG_IN_TIDB)) {
+            let query = definitions::column_attributes(schema, table);
+            let rows = Box::pin(self.fetch_once(query.sql())).await;
+            let columns = rows.and_then(|rows| query.parse_lossy(&rows)).unwrap_or_default();
+            let harmless = Vec::from_iter(columns.iter().filter_map(warning_about_default));
+            warnings.retain(|warning| !harmless.contains(&warning.message));
+        }
         let mut columns = Vec::new();
         if warnings.first()?.code == DATA_TRUNCATED {
             // A retry could reconnect, and so leave the open transaction. Without the columns, each
@@ -98,6 +106,15 @@ impl Connection {
         let warning = warnings.iter().find(|warning| !is_about_an_enum(warning, &columns))?;
         Some(server_message_without_values(&warning.message).to_string())
     }
+}
+
+/// TiDB keeps a default as JSON, where a byte that is no UTF-8 becomes three. If the default is
+/// then too long, TiDB warns whenever it reads it. See `OriginDefaultValue` in
+/// <https://github.com/pingcap/tidb/blob/ad01574a71b3/parser/model/model.go>.
+fn warning_about_default(column: &ColumnAttributes) -> Option<String> {
+    let length = column.column_type.split_once("binary(")?.1.strip_suffix(')')?;
+    let is_damaged = column.default.contains(char::REPLACEMENT_CHARACTER);
+    is_damaged.then(|| format!("{TOO_LONG_IN_TIDB} {length}, data len {}", column.default.len()))
 }
 
 /// A server also warns about the empty value of an ENUM, although it stores that value unchanged.
