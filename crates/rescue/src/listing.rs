@@ -96,7 +96,7 @@ impl Listing {
         let allows =
             |name: &QualifiedName| settings.range.tables.allows(&name.database, &name.table);
         let swaps = found.finder.stale_swaps().iter().rev().filter(|swap| allows(&swap.table));
-        notes.extend(swaps.take(MAX_SHOWN).map(warning_of_swap));
+        notes.extend(swaps.map(warning_of_swap));
         let is_selected = |incident: &Incident| incident.tables().iter().any(allows);
         let mut incidents = found.finder.incidents(source.range);
         incidents.retain(is_selected);

@@ -33,6 +33,10 @@ struct Link {
     key: ForeignKey,
     is_guessed: bool,
     parents: HashSet<Vec<u8>>,
+    /// For a guessed key: the values to which the chosen children refer.
+    references: HashSet<Vec<u8>>,
+    /// How many of these are left out, in the last pass.
+    missing_parents: u64,
 }
 
 struct Chooser<'a> {
@@ -45,7 +49,7 @@ struct Chooser<'a> {
     deleted_from: BTreeMap<TableId, TableRef>,
     /// These two describe the last pass.
     left_out: BTreeMap<QualifiedName, u64>,
-    has_new_parents: bool,
+    has_new_keys: bool,
 }
 
 pub(crate) async fn choose(
@@ -56,7 +60,13 @@ pub(crate) async fn choose(
 ) -> Result<Choice> {
     let keys = cluster.session.read(definitions::all_foreign_keys()).await?;
     let source = Box::pin(CheckedRange::open(range)).await?;
-    let link = |key, is_guessed| Link { key, is_guessed, parents: HashSet::new() };
+    let link = |key, is_guessed| Link {
+        key,
+        is_guessed,
+        parents: HashSet::new(),
+        references: HashSet::new(),
+        missing_parents: 0,
+    };
     let mut chooser = Chooser {
         selected: &cluster.settings.range.tables,
         filter: ChangeFilter::new(Vec::new(), cluster.settings.condition.clone()),
@@ -65,7 +75,7 @@ pub(crate) async fn choose(
         records: BTreeSet::new(),
         deleted_from: BTreeMap::new(),
         left_out: BTreeMap::new(),
-        has_new_parents: false,
+        has_new_keys: false,
     };
     Box::pin(chooser.read(&source, run, context)).await?;
     ensure!(!chooser.changes.is_empty(), "-table and -where select no row of this incident");
@@ -82,9 +92,10 @@ pub(crate) async fn choose(
 impl Chooser<'_> {
     /// Reads until no more children turn up, because these may come before their parents.
     async fn read(&mut self, source: &CheckedRange, run: &Run, context: &Context) -> Result<()> {
-        self.has_new_parents = true;
-        while std::mem::take(&mut self.has_new_parents) {
+        self.has_new_keys = true;
+        while std::mem::take(&mut self.has_new_keys) {
             self.left_out.clear();
+            self.links.iter_mut().for_each(|link| link.missing_parents = 0);
             let mut reader = source.open_reader().await?;
             read_events(source.range, &mut reader, "choosing rows", context, |event| {
                 let Event::Transaction(txn) = event else { return Ok(true) };
@@ -110,19 +121,23 @@ impl Chooser<'_> {
                 && self.filter.selects(txn, change)?;
             if !is_named && !self.links.iter().any(|link| link.has_child(change)) {
                 *self.left_out.entry(QualifiedName::of(table)).or_default() += 1;
+                for link in self.links.iter_mut().filter(|_| is_delete) {
+                    link.leave_out(change);
+                }
                 continue;
             }
             self.changes.insert(change);
             self.records.insert(record);
             for link in self.links.iter_mut().filter(|link| is_delete || !link.is_guessed) {
-                self.has_new_parents |= link.add_parent(change);
+                self.has_new_keys |= link.add_parent(change);
+                self.has_new_keys |= link.is_guessed && link.add_child(change);
             }
         }
         Ok(())
     }
 
     fn notes(&self) -> Vec<String> {
-        let guessed = self.links.iter().filter(|link| link.is_guessed && !link.parents.is_empty());
+        let guessed = self.links.iter().filter(|link| !link.parents.is_disjoint(&link.references));
         let guesses = guessed.map(|Link { key, .. }| {
             format!(
                 "NOTE: {}.{} has no foreign key. By its name, it is taken to refer to {}",
@@ -132,21 +147,43 @@ impl Chooser<'_> {
         let left_out = self.left_out.iter().map(|(table, changes)| {
             format!("{table}: {changes} other changes of the incident are not selected")
         });
-        guesses.chain(left_out).collect()
+        let with_orphans = self.links.iter().filter(|link| link.missing_parents > 0);
+        let orphans = with_orphans.map(|Link { key, missing_parents, .. }| {
+            format!(
+                "WARNING: selected rows of {} seem to refer to {missing_parents} deleted rows of \
+                 {}, which are not selected",
+                key.child, key.parent
+            )
+        });
+        guesses.chain(orphans).chain(left_out).collect()
     }
 }
 
 impl Link {
     fn has_child(&self, change: &RowChange) -> bool {
-        let columns = self.key.columns.iter().map(|column| &*column.child);
-        old_values(change, &self.key.child, columns)
-            .is_some_and(|values| self.parents.contains(&values))
+        self.in_child(change).is_some_and(|values| self.parents.contains(&values))
     }
 
     fn add_parent(&mut self, change: &RowChange) -> bool {
-        let columns = self.key.columns.iter().map(|column| &*column.parent);
-        old_values(change, &self.key.parent, columns)
-            .is_some_and(|values| self.parents.insert(values))
+        self.in_parent(change).is_some_and(|values| self.parents.insert(values))
+    }
+
+    fn add_child(&mut self, change: &RowChange) -> bool {
+        self.in_child(change).is_some_and(|values| self.references.insert(values))
+    }
+
+    fn leave_out(&mut self, change: &RowChange) {
+        if self.in_parent(change).is_some_and(|values| self.references.contains(&values)) {
+            self.missing_parents += 1;
+        }
+    }
+
+    fn in_child(&self, change: &RowChange) -> Option<Vec<u8>> {
+        old_values(change, &self.key.child, self.key.columns.iter().map(|column| &*column.child))
+    }
+
+    fn in_parent(&self, change: &RowChange) -> Option<Vec<u8>> {
+        old_values(change, &self.key.parent, self.key.columns.iter().map(|column| &*column.parent))
     }
 }
 

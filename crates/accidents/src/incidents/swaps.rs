@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::{Ddl, SchemaChange};
+use binlog_catalog::{Ddl, SchemaChange, TableRef};
 use binlog_types::{CommitTs, Range, RecordId};
 
 use super::outline::Outline;
@@ -15,7 +15,7 @@ pub struct StaleSwap {
     pub table: QualifiedName,
     /// The name of the copy before the swap.
     pub copy: QualifiedName,
-    /// The RENAME that moved the table away.
+    /// The RENAME or the DROP of the old table.
     pub commit_ts: CommitTs,
 }
 
@@ -35,6 +35,12 @@ struct Retired {
     last_write: Option<RecordId>,
 }
 
+struct Rename {
+    from: QualifiedName,
+    to: QualifiedName,
+    last_write: Option<RecordId>,
+}
+
 impl Swaps {
     pub(super) fn add_transaction(&mut self, outline: &Outline) {
         for effect in &outline.shape {
@@ -47,12 +53,14 @@ impl Swaps {
         for change in &ddl.changes {
             match change {
                 SchemaChange::RenameTable { before, after } => {
-                    let name = QualifiedName::of(before);
-                    let last_write = self.last_writes.remove(&name);
-                    let retired = Retired { commit_ts: ddl.commit_ts, last_write };
-                    self.retired.insert(name.clone(), retired);
-                    renames.push((name, QualifiedName::of(after)));
+                    let last_write = self.retire(before, ddl);
+                    renames.push(Rename {
+                        from: QualifiedName::of(before),
+                        to: QualifiedName::of(after),
+                        last_write,
+                    });
                 }
+                SchemaChange::DropTable(table) => _ = self.retire(table, ddl),
                 SchemaChange::CreateTable(table) => {
                     self.last_writes.remove(&QualifiedName::of(table));
                     self.retired.remove(&QualifiedName::of(table));
@@ -60,17 +68,26 @@ impl Swaps {
                 _ => {}
             }
         }
-        for (copy, table) in renames {
-            let Some(old) = self.retired.remove(&table) else { continue };
-            self.times
-                .push(Range { after: old.commit_ts.ts().prev().into(), through: old.commit_ts });
-            let copied = self.retired.remove(&copy).and_then(|copy| copy.last_write);
-            let is_stale = old.last_write.zip(copied).is_some_and(|(written, copied)| {
-                written != copied && written.commit_ts.raw() > copied.start_ts.raw()
-            });
-            if is_stale {
-                self.stale.push(StaleSwap { table, copy, commit_ts: old.commit_ts });
-            }
+        renames.into_iter().for_each(|rename| self.take_name(rename));
+    }
+
+    /// Returns the last write of the table.
+    fn retire(&mut self, table: &TableRef, ddl: &Ddl) -> Option<RecordId> {
+        let name = QualifiedName::of(table);
+        let last_write = self.last_writes.remove(&name);
+        self.retired.insert(name, Retired { commit_ts: ddl.commit_ts, last_write });
+        last_write
+    }
+
+    fn take_name(&mut self, Rename { from, to, last_write }: Rename) {
+        self.last_writes.extend(last_write.map(|record| (to.clone(), record)));
+        let Some(old) = self.retired.remove(&to) else { return };
+        self.times.push(Range { after: old.commit_ts.ts().prev().into(), through: old.commit_ts });
+        let is_stale = old.last_write.zip(last_write).is_some_and(|(written, copied)| {
+            written != copied && written.commit_ts.raw() > copied.start_ts.raw()
+        });
+        if is_stale {
+            self.stale.push(StaleSwap { table: to, copy: from, commit_ts: old.commit_ts });
         }
     }
 }

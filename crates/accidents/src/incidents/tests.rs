@@ -240,3 +240,25 @@ fn endless_ddls_do_not_keep_an_alert_on() {
     let later = Range { after: ts(2 * HOUR).into(), through: ts(3 * HOUR).into() };
     assert!(recent.find(later, &[]).is_empty());
 }
+
+#[test]
+fn a_swap_is_stale_if_the_table_was_written_after_its_copy() {
+    let write = |millis, name| transaction(millis, ChangeKind::Insert, &[(name, 1)]);
+    let rename = |millis, from, to| {
+        ddl(millis, SchemaChange::RenameTable { before: table(from), after: table(to) })
+    };
+    let stale = |parts: &[&[Event]]| {
+        let finder = finder(&parts.concat(), &[range()]);
+        Vec::from_iter(finder.stale_swaps().iter().map(|swap| swap.commit_ts.ts()))
+    };
+    let in_time = [write(1, "t"), write(3, "copy")];
+    let late = [write(1, "copy"), write(3, "t")];
+    let swap = [rename(5, "t", "old"), rename(6, "copy", "t")];
+    assert_eq!(stale(&[&in_time, &swap]), []);
+    assert_eq!(stale(&[&late, &swap]), [ts(5)]);
+    assert_eq!(stale(&[&late, &[rename(5, "t", "old"), rename(6, "old", "t")]]), []);
+    let dropped = [ddl(5, SchemaChange::DropTable(table("t"))), rename(6, "copy", "t")];
+    assert_eq!(stale(&[&late, &dropped]), [ts(5)]);
+    let back = [write(7, "t"), rename(8, "t", "copy"), rename(9, "old", "t")];
+    assert_eq!(stale(&[&in_time, &swap, &back]), [ts(8)]);
+}

@@ -89,8 +89,8 @@ fn filter_change(change: SchemaChange, filter: &TableFilter) -> Vec<SchemaChange
                 }
                 (false, true) => {
                     tracing::warn!(from = %full_name(before), to = %full_name(after), "a table was \
-                        renamed from a name that the filter excludes: the destination creates it \
-                        without its earlier rows; copy them from the source");
+                        renamed from a name that the filter excludes: it counts as a new table, \
+                        without its earlier rows; for a replica, copy them from the source");
                     vec![SchemaChange::CreateTable(after.clone())]
                 }
             }

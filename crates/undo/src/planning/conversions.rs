@@ -180,8 +180,8 @@ impl Conversions {
     fn add_projection(&mut self, projection: Projection, ddl: Option<&Ddl>) {
         let loss_note = |name: &str| {
             format!(
-                "column {name} was dropped; its values cannot be restored. To keep them, take that \
-                 DDL back first, and then these rows, both with `reparo rescue`"
+                "column {name} was dropped; its values cannot be restored, unless `reparo rescue` \
+                 takes that DDL back first, and then these rows"
             )
         };
         for column in projection.dropped() {

@@ -21,6 +21,8 @@ pub(super) fn too_wide_a_purge(site: &mut Site) -> Result<()> {
     };
     let purge = format!("DO SLEEP(2); {}", [25, 50, 75, 100].map(batch).concat());
     let mut case = Case::new(site, tables, &purge)?;
+    let rides = case.newest("-table shop.rides -where 'rider_id < 4'")?;
+    case.run(&rides, 1, "seem to refer to 3 deleted rows of shop.riders")?;
     let command = case.newest("-table shop.riders -where 'id <= 60'")?;
     case.run(&command, 1, "shop.rides.rider_id has no foreign key")?;
     case.run(&format!("{command} -yes"), 0, "shop.notes: 100 other changes of the incident")?;
@@ -58,7 +60,7 @@ pub(super) fn stale_copy(site: &mut Site) -> Result<()> {
         .replace("mysql://root@tidb:4000", &case.client.url())
         .replace("COMMIT_TS", commit_ts);
     case.run(&copy, 0, "")?;
-    case.sql(between(recipe, "```sql", "```")?)?;
+    case.sql(&format!("{} COMMIT", between(recipe, "```sql", "```")?))?;
     case.expect("SELECT * FROM items ORDER BY id", "1 40 6 2 39 7 4 1 1")
 }
 
