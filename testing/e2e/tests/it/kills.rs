@@ -55,7 +55,13 @@ pub(crate) fn interrupt(
 
 /// Interrupts a restore of the capture `txn` into a new SQLite file.
 pub(crate) fn interrupt_restore_into_file(command: impl Fn() -> Command, file: &Path) {
-    let has_table = || finds_row(file, "SELECT 1 FROM sqlite_master WHERE name = 'bank.accounts'");
+    interrupt_at_table(command, file, "bank.accounts");
+}
+
+/// Interrupts a restore into a new SQLite file once that has a table whose name is like `pattern`.
+pub(crate) fn interrupt_at_table(command: impl Fn() -> Command, file: &Path, pattern: &str) {
+    let query = format!("SELECT 1 FROM sqlite_master WHERE name LIKE '{pattern}'");
+    let has_table = || finds_row(file, &query);
     let reset = || {
         fs::remove_file(file).unwrap();
         for suffix in ["-wal", "-shm"] {
@@ -77,7 +83,7 @@ pub(crate) fn is_restoring_file(file: &Path) -> bool {
     finds_row(file, "SELECT 1 FROM \"tidb_binlog_reparo.restore\" WHERE finished = 0")
 }
 
-fn finds_row(file: &Path, sql: &'static str) -> bool {
+fn finds_row(file: &Path, sql: &str) -> bool {
     // Until the restore has turned on the write-ahead log, a reader would be in its way.
     if !Path::new(&format!("{}-wal", file.display())).exists() {
         return false;
@@ -85,7 +91,8 @@ fn finds_row(file: &Path, sql: &'static str) -> bool {
     let url = format!("sqlite://{}?mode=ro", file.display());
     block_on(async {
         let Ok(mut connection) = SqliteConnection::connect(&url).await else { return false };
-        let is_found = sqlx::raw_sql(sql).fetch_one(&mut connection).await.is_ok();
+        let is_found =
+            sqlx::raw_sql(sqlx::AssertSqlSafe(sql)).fetch_one(&mut connection).await.is_ok();
         connection.close().await.unwrap();
         is_found
     })

@@ -2,16 +2,17 @@
 //! restore and undo.
 
 use std::path::Path;
+use std::process::Command;
 
-use binlog_e2e::{System, commit_ts_of, program};
+use binlog_e2e::{System, program};
 use binlog_testkit::{
     Comparison, Mariadb, Process, SqlServer, TidbSnapshots, assert_same, fixtures,
 };
 use binlog_types::Ts;
-use sqlx::{Connection as _, SqliteConnection};
 
 use super::frozen::{Folder, PATIENCE, run};
 use crate::captures::shown_by_mariadb;
+use crate::kills::interrupt_at_table;
 use crate::parquet_output::{DATABASE, json_rows, parquet_rows};
 use crate::sqlite;
 use crate::support::{dump, is_restored, last_commit_ts, last_restore, schemas};
@@ -41,21 +42,6 @@ fn stop_at(capture: &str, name: &str) -> String {
     format!("-stop={}", point(capture, name).raw().min(last_commit_ts(capture)))
 }
 
-/// The checkpoint of a restore into a SQLite file.
-fn restored_in_file(file: &Path) -> Option<u64> {
-    let read = async {
-        let mut connection =
-            SqliteConnection::connect(&format!("sqlite://{}?mode=ro", file.display()))
-                .await
-                .ok()?;
-        let query = sqlx::query_scalar("SELECT checkPoint FROM \"tidb_binlog_reparo.checkpoint\"");
-        let text: Option<String> = query.fetch_one(&mut connection).await.ok();
-        connection.close().await.ok()?;
-        commit_ts_of(&text?)
-    };
-    tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(read))
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "./dev freeze"]
 async fn freeze() {
@@ -68,7 +54,6 @@ async fn freeze_restores() {
     let system = replayed("ddl").await;
     let folder = Folder::new();
     let stop = stop_at("ddl", "end");
-    let middle = Some(point("ddl", "s040").raw());
     for (name, method) in [("net.sql", "-replay=false"), ("replay.sql", "-replay")] {
         let server = Mariadb::start().unwrap();
         interrupt(&system, &[&stop, method, "-into", &server.url()], || {
@@ -78,9 +63,13 @@ async fn freeze_restores() {
         folder.save_databases(name, &server);
     }
     let file = folder.root().join("restored.db");
-    interrupt(&system, &[&stop, "-replay", &format!("-into=sqlite:{}", file.display())], || {
-        restored_in_file(&file) > middle
-    });
+    let into = format!("-into=sqlite:{}", file.display());
+    let command = || {
+        let mut command = Command::new(program("reparo"));
+        command.args(arguments(&system, "restore", &[&stop, "-replay", &into]));
+        command
+    };
+    interrupt_at_table(command, &file, "fb2.%");
     assert!(!is_restored(&file).await);
     folder.freeze("restores");
 }
