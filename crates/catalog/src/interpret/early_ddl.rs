@@ -99,8 +99,9 @@ impl Interpreter {
         }
         // A checkpoint may lie in that time. Its schema version then tells whether the record has
         // passed, unless another DDL has overtaken this one.
+        let last_version = self.ended_job(id).map_or(job.version, |ended| ended.version);
         let is_ahead = after < last_change_ts
-            || matches!(self.start, Start::Version(version) if version < job.version);
+            || matches!(self.start, Start::Version(version) if version < last_version);
         let moves = is_ahead && self.early.next_stop.is_none_or(|stop| stop.raw() >= finished_ts);
         if !moves {
             let reason = "rows that were written during a DDL were applied before it";

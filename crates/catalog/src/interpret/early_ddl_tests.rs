@@ -224,6 +224,8 @@ fn rows_keep_the_column_that_a_running_alter_has_added() {
 #[test]
 fn a_ddl_moves_again_after_a_restart_between_its_last_change_and_its_record() {
     let mut interpreter = during_drop_partition("`id`");
+    // Another DDL has ended between the steps of this one.
+    interpreter.start = Start::Version(SchemaVersion(4));
     interpreter.move_ddls_early(CommitTs::new(48));
     assert_eq!(moved(&mut interpreter, 49, &insert(3, 2)).job_id, JobId(JOB));
     assert!(matches!(interpret(&mut interpreter, 50, &ddl(JOB)).unwrap(), Interpreted::Skipped(_)));
