@@ -92,7 +92,9 @@ impl Connection {
             let query = definitions::column_attributes(schema, table);
             let rows = Box::pin(self.fetch_once(query.sql())).await;
             let columns = rows.and_then(|rows| query.parse_lossy(&rows)).unwrap_or_default();
-            let harmless = Vec::from_iter(columns.iter().filter_map(warning_about_default));
+            let harmless = Vec::from_iter(
+                columns.iter().filter_map(|one| warning_about_default(one, &columns)),
+            );
             warnings.retain(|warning| !harmless.contains(&warning.message));
         }
         let mut columns = Vec::new();
@@ -111,8 +113,14 @@ impl Connection {
 /// TiDB keeps a default as JSON, where a byte that is no UTF-8 becomes three. If the default is
 /// then too long, TiDB warns whenever it reads it. See `OriginDefaultValue` in
 /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/parser/model/model.go>.
-fn warning_about_default(column: &ColumnAttributes) -> Option<String> {
+fn warning_about_default(column: &ColumnAttributes, all: &[ColumnAttributes]) -> Option<String> {
     let length = column.column_type.split_once("binary(")?.1.strip_suffix(')')?;
+    // The warning names no column, so it could also mean another string of this length.
+    let types = [format!("binary({length})"), format!("char({length})")];
+    let as_long = all.iter().filter(|one| types.iter().any(|ty| one.column_type.ends_with(ty)));
+    if as_long.count() > 1 {
+        return None;
+    }
     let is_damaged = column.default.contains(char::REPLACEMENT_CHARACTER);
     is_damaged.then(|| format!("{TOO_LONG_IN_TIDB} {length}, data len {}", column.default.len()))
 }
@@ -135,6 +143,25 @@ fn is_about_an_enum(warning: &Warning, columns: &[ColumnInfo]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_warning_is_about_a_default_only_if_no_other_column_can_cause_it() {
+        let column = |ty: &str, default: &str| ColumnAttributes {
+            column_type: ty.to_owned(),
+            default: default.to_owned(),
+            ..ColumnAttributes::default()
+        };
+        let warning = |default: &str, other: &str| {
+            let all = [column("binary(2)", default), column(other, "")];
+            warning_about_default(&all[0], &all)
+        };
+        assert_eq!(
+            warning("\u{fffd}a", "int(2)").unwrap(),
+            "Data Too Long, field len 2, data len 4"
+        );
+        assert_eq!(warning("\u{fffd}a", "varchar(2)"), None);
+        assert_eq!(warning("a", "int(2)"), None);
+    }
 
     #[test]
     fn only_warnings_about_an_enum_are_harmless() {

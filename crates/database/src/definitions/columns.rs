@@ -64,7 +64,7 @@ pub fn columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
 }
 
 /// All of a column that depends on how the server has parsed its DDL.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ColumnAttributes {
     /// Its name.
     pub name: String,
