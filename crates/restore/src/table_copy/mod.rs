@@ -117,12 +117,12 @@ async fn copy(
     let mut report = TableCopyReport { moment, reads_moment, ..TableCopyReport::default() };
     for (table, copy) in tables.iter().zip(copy_names(&target, &tables).await?) {
         let TableSize { rows, bytes } = table.size;
-        tracing::info!(
-            "{copy} becomes a copy of {}: about {rows} rows and {}, which take about {} s",
-            table.name(),
-            ByteSize(bytes),
-            rows / ASSUMED_ROWS_PER_SECOND + 1
-        );
+        let seconds = rows / ASSUMED_ROWS_PER_SECOND + 1;
+        let size = match rows {
+            0 => "it is empty, or has no statistics yet".to_owned(),
+            _ => format!("about {rows} rows and {}, which take about {seconds} s", ByteSize(bytes)),
+        };
+        tracing::info!("{copy} becomes a copy of {}: {size}", table.name());
         report.tables.push(CopiedTable { source: table.name(), copy, rows: 0 });
     }
     if let Some(changes) = &later_changes {
