@@ -108,6 +108,12 @@ impl Listing {
                     .any(|large| large.run.records.binary_search(&one.run.records[0]).is_ok())
             };
             small.retain(|one| is_selected(one) && !is_listed(one));
+            if !small.is_empty() && settings.condition.is_none() {
+                notes.push(format!(
+                    "{} of the entries are small changes, which may well be your application's.",
+                    small.len()
+                ));
+            }
             incidents.extend(small);
             if found.finder.has_counts() && settings.condition.is_none() {
                 notes.push(

@@ -119,7 +119,8 @@ impl Chooser<'_> {
             }
             let is_named = self.selected.allows(&table.schema, &table.table.name)
                 && self.filter.selects(txn, change)?;
-            if !is_named && !self.links.iter().any(|link| link.has_child(change)) {
+            let applies = |link: &Link| is_delete || !link.is_guessed;
+            if !is_named && !self.links.iter().any(|link| applies(link) && link.has_child(change)) {
                 *self.left_out.entry(QualifiedName::of(table)).or_default() += 1;
                 for link in self.links.iter_mut().filter(|_| is_delete) {
                     link.leave_out(change);
@@ -128,7 +129,7 @@ impl Chooser<'_> {
             }
             self.changes.insert(change);
             self.records.insert(record);
-            for link in self.links.iter_mut().filter(|link| is_delete || !link.is_guessed) {
+            for link in self.links.iter_mut().filter(|link| applies(link)) {
                 self.has_new_keys |= link.add_parent(change);
                 self.has_new_keys |= link.is_guessed && link.add_child(change);
             }

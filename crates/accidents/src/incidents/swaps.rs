@@ -22,6 +22,8 @@ pub struct StaleSwap {
 #[derive(Debug, Default)]
 pub(super) struct Swaps {
     last_writes: HashMap<QualifiedName, RecordId>,
+    /// The last write of each renamed table under an earlier name.
+    earlier_writes: HashMap<QualifiedName, RecordId>,
     /// By the names that they have left.
     retired: HashMap<QualifiedName, Retired>,
     /// Of all swaps.
@@ -75,15 +77,19 @@ impl Swaps {
     fn retire(&mut self, table: &TableRef, ddl: &Ddl) -> Option<RecordId> {
         let name = QualifiedName::of(table);
         let last_write = self.last_writes.remove(&name);
+        let earlier_write = self.earlier_writes.remove(&name);
         self.retired.insert(name, Retired { commit_ts: ddl.commit_ts, last_write });
-        last_write
+        last_write.or(earlier_write)
     }
 
     fn take_name(&mut self, Rename { from, to, last_write }: Rename) {
-        self.last_writes.extend(last_write.map(|record| (to.clone(), record)));
+        self.earlier_writes.extend(last_write.map(|record| (to.clone(), record)));
         let Some(old) = self.retired.remove(&to) else { return };
         self.times.push(Range { after: old.commit_ts.ts().prev().into(), through: old.commit_ts });
-        let is_stale = old.last_write.zip(last_write).is_some_and(|(written, copied)| {
+        let Some(written) = old.last_write else { return };
+        // The old table may take the name of its copy in turn.
+        self.retired.remove(&from);
+        let is_stale = last_write.is_some_and(|copied| {
             written != copied && written.commit_ts.raw() > copied.start_ts.raw()
         });
         if is_stale {

@@ -259,6 +259,10 @@ fn a_swap_is_stale_if_the_table_was_written_after_its_copy() {
     assert_eq!(stale(&[&late, &[rename(5, "t", "old"), rename(6, "old", "t")]]), []);
     let dropped = [ddl(5, SchemaChange::DropTable(table("t"))), rename(6, "copy", "t")];
     assert_eq!(stale(&[&late, &dropped]), [ts(5)]);
+    let last_migration = [ddl(1, SchemaChange::DropTable(table("old")))];
+    assert_eq!(stale(&[&last_migration, &late, &swap]), [ts(5)]);
     let back = [write(7, "t"), rename(8, "t", "copy"), rename(9, "old", "t")];
     assert_eq!(stale(&[&in_time, &swap, &back]), [ts(8)]);
+    assert_eq!(stale(&[&in_time, &swap, &back[1..]]), []);
+    assert_eq!(stale(&[&in_time, &swap, &[rename(7, "old", "copy")]]), []);
 }

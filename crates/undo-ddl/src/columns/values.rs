@@ -18,7 +18,7 @@ use super::follow::{Commits, follow, is_unwritten};
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::{ColumnPair, Join, zero_value};
 use crate::run::{Run, TableUndo};
-use crate::server::{parse, text_rows};
+use crate::server::{parse, quoted, text_rows};
 use crate::side_table::{IS_DELETED, MAY_RETURN, ROW, RowState, among, subtract};
 use crate::zone;
 
@@ -167,6 +167,21 @@ impl BackfillPass {
         names.filter(|name| !kept.clone().any(|given| given.is_same_name(name))).collect()
     }
 
+    fn comparison_advice(&self, table: &TableUndo) -> String {
+        let mut shown = Vec::from_iter(self.key.iter().map(ColumnPair::in_live));
+        for ReturnedColumn { pair, .. } in &self.columns {
+            shown.extend([pair.in_side(), pair.in_live()]);
+        }
+        format!(
+            "This shows each old value, and then the newer one: SELECT {} FROM {} s JOIN {} l \
+             ON {}",
+            shown.join(", "),
+            table.entry.side.quoted(),
+            quoted(&table.lineage.table),
+            Vec::from_iter(self.key.iter().map(ColumnPair::is_equal)).join(" AND ")
+        )
+    }
+
     /// Writes the values, and reads them again.
     async fn write(
         &mut self,
@@ -224,6 +239,10 @@ impl BatchWork for BackfillPass {
             side.mark(&mut run.server, &superseded, RowState::Conflict).await?;
             if !superseded.is_empty() {
                 run.report.newer_columns.extend(unconfirmed);
+                let advice = self.comparison_advice(table);
+                if !run.report.warnings.contains(&advice) {
+                    run.report.warn(advice);
+                }
             }
         } else {
             table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;

@@ -27,6 +27,7 @@ pub(super) fn one_customer(site: &mut Site) -> Result<()> {
     case.sql("UPDATE b SET a = 7 WHERE id = 1")?;
     ensure!(case.user.list("")?.is_empty(), case.user.transcript);
     let small = case.newest("-table shop.b -format text")?;
+    ensure!(case.user.transcript.contains("are small changes"), case.user.transcript);
     case.run(&format!("{small} -yes -format json"), 0, r#""returned_rows":1"#)?;
     case.expect("SELECT COUNT(*) FROM c; SELECT a FROM b WHERE id = 1", "100 2")
 }
@@ -443,6 +444,8 @@ pub(super) fn newer_values(site: &mut Site) -> Result<()> {
     case.run(&format!("{command} -keep-newer shop.t.ntoe"), 1, "no such DB.TABLE.COLUMN")?;
     case.run(&command, 1, "-keep-newer shop.t.note\n")?;
     ensure!(case.user.transcript.contains("1 rows were deleted since"), case.user.transcript);
+    let query = case.user.transcript.lines().find_map(|line| line.split_once("the newer one: "));
+    case.expect(query.context("no query")?.1, "1 old note new")?;
     case.run(&format!("{command} -keep-newer shop.t.note"), 0, "The incident is undone")?;
     case.expect("SHOW TABLES; SELECT note FROM t WHERE id < 3", "t new old note")?;
     ensure!(case.user.list("")?.is_empty(), case.user.transcript);

@@ -61,6 +61,10 @@ pub(super) fn stale_copy(site: &mut Site) -> Result<()> {
         .replace("COMMIT_TS", commit_ts);
     case.run(&copy, 0, "")?;
     case.sql(&format!("{} COMMIT", between(recipe, "```sql", "```")?))?;
+    case.sql("DROP DATABASE _reparo_swap")?;
+    case.user.transcript.clear();
+    case.user.list("")?;
+    ensure!(!case.user.transcript.contains("_reparo_swap"), case.user.transcript);
     case.expect("SELECT * FROM items ORDER BY id", "1 40 6 2 39 7 4 1 1")
 }
 
