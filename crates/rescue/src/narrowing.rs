@@ -43,6 +43,8 @@ struct Chooser<'a> {
     selected: &'a TableFilter,
     filter: ChangeFilter,
     links: Vec<Link>,
+    /// Otherwise a guessed key only warns of missing parents.
+    follows_guesses: bool,
     changes: ChosenChanges,
     records: BTreeSet<RecordId>,
     /// The tables that have lost rows.
@@ -71,6 +73,7 @@ pub(crate) async fn choose(
         selected: &cluster.settings.range.tables,
         filter: ChangeFilter::new(Vec::new(), cluster.settings.condition.clone()),
         links: keys.iter().map(|key| link(key.clone(), false)).collect(),
+        follows_guesses: cluster.settings.condition.is_some(),
         changes: ChosenChanges::default(),
         records: BTreeSet::new(),
         deleted_from: BTreeMap::new(),
@@ -81,7 +84,7 @@ pub(crate) async fn choose(
     ensure!(!chooser.changes.is_empty(), "-table and -where select no row of this incident");
 
     let guessed = likely_keys(&Vec::from_iter(chooser.deleted_from.values()), &keys);
-    if cluster.settings.condition.is_some() && !guessed.is_empty() {
+    if !guessed.is_empty() {
         chooser.links.extend(guessed.into_iter().map(|key| link(key, true)));
         Box::pin(chooser.read(&source, run, context)).await?;
     }
@@ -130,7 +133,8 @@ impl Chooser<'_> {
             self.changes.insert(change);
             self.records.insert(record);
             for link in self.links.iter_mut().filter(|link| applies(link)) {
-                self.has_new_keys |= link.add_parent(change);
+                let is_followed = self.follows_guesses || !link.is_guessed;
+                self.has_new_keys |= is_followed && link.add_parent(change);
                 self.has_new_keys |= link.is_guessed && link.add_child(change);
             }
         }

@@ -23,6 +23,10 @@ pub(super) fn too_wide_a_purge(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, &purge)?;
     let rides = case.newest("-table shop.rides -where 'rider_id < 4'")?;
     case.run(&rides, 1, "seem to refer to 3 deleted rows of shop.riders")?;
+    let rides = case.newest("-table shop.rides")?;
+    case.run(&rides, 1, "seem to refer to 100 deleted rows of shop.riders")?;
+    let riders = case.newest("-table shop.riders")?;
+    case.run(&riders, 1, "shop.rides: 100 other changes of the incident")?;
     let command = case.newest("-table shop.riders -where 'id <= 60'")?;
     case.run(&command, 1, "shop.rides.rider_id has no foreign key")?;
     case.run(&format!("{command} -yes"), 0, "shop.notes: 100 other changes of the incident")?;
