@@ -6,10 +6,12 @@ use std::fmt;
 
 use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, Run, StaleSwap};
+use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, Run};
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::{DDL_UNDO_FINISHED, QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX};
-use binlog_inspect::incidents::{SEARCH_MILLIS, details, incident_json, search, title};
+use binlog_inspect::incidents::{
+    SEARCH_MILLIS, details, incident_json, search, title, warning_of_swap,
+};
 use binlog_inspect::{Authorship, who_ran};
 use binlog_range::saved::SavedCopies;
 use binlog_range::{CheckedRange, RangeSettings, Source};
@@ -328,14 +330,6 @@ pub(crate) fn warning_of_choice(run: &Run) -> Option<String> {
         run.matching_rows,
         run.rows.values().sum::<u64>()
     ))
-}
-
-fn warning_of_swap(StaleSwap { table, copy, commit_ts }: &StaleSwap) -> String {
-    format!(
-        "WARNING: {copy} has replaced {table} at {} (commit_ts {commit_ts}), and may lack its \
-         last changes. No rescue brings them back: see docs/reference/undo-ddl.md#a-stale-copy",
-        local_time(commit_ts.ts())
-    )
 }
 
 /// Opens the range with all tables, because a cascade may leave the selected ones.

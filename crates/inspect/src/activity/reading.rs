@@ -15,7 +15,7 @@ use super::groups::Grouping;
 use super::interval::counted_interval;
 use super::report::Activity;
 use super::settings::ActivitySettings;
-use crate::incidents::{SEARCH_MILLIS, search};
+use crate::incidents::{SEARCH_MILLIS, search, warning_of_swap};
 
 /// A pump reads about this much to send a single transaction.
 const BLOCK_BYTES: u64 = 1 << 20;
@@ -70,7 +70,7 @@ pub(super) async fn read_range(
     };
     let mut activity = Activity { accidents: pass.finder.detector.accidents(), ..pass.activity };
     if pass.counted == 0 {
-        activity.incidents = pass.finder.incidents(range.range);
+        add_incidents(&mut activity, &pass.finder, range.range);
     } else {
         let whole = range.range;
         let last_day = whole.through.ts().minus_millis(SEARCH_MILLIS).into();
@@ -78,7 +78,8 @@ pub(super) async fn read_range(
             range.range.after = last_day;
             activity.summary.notes.push(ONLY_LAST_DAY.to_owned());
         }
-        activity.incidents = Box::pin(search(range, context)).await?.finder.incidents(range.range);
+        let found = Box::pin(search(range, context)).await?;
+        add_incidents(&mut activity, &found.finder, range.range);
         range.range = whole;
     }
     if let forgotten @ 1.. =
@@ -93,6 +94,11 @@ pub(super) async fn read_range(
         activity.summary.notes.push(note.to_owned());
     }
     Ok(activity)
+}
+
+fn add_incidents(activity: &mut Activity, finder: &Finder, range: Range) {
+    activity.incidents = finder.incidents(range);
+    activity.summary.notes.extend(finder.stale_swaps().iter().map(warning_of_swap));
 }
 
 impl Reading<'_> {

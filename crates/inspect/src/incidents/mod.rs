@@ -9,7 +9,7 @@ use binlog_task::reading::read_events::read_and_count;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, SourceGap};
 
-pub use self::text::{details, incident_json, statement_of, title};
+pub use self::text::{details, incident_json, statement_of, title, warning_of_swap};
 
 /// So little is read whole, which also finds what no count of a minute shows.
 const SMALL_RANGE_BYTES: u64 = 256 << 20;

@@ -1,7 +1,7 @@
 //! Describes an incident in a few lines.
 
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Verb};
+use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, StaleSwap, Verb};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_types::{local_time, utc};
@@ -61,6 +61,15 @@ pub fn details(incident: &Incident, masks: &Masks) -> Vec<String> {
         format!("such as {} {}", change_text(change, masks), values_text(change, masks))
     }));
     lines.iter().map(|line| one_line(line, MAX_CHARS)).collect()
+}
+
+/// Says that a table may have lost changes, and where to read on.
+pub fn warning_of_swap(StaleSwap { table, copy, commit_ts }: &StaleSwap) -> String {
+    format!(
+        "WARNING: {copy} has replaced {table} at {} (commit_ts {commit_ts}), and may lack its \
+         last changes. No rescue brings them back: see docs/reference/undo-ddl.md#a-stale-copy",
+        local_time(commit_ts.ts())
+    )
 }
 
 fn rows_text(effect: &Effect, rows: u64) -> String {
