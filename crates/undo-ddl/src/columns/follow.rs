@@ -165,7 +165,7 @@ impl KeyEventReader {
         }
         let mut changes = Vec::new();
         for change in &txn.changes {
-            // Such an update changes no key, and its row has left the side table.
+            // Such an update changes no key, and writes only old values.
             let is_own =
                 self.author == Author::DdlUndo && matches!(change.kind, ChangeKind::Update { .. });
             if !is_own && self.table_ids.contains(&change.table.table.id) {
@@ -252,8 +252,7 @@ impl KeyEventWriter {
     async fn flush(&mut self, server: &mut Server) -> Result<(), Error> {
         self.count = 0;
         for (column, keys) in std::mem::take(&mut self.written) {
-            let assignment = format!("{WRITTEN} = CONCAT_WS(',', {WRITTEN}, '{column}')");
-            self.update(server, &assignment, &keys, &is_unwritten(column)).await?;
+            self.update(server, &note_as_written(column), &keys, &is_unwritten(column)).await?;
         }
         let deleted = std::mem::take(&mut self.deleted);
         self.update(server, &RowState::Deleted.sql(), &deleted, MAY_RETURN).await?;
@@ -326,6 +325,11 @@ impl KeyEventWriter {
         }
         Ok(())
     }
+}
+
+/// Returns an assignment.
+pub(super) fn note_as_written(column: i64) -> String {
+    format!("{WRITTEN} = CONCAT_WS(',', {WRITTEN}, '{column}')")
 }
 
 /// Returns the condition that nobody has written the column with this old id since it returned.

@@ -5,7 +5,7 @@
 //! the next round, with a later P. If rounds no longer help, a batch first locks its rows, and then
 //! follows the binlogs up to that moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::Column;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
@@ -14,7 +14,7 @@ use binlog_snapshot::SnapshotReader;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 
-use super::follow::{Commits, follow, is_unwritten};
+use super::follow::{Commits, follow, is_unwritten, note_as_written};
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::{ColumnPair, Join, zero_value};
 use crate::run::{Run, TableUndo};
@@ -68,6 +68,9 @@ impl BatchWork for Discard {
 
 struct ReturnedColumn {
     pair: ColumnPair,
+    /// The id before the DDL.
+    id: i64,
+    /// The condition that neither others nor this undo have written it.
     is_unwritten: String,
     /// Tells a newer value by the default, if the binlogs do not show the returned column.
     has_other_value: Option<String>,
@@ -107,7 +110,8 @@ impl BackfillPass {
             let has_other_value = has_other_value(&pair, old).filter(|_| is_unseen);
             columns.push(ReturnedColumn {
                 pair,
-                is_unwritten: is_unwritten(old.id),
+                id: old.id,
+                is_unwritten: format!("{} AND {}", is_unwritten(old.id), is_not_back(old.id)),
                 has_other_value,
             });
         }
@@ -159,12 +163,61 @@ impl BackfillPass {
         Ok(present.into_keys().collect())
     }
 
-    /// The columns that `-keep-newer` does not name. It takes their names from before the DDL.
-    fn unconfirmed_columns(&self, run: &Run<'_>, table: &TableUndo) -> Vec<String> {
-        let kept = run.context.rescue.iter().flat_map(|rules| &rules.keep_newer);
-        let table = QualifiedName::of(&table.before);
-        let names = self.columns.iter().map(|column| format!("{table}.{}", column.pair.side.name));
-        names.filter(|name| !kept.clone().any(|given| given.is_same_name(name))).collect()
+    /// Returns the rows with a newer value that `-keep-newer` does not confirm, and asks about
+    /// their columns. Such a value may come from the damaged one, or from the same migration.
+    async fn ask_about_newer_values(
+        &self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+        rows: &[u64],
+    ) -> Result<Vec<u64>, Error> {
+        if !table.lineage.is_narrowed && !table.lineage.is_adopted {
+            return Ok(Vec::new());
+        }
+        let mut unconfirmed = BTreeSet::new();
+        for column in &self.columns {
+            // The flag takes the names from before the DDL.
+            let name = format!("{}.{}", QualifiedName::of(&table.before), column.pair.side.name);
+            let mut kept = run.context.rescue.iter().flat_map(|rules| &rules.keep_newer);
+            if kept.any(|given| given.is_same_name(&name)) {
+                continue;
+            }
+            let is_written = format!(
+                "{} AND NOT ({}) AND {}",
+                among(rows),
+                column.is_unwritten,
+                is_not_back(column.id)
+            );
+            let written = table.entry.side.find(&mut run.server, &is_written, rows.len()).await?;
+            if !written.is_empty() {
+                run.report.newer_columns.insert(name);
+            }
+            unconfirmed.extend(written);
+        }
+        let advice = self.comparison_advice(table);
+        if !unconfirmed.is_empty() && !run.report.warnings.contains(&advice) {
+            run.report.warn(advice);
+        }
+        Ok(Vec::from_iter(unconfirmed))
+    }
+
+    /// Keeps rows in the side table, and notes that their other columns are back. The undo of an
+    /// older DDL may write these next.
+    async fn hold_back(
+        &self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+        rows: &[u64],
+    ) -> Result<(), Error> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let side = &table.entry.side;
+        for ReturnedColumn { id, is_unwritten, .. } in &self.columns {
+            let condition = format!("{} AND {is_unwritten}", among(rows));
+            side.update(&mut run.server, &note_as_written(-id), &condition).await?;
+        }
+        side.mark(&mut run.server, rows, RowState::Conflict).await
     }
 
     fn comparison_advice(&self, table: &TableUndo) -> String {
@@ -232,28 +285,23 @@ impl BatchWork for BackfillPass {
                 subtract(&mut rows, &conflicts);
             }
         }
-        let superseded = side.find(&mut run.server, &is_superseded, rows.len()).await?;
-        let unconfirmed = self.unconfirmed_columns(run, table);
-        if (table.lineage.is_narrowed || table.lineage.is_adopted) && !unconfirmed.is_empty() {
-            // The newer value may come from the damaged one, or from the same migration.
-            side.mark(&mut run.server, &superseded, RowState::Conflict).await?;
-            if !superseded.is_empty() {
-                run.report.newer_columns.extend(unconfirmed);
-                let advice = self.comparison_advice(table);
-                if !run.report.warnings.contains(&advice) {
-                    run.report.warn(advice);
-                }
-            }
-        } else {
-            table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
-        }
+        let mut superseded = side.find(&mut run.server, &is_superseded, rows.len()).await?;
+        let unconfirmed = self.ask_about_newer_values(run, table, &rows).await?;
         subtract(&mut rows, &superseded);
         if !rows.is_empty() {
             self.write(run, table, &join, &rows).await?;
-            table.entry.returned_rows += side.delete(&mut run.server, &rows).await?;
         }
+        self.hold_back(run, table, &unconfirmed).await?;
+        subtract(&mut superseded, &unconfirmed);
+        subtract(&mut rows, &unconfirmed);
+        table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
+        table.entry.returned_rows += side.delete(&mut run.server, &rows).await?;
         Ok(())
     }
+}
+
+fn is_not_back(column: i64) -> String {
+    is_unwritten(-column)
 }
 
 async fn open_snapshot(run: &mut Run<'_>, table: &TableUndo) -> Result<SnapshotReader, Error> {

@@ -34,6 +34,24 @@ pub(super) fn too_wide_a_purge(site: &mut Site) -> Result<()> {
     case.run(&case.user.first_command.clone(), 0, "(partly undone)")
 }
 
+pub(super) fn two_narrowed_columns(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(9), b VARCHAR(9));
+        INSERT t $ROWS i, 'old-a', 'old-b' FROM n";
+    let accident = "SET sql_mode = ''; ALTER TABLE t MODIFY a VARCHAR(3), MODIFY b VARCHAR(3);
+        UPDATE t SET a = UPPER(a) WHERE id < 3";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 1, "98 rows came back in this run, and 2 are left")?;
+    ensure!(!case.user.transcript.contains("-keep-newer shop.t.b"), case.user.transcript);
+    let query = between(&case.user.transcript, "the newer one: ", "\n")?;
+    case.expect(&format!("{query} WHERE l.id = 1"), "1 old-a OLD old-b old-b")?;
+
+    case.sql("UPDATE t SET b = 'new' WHERE id = 2")?;
+    case.run(&format!("{command} -keep-newer shop.t.a"), 0, "The incident is undone")?;
+    case.expect("SHOW TABLES; SELECT a, b FROM t WHERE id < 4", "t OLD old-b OLD new old-a old-b")
+}
+
 pub(super) fn stale_copy(site: &mut Site) -> Result<()> {
     let tables = "
         CREATE TABLE items (id INT PRIMARY KEY, stock INT, price INT, note INT);

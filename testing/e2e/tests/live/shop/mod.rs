@@ -34,8 +34,9 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 23] = [
+pub(crate) const TESTS: [(&str, Test); 24] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
+    ("rescue_of_two_narrowed_columns", clean_ups::two_narrowed_columns),
     ("rescue_warns_of_a_stale_copy", clean_ups::stale_copy),
     ("rescue_of_a_double_fee", cases::double_fee),
     ("rescue_keeps_newer_values", cases::newer_values),
