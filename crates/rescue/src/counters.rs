@@ -65,6 +65,9 @@ pub(crate) fn has_only_counters(row: &OpenRow) -> bool {
 
 /// Adds the questions that the user has not answered about this row.
 pub(crate) fn ask(row: &OpenRow, settings: &RescueSettings, questions: &mut ColumnQuestions) {
+    if row.is_partly_back {
+        return;
+    }
     for column in NewerColumn::all_of(row).filter(|column| column.answer(settings).is_none()) {
         if column.may_be_counter {
             questions.counters.insert(column.name.clone());
@@ -107,6 +110,9 @@ pub(crate) fn key_condition(table: &Table, values: &Row) -> Option<String> {
 /// are right, and gives the row's other damaged columns their old values. `None`: the user's
 /// answers are not enough to bring the row back.
 pub(crate) fn correction(row: &OpenRow, settings: &RescueSettings) -> Option<String> {
+    if row.is_partly_back {
+        return None;
+    }
     NewerColumn::all_of(row).next()?;
     let table = &row.table.table;
     let mut conditions = vec![key_condition(table, row.now.as_ref()?)?];

@@ -26,6 +26,7 @@ use crate::cluster::Cluster;
 use crate::deadline::Deadline;
 use crate::earlier_drops;
 use crate::matching::Matches;
+use crate::past::PastUndos;
 
 /// The text shows so many entries of one transaction, and so many others.
 const MAX_SHOWN: usize = 20;
@@ -44,6 +45,8 @@ pub struct Listing {
 #[derive(Debug)]
 struct Entry {
     incident: Incident,
+    /// Its rescues so far.
+    history: Vec<String>,
     /// Its tables that the user has not selected.
     left_out: Vec<String>,
     author: Option<String>,
@@ -155,7 +158,13 @@ impl Listing {
         };
         let problems = listing.copies.problems.iter();
         listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
-        for incident in incidents {
+        // The account may still lack the right to read the undos.
+        let past = PastUndos::read(&mut cluster.session).await.unwrap_or_default();
+        for mut incident in incidents {
+            let history = past.of(&incident.id(), &incident);
+            if history.is_reopened() {
+                incident.undone = Undone::Partly;
+            }
             let copies = incident.ddls.iter().flat_map(|one| listing.copies.of_job(one.ddl.job_id));
             let unusable =
                 copies.filter(|copy| !copy.is_complete() && incident.undone != Undone::Yes);
@@ -171,7 +180,14 @@ impl Listing {
             let command = listing.command_for(&incident);
             let others = incident.tables().into_iter().filter(|name| !allows(name));
             let left_out = others.map(|name| name.to_string()).collect();
-            listing.entries.push(Entry { incident, left_out, author: None, deadline, command });
+            listing.entries.push(Entry {
+                incident,
+                history: history.lines(),
+                left_out,
+                author: None,
+                deadline,
+                command,
+            });
         }
         Ok(listing)
     }
@@ -301,6 +317,7 @@ impl Listing {
         let incidents = self.entries.iter().map(|entry| {
             let mut object = incident_json(&entry.incident, &self.masks);
 
+            object["history"] = json!(entry.history);
             object["author"] = json!(entry.author);
             object["rescue"] = json!(entry.is_open().then_some(&entry.command));
             object["undoable_until"] = json!(entry.deadline.and_then(Deadline::time));
@@ -363,6 +380,7 @@ impl fmt::Display for Listing {
                 if !entry.incident.ddls.is_empty() && !entry.left_out.is_empty() {
                     writeln!(f, "  the command leaves out {}", entry.left_out.join(", "))?;
                 }
+                entry.history.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
                 if let Some(author) = &entry.author {
                     writeln!(f, "  run by {author}")?;
                 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use binlog_accidents::damage::damaged_tables;
 use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SqlName as _};
@@ -17,6 +17,7 @@ use binlog_undo_ddl::parts;
 use crate::cluster::Cluster;
 use crate::listing::Listing;
 use crate::narrowing::{self, Choice};
+use crate::past::{History, ONLY, PastUndos, SINCE};
 
 /// The selected part of an incident.
 #[derive(Debug)]
@@ -224,10 +225,21 @@ impl Plan {
         Ok(())
     }
 
+    /// Refuses to delete a load again, because the old rows may be among its rows by now.
+    pub(crate) fn check_reversals(&self, history: &History<'_>) -> Result<()> {
+        match history.repeating_command() {
+            Some(command) if !self.incident.ddls.is_empty() => bail!(
+                "somebody has taken a rescue of this incident back, so nothing was changed. \
+                 First repeat that rescue:\n    {command}"
+            ),
+            _ => Ok(()),
+        }
+    }
+
     /// The undo of the incident's own run, or of a load. It sees all that has committed so far.
     pub(crate) async fn undo_of_run(
         &self,
-        cluster: &Cluster,
+        cluster: &mut Cluster,
         run: &Run,
         context: &Context,
     ) -> Result<Undo> {
@@ -235,14 +247,25 @@ impl Plan {
         let mut settings = undo_settings(cluster, &run.records, filter_of(tables)?);
         settings.conflicts_through = Some(cluster.now().await?);
         settings.selection_text += run.choice.as_deref().unwrap_or_default();
-        let mut rules = RescueRules::default();
+        if !self.incident.ddls.is_empty() {
+            return Ok(Undo { settings, context: context.for_rescue(RescueRules::default()) });
+        }
+        let past = PastUndos::read(&mut cluster.session).await?;
+        let history = past.of(&self.id, &self.incident);
+        // No undo runs twice, so this must be another one.
+        if let Some(id) = history.last_reversal_id() {
+            settings.selection_text += &format!("{SINCE}{id}");
+        }
         if let Some((part, chosen)) = self.part.as_ref().zip(self.chosen.as_ref()) {
-            settings.selection_text += &format!(", only {part}");
+            settings.selection_text += &format!("{ONLY}{part}");
             // An undo refuses a transaction of which it selects nothing.
             settings.transactions =
                 chosen.records.iter().copied().map(TransactionId::Both).collect();
-            rules.chosen = Some(chosen.changes.clone());
         }
+        let rules = RescueRules {
+            chosen: self.chosen.as_ref().map(|chosen| chosen.changes.clone()),
+            ..history.rules_for(&settings.selection_text)
+        };
         Ok(Undo { settings, context: context.for_rescue(rules) })
     }
 

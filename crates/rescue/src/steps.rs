@@ -6,7 +6,7 @@ use binlog_accidents::incidents::{HarmfulDdl, Run, Verb};
 use binlog_catalog::SchemaChange;
 use binlog_catalog::flag::AUTO_INCREMENT;
 use binlog_catalog::internals::{QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX};
-use binlog_database::{MAX_IDLE_SECONDS, Session, literal};
+use binlog_database::MAX_IDLE_SECONDS;
 use binlog_inspect::incidents::statement_of;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::bookkeeping::own_tables::{LOCK_TIMEOUT_SECONDS, UNDO};
@@ -19,6 +19,7 @@ use binlog_undo_ddl::undo_ddl;
 use crate::cluster::Cluster;
 use crate::left_rows::{Rows, Saver, rest_of, saved_rows_query, write_mark};
 use crate::listing::Listing;
+use crate::past::PastUndos;
 use crate::plan::{Plan, undo_of_ddl};
 use crate::preview::try_ddl;
 use crate::verdict::Verdict;
@@ -56,17 +57,15 @@ pub async fn run(
     );
     log.begin(plan.incident.range()).await;
     UNDO.create(session).await?;
-    ensure!(
-        !is_taken_back(session, plan).await?,
-        "somebody has taken a rescue of this incident back. To repeat it, take that undo back \
-         in turn, with the command that it printed. Nothing was changed"
-    );
+    let past = PastUndos::read(session).await?;
+    let history = past.of(&plan.id, &plan.incident);
+    plan.check_reversals(&history)?;
     let mut verdict = Verdict { is_partial: plan.part.is_some(), ..Verdict::default() };
     verdict.questions.command.clone_from(&plan.command);
     let states = UNDO
         .select_column(session, "state", &format!("WHERE id = '{RESCUE_PREFIX}{}'", plan.id))
         .await?;
-    if states == [RESCUE_FINISHED] {
+    if states == [RESCUE_FINISHED] && !history.is_reopened() {
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
         return Ok(verdict);
     }
@@ -88,6 +87,7 @@ pub async fn run(
         rescue.verdict.questions = Default::default();
     }
     if rescue.verdict.is_complete() && plan.part.is_none() {
+        history.close(&mut rescue.cluster.session, &plan.id).await?;
         write_mark(rescue.cluster, plan, RESCUE_FINISHED).await?;
     }
     Ok(rescue.verdict)
@@ -315,7 +315,8 @@ impl Rescue<'_> {
             ));
         }
 
-        if let Some(command) = report.as_ref().and_then(|report| report.take_back.as_ref()) {
+        let past = PastUndos::read(&mut cluster.session).await?;
+        for command in past.take_back_commands(&undo.settings.selection_text) {
             let goal = if run.rows.keys().any(|effect| effect.verb != Verb::Insert) {
                 "To take the rescue back, except for rows of -counters and -keep-newer"
             } else {
@@ -357,34 +358,6 @@ impl Rescue<'_> {
         }
         Ok(changed + tally.counted)
     }
-}
-
-/// Whether `undo -of-undo` has run for one of the incident's steps, and has not been reversed.
-async fn is_taken_back(session: &mut Session, plan: &Plan) -> Result<bool> {
-    let range = plan.range();
-    let choice = plan.incident.run.choice.as_deref().unwrap_or_default();
-    let own = format!(
-        "WHERE selection LIKE '%, a rescue of %{choice}' AND through_ts > {} AND through_ts <= {}",
-        range.after, range.through
-    );
-    for mut id in UNDO.select_column(session, "id", &own).await? {
-        let mut is_reversed = false;
-        while let Some(next) = UNDO.select_column(session, "id", &reversal_of(&id)).await?.pop() {
-            is_reversed = !is_reversed;
-            id = next;
-        }
-        if is_reversed {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-fn reversal_of(id: &str) -> String {
-    format!(
-        "WHERE done_changes > 0 AND selection LIKE {}",
-        literal::text(&format!("%of the undo {id}"))
-    )
 }
 
 fn add_deleted_rows(verdict: &mut Verdict, report: &UndoReport) {

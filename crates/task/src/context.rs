@@ -55,6 +55,10 @@ pub struct RescueRules {
     pub keep_newer: Vec<String>,
     /// Only these changes are selected. `None`: all.
     pub chosen: Option<Arc<ChosenChanges>>,
+    /// The ids of the other undos that have brought rows of the incident back.
+    pub other_rescues: Vec<String>,
+    /// The ids of those that took them back. What these did to a selected row is undone, too.
+    pub reversals: Vec<String>,
     /// The undo of a DDL only fills side tables, and raises the counters of the tables that exist.
     pub only_counters: bool,
 }

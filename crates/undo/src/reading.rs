@@ -165,8 +165,11 @@ impl Stream<'_> {
     fn selector(&self) -> Selector {
         let mut selector = Selector::new(self.scope(), &self.earlier_run.earlier_runs);
         selector.restarted_runs.clone_from(&self.earlier_run.restarted_runs);
-        selector.change_filter.chosen =
-            self.context.rescue.as_ref().and_then(|rules| rules.chosen.clone());
+        if let Some(rules) = &self.context.rescue {
+            selector.change_filter.chosen.clone_from(&rules.chosen);
+            selector.other_rescues.clone_from(&rules.other_rescues);
+            selector.reversals.clone_from(&rules.reversals);
+        }
         selector.change_filter.set_changed(self.context.changed.clone());
         selector
     }

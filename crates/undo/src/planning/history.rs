@@ -18,6 +18,10 @@ pub(crate) enum Role {
     /// An earlier run of the same undo has made it.
     EarlierRun,
     Other,
+    /// Another rescue of the same incident has made it, perhaps for other changes of the row.
+    OtherRescue,
+    /// It has taken a rescue of the same incident back.
+    Reversal,
 }
 
 /// What one change, or all changes of a transaction, did to a row.
@@ -40,7 +44,9 @@ impl Effect {
     pub(super) fn from_entry(versions: &TableVersions, entry: HistoryEntry) -> Option<Self> {
         let HistoryEntry { record, tag, link, before, after, .. } = entry;
         let moves_away = link == LATER_MOVE && after.is_none();
-        let role = *[Role::Selected, Role::EarlierRun, Role::Other].get(usize::from(tag))?;
+        let roles =
+            [Role::Selected, Role::EarlierRun, Role::Other, Role::OtherRescue, Role::Reversal];
+        let role = *roles.get(usize::from(tag))?;
         let version = versions.get(after.as_ref().or(before.as_ref())?.version)?;
         let table = version.table.table.id;
         let has_key = version.key.is_some();
@@ -121,6 +127,10 @@ pub(crate) struct RowHistory {
     pub(super) damaged: Option<Image>,
     /// A selected change of the row is, or may be, one half of an update.
     pub(super) is_half: bool,
+    /// Another rescue has changed the row, so the steps no longer tell the damage.
+    pub(super) is_partly_back: bool,
+    /// The history has begun again, because an undo brought the row back.
+    pub(super) has_come_back: bool,
 }
 
 impl RowHistory {
@@ -129,14 +139,18 @@ impl RowHistory {
         &mut self,
         versions: &TableVersions,
         tables: &FollowedTables,
-        effect: Effect,
+        mut effect: Effect,
         rules: Rules,
     ) {
         let is_first = self.net.selected_count == 0;
+        if is_first && self.has_come_back && effect.role == Role::Reversal {
+            // It repeats the mistake.
+            effect.role = Role::Selected;
+        }
         if is_first && effect.role != Role::Selected {
             return;
         }
-        if effect.role == Role::EarlierRun && effect.has_key {
+        if matches!(effect.role, Role::EarlierRun | Role::OtherRescue) && effect.has_key {
             let came_back = if rules.has_units() {
                 self.is_wanted(versions, tables, effect.after.as_ref())
             } else {
@@ -144,9 +158,13 @@ impl RowHistory {
             };
             if came_back {
                 // Whatever happens to the row from now on is no business of this undo.
-                *self = RowHistory::default();
+                *self = RowHistory { has_come_back: true, ..RowHistory::default() };
                 return;
             }
+        }
+        if matches!(effect.role, Role::OtherRescue | Role::Reversal) {
+            self.is_partly_back = true;
+            effect.role = Role::Other;
         }
         if self.removed.take().is_some() {
             self.columns = None;

@@ -48,6 +48,8 @@ pub struct OpenRow {
     pub copies: u64,
     /// Empty unless the row was only updated. ON UPDATE columns do not count.
     pub columns: Vec<OpenColumn>,
+    /// Another rescue has changed the row, so `columns` no longer tell the damage.
+    pub is_partly_back: bool,
     /// Why it is not back.
     pub hindrance: Hindrance,
 }
@@ -102,6 +104,7 @@ impl OpenRow {
             first_image: any.row.clone(),
             copies: 1,
             columns: columns.collect(),
+            is_partly_back: history.is_partly_back,
             hindrance,
         };
         if version.key.is_none() {

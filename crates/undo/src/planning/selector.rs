@@ -39,6 +39,9 @@ pub(crate) struct Selector {
     pub(crate) unseen_runs: Vec<String>,
     /// The ids of the runs that `-restart` has given up. What they did still counts as done.
     pub(crate) restarted_runs: Vec<String>,
+    /// The ids of the undos with [`Role::OtherRescue`] and [`Role::Reversal`].
+    pub(crate) other_rescues: Vec<String>,
+    pub(crate) reversals: Vec<String>,
     /// Transactions that are selected as a whole, whatever the scope says.
     pub(crate) dependents: BTreeSet<RecordId>,
     /// The role of all changes of the current transaction. `None`: the scope decides for each one.
@@ -55,6 +58,8 @@ impl Selector {
             undo_id: scope.undo_id,
             unseen_runs: earlier_runs.to_vec(),
             restarted_runs: Vec::new(),
+            other_rescues: Vec::new(),
+            reversals: Vec::new(),
             dependents: BTreeSet::new(),
         }
     }
@@ -78,6 +83,7 @@ impl Selector {
             .iter()
             .enumerate()
             .find_map(|(index, id)| Some((index, part_of_undo(txn, id)?)));
+        let is_among = |ids: &[String]| ids.iter().any(|id| part_of_undo(txn, id).is_some());
         self.role = match earlier_run {
             Some((index, part)) => {
                 if part.is_last {
@@ -85,9 +91,9 @@ impl Selector {
                 }
                 Some(Role::EarlierRun)
             }
-            None if self.restarted_runs.iter().any(|id| part_of_undo(txn, id).is_some()) => {
-                Some(Role::EarlierRun)
-            }
+            None if is_among(&self.reversals) => Some(Role::Reversal),
+            None if is_among(&self.other_rescues) => Some(Role::OtherRescue),
+            None if is_among(&self.restarted_runs) => Some(Role::EarlierRun),
             None if self.dependents.contains(&record_of(txn)) => Some(Role::Selected),
             None => self
                 .undo_id

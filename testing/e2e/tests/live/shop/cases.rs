@@ -215,7 +215,8 @@ pub(super) fn second_day(site: &mut Site) -> Result<()> {
     let verdict = case.user.confirm(&mut command, None)?;
     case.expect("SELECT COUNT(*) FROM t", "100")?;
     case.run(printed_command(&verdict.text, "reparo undo", "-of-undo")?, 0, "30 rows")?;
-    case.run(&format!("{command} -yes"), 1, "has taken a rescue of this incident back")
+    case.run(&format!("{command} -yes"), 0, "The incident is undone: 30 rows")?;
+    case.expect("SELECT COUNT(*) FROM t", "100")
 }
 
 pub(super) fn keyless_dump(site: &mut Site) -> Result<()> {
