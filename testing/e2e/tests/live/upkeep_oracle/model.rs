@@ -55,6 +55,8 @@ struct Troubles {
     wrong_definition: bool,
     /// The drainer knows that the stream alone may not make it equal.
     doubt: bool,
+    /// The operator may have cancelled its copy or repair, which the drainer repeats only later.
+    is_given_up: bool,
 }
 
 /// What happens.
@@ -115,6 +117,11 @@ impl Table {
     pub(super) fn copy_is_requested(&mut self) {
         self.is_protected = false;
         self.allow_replacing(Fate::Gone);
+    }
+
+    pub(super) fn work_is_cancelled(&mut self) {
+        self.troubles.wrong_rows |= self.troubles.doubt;
+        self.troubles.is_given_up = self.may_differ();
     }
 
     /// The drainer runs, and may do whatever needs no request.
@@ -180,7 +187,8 @@ impl Table {
             || self.troubles.many_wrong_rows
             || self.troubles.doubt
             || self.may_refuse_changes();
-        self.may_differ() && (!repairs || (may_need_a_copy && self.may_refuse_a_copy()))
+        let may_fail = self.troubles.is_given_up || (may_need_a_copy && self.may_refuse_a_copy());
+        self.may_differ() && (!repairs || may_fail)
     }
 
     fn breaks_a_constraint(&self) -> bool {

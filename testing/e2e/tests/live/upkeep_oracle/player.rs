@@ -175,8 +175,10 @@ impl Player<'_, '_> {
 
     fn request(&mut self, target: &Name, command: &str) -> Result<()> {
         self.world.wait("the drainer does not start", |_, status| Ok(status.has_passed(1)))?;
-        if command == "copy-table" {
-            self.world.model(target)?.copy_is_requested();
+        match command {
+            "copy-table" => self.world.model(target)?.copy_is_requested(),
+            "cancel" => self.world.model(target)?.work_is_cancelled(),
+            _ => {}
         }
         let name = self.world.source.name(&target.table);
         self.world.requests.push(self.world.drainer.request(command, Some(&name))?);
