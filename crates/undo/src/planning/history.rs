@@ -110,6 +110,13 @@ pub(crate) struct ColumnHistory {
     pub(crate) later: LaterTransactions,
 }
 
+/// The net added copies of a row without a key, from another rescue's first change on.
+#[derive(Debug, Default)]
+pub(super) struct CopiesSinceRescue {
+    by_rescues: i64,
+    by_others: i64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct RowHistory {
     pub(crate) net: NetChange,
@@ -131,6 +138,7 @@ pub(crate) struct RowHistory {
     pub(super) is_partly_back: bool,
     /// The history has begun again, because an undo brought the row back.
     pub(super) has_come_back: bool,
+    pub(super) copies: CopiesSinceRescue,
 }
 
 impl RowHistory {
@@ -164,7 +172,10 @@ impl RowHistory {
         }
         if matches!(effect.role, Role::OtherRescue | Role::Reversal) {
             self.is_partly_back = true;
+            self.copies.by_rescues += effect.added_copies;
             effect.role = Role::Other;
+        } else if self.is_partly_back && effect.role == Role::Other {
+            self.copies.by_others += effect.added_copies;
         }
         if self.removed.take().is_some() {
             self.columns = None;
@@ -199,6 +210,12 @@ impl RowHistory {
         let mut net = NetChange::new(before, after, added_copies, record.commit_ts, is_selected);
         net.selected_count *= changes;
         self.net.append(net);
+    }
+
+    /// The copies that another rescue has brought back, and that the application has then updated
+    /// or deleted. They must not return a second time.
+    pub(super) fn used_copies(&self) -> i64 {
+        self.copies.by_rescues.min(-self.copies.by_others).max(0)
     }
 
     /// Whether others have since written what a change with this guard sets.

@@ -99,10 +99,12 @@ impl ChangedRow<'_> {
         let (expected, wanted) = if added_copies > 0 { (row, None) } else { (None, row) };
         let mut change = self.change(expected, wanted, Guard::Row);
         change.copies = added_copies.unsigned_abs();
-        let surplus = added_copies + later_unselected.copies;
+        let used_copies = if added_copies < 0 { self.history.used_copies() } else { 0 };
+        let later_copies = later_unselected.copies + used_copies;
+        let surplus = added_copies + later_copies;
         // Copies are indistinguishable. Later deletes may have removed the very copies that the
         // undo would delete, and later inserts may have brought the deleted ones back.
-        let is_conflict = added_copies.signum() * later_unselected.copies.signum() < 0;
+        let is_conflict = added_copies.signum() * later_copies.signum() < 0;
         if is_conflict && added_copies > 0 && self.history.moved.is_some() {
             return Ok(self.moved(change, surplus <= 0));
         }
