@@ -76,6 +76,13 @@ struct ReturnedColumn {
     has_other_value: Option<String>,
 }
 
+impl ReturnedColumn {
+    /// The condition that others have written it before the old value was back.
+    fn has_newer_value(&self) -> String {
+        format!("NOT ({}) AND {}", self.is_unwritten, is_not_back(self.id))
+    }
+}
+
 /// One pass over the side table.
 struct BackfillPass {
     key: Vec<ColumnPair>,
@@ -182,12 +189,7 @@ impl BackfillPass {
             if kept.any(|given| given.is_same_name(&name)) {
                 continue;
             }
-            let is_written = format!(
-                "{} AND NOT ({}) AND {}",
-                among(rows),
-                column.is_unwritten,
-                is_not_back(column.id)
-            );
+            let is_written = format!("{} AND {}", among(rows), column.has_newer_value());
             let written = table.entry.side.find(&mut run.server, &is_written, rows.len()).await?;
             if !written.is_empty() {
                 run.report.newer_columns.insert(name);
@@ -278,7 +280,7 @@ impl BatchWork for BackfillPass {
         let side = &table.entry.side;
         let mut is_superseded = among(&rows);
         for column in &self.columns {
-            is_superseded += &format!(" AND NOT ({})", column.is_unwritten);
+            is_superseded += &format!(" AND {}", column.has_newer_value());
             if let Some(condition) = &column.has_other_value {
                 let conflicts = join.find(&mut run.server, &rows, condition).await?;
                 side.mark(&mut run.server, &conflicts, RowState::Conflict).await?;

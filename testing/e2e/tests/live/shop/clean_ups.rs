@@ -46,9 +46,12 @@ pub(super) fn two_narrowed_columns(site: &mut Site) -> Result<()> {
     ensure!(!case.user.transcript.contains("-keep-newer shop.t.b"), case.user.transcript);
     let query = between(&case.user.transcript, "the newer one: ", "\n")?;
     case.expect(&format!("{query} WHERE l.id = 1"), "1 old-a OLD old-b old-b")?;
+    let frozen = std::fs::read_to_string(testdata_dir().join("formats/undo-ddl-1-written.txt"))?;
+    let side_table = between(query, " FROM ", " s JOIN ")?;
+    case.expect(&format!("SELECT DISTINCT _reparo_written FROM {side_table}"), frozen.trim())?;
 
     case.sql("UPDATE t SET b = 'new' WHERE id = 2")?;
-    case.run(&format!("{command} -keep-newer shop.t.a"), 0, "The incident is undone")?;
+    case.run(&format!("{command} -keep-newer shop.t.a"), 0, "The incident is undone: 2 rows")?;
     case.expect("SHOW TABLES; SELECT a, b FROM t WHERE id < 4", "t OLD old-b OLD new old-a old-b")
 }
 
