@@ -3,7 +3,7 @@
 
 use binlog_types::{CommitTs, JobId};
 
-use crate::{ChangeKind, Ddl, RowChange, Transaction, Value};
+use crate::{ChangeKind, Ddl, Row, RowChange, Table, Transaction, Value};
 
 /// The database in which reparo keeps its progress.
 pub const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
@@ -41,13 +41,15 @@ pub fn is_undo_mark(database: &str, table: &str) -> bool {
     database == REPARO_SCHEMA && table == MARK_TABLE
 }
 
-/// The first two columns of a mark.
+/// A mark, as a transaction has left it.
 #[derive(Clone, Copy, Debug)]
 pub struct UndoMark<'a> {
     /// The undo's id.
     pub id: &'a str,
     /// The undo's state after the transaction.
     pub state: &'a str,
+    table: &'a Table,
+    row: &'a Row,
 }
 
 impl<'a> UndoMark<'a> {
@@ -67,7 +69,15 @@ impl<'a> UndoMark<'a> {
             Some(Value::Text(text)) => str::from_utf8(text).ok(),
             _ => None,
         };
-        Some(UndoMark { id: text(0)?, state: text(1).unwrap_or_default() })
+        let state = text(1).unwrap_or_default();
+        Some(UndoMark { id: text(0)?, state, table: &change.table.table, row })
+    }
+
+    /// The value of a column, as a SELECT would show it.
+    pub fn text(self, column: &str) -> Option<String> {
+        let column = self.table.column(column)?;
+        let value = self.row.get(column.offset)?.as_ref()?;
+        String::from_utf8(value.to_text(column)?).ok()
     }
 
     /// The commit_ts of the DDL whose undo ends with this mark.

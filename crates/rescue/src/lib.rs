@@ -6,7 +6,7 @@
 //! 1. `cluster` connects, holds TiKV's GC, and finds the source of the changes.
 //! 2. `listing` searches for incidents, and `matching` for the transactions of `-where`.
 //! 3. `plan` orders the steps for one of them, and `narrowing` applies `-table` and `-where`.
-//!    `past` knows the earlier rescues of the incident.
+//!    `past` reads the earlier rescues of the incident.
 //! 4. `steps` runs the undos of rows and of DDLs. `left_rows` saves what they leave, with the help
 //!    of `counters`. `definitions` brings indexes and constraints back. `ttl` stops a
 //!    wrong TTL, and finds its deletes.

@@ -26,7 +26,7 @@ use crate::cluster::Cluster;
 use crate::deadline::Deadline;
 use crate::earlier_drops;
 use crate::matching::Matches;
-use crate::past::PastUndos;
+use crate::past;
 
 /// The text shows so many entries of one transaction, and so many others.
 const MAX_SHOWN: usize = 20;
@@ -158,10 +158,13 @@ impl Listing {
         };
         let problems = listing.copies.problems.iter();
         listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
-        // The account may still lack the right to read the undos.
-        let past = PastUndos::read(&mut cluster.session).await.unwrap_or_default();
+        let past = past::read(&mut cluster.session).await;
         for mut incident in incidents {
-            let history = past.of(&incident.id(), &incident);
+            let history = match &past {
+                Ok(past) => past.of(&incident.id(), &incident),
+                // The account may still lack the right to read the undos.
+                Err(_) => found.finder.history_of(&incident),
+            };
             if history.is_reopened() {
                 incident.undone = Undone::Partly;
             }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
 use binlog_accidents::damage::damaged_tables;
-use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, Verb};
+use binlog_accidents::incidents::{Effect, HarmfulDdl, History, Incident, PastUndo, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA, SqlName as _};
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_database::Grants;
@@ -17,7 +17,7 @@ use binlog_undo_ddl::parts;
 use crate::cluster::Cluster;
 use crate::listing::Listing;
 use crate::narrowing::{self, Choice};
-use crate::past::{History, ONLY, PastUndos, SINCE};
+use crate::past;
 
 /// The selected part of an incident.
 #[derive(Debug)]
@@ -225,18 +225,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Refuses to delete a load again, because the old rows may be among its rows by now.
-    pub(crate) fn check_reversals(&self, history: &History<'_>) -> Result<()> {
-        match history.repeating_command() {
-            Some(command) if !self.incident.ddls.is_empty() => bail!(
-                "somebody has taken a rescue of this incident back, so nothing was changed. \
-                 First repeat that rescue:\n    {command}"
-            ),
-            _ => Ok(()),
-        }
-    }
-
-    /// The undo of the incident's own run, or of a load. It sees all that has committed so far.
+    /// The undo of the incident's own run, of a load, or of the deletes of a TTL. It sees all that
+    /// has committed so far.
     pub(crate) async fn undo_of_run(
         &self,
         cluster: &mut Cluster,
@@ -247,24 +237,26 @@ impl Plan {
         let mut settings = undo_settings(cluster, &run.records, filter_of(tables)?);
         settings.conflicts_through = Some(cluster.now().await?);
         settings.selection_text += run.choice.as_deref().unwrap_or_default();
-        if !self.incident.ddls.is_empty() {
+        if self.incident.ddls.iter().any(|harmful| harmful.load.records == run.records) {
             return Ok(Undo { settings, context: context.for_rescue(RescueRules::default()) });
         }
-        let past = PastUndos::read(&mut cluster.session).await?;
+        let past = past::read(&mut cluster.session).await?;
         let history = past.of(&self.id, &self.incident);
         // No undo runs twice, so this must be another one.
-        if let Some(id) = history.last_reversal_id() {
-            settings.selection_text += &format!("{SINCE}{id}");
+        if let Some(reversal) = history.last_reversal() {
+            settings.selection_text += &format!("{}{}", PastUndo::SINCE, reversal.id);
         }
         if let Some((part, chosen)) = self.part.as_ref().zip(self.chosen.as_ref()) {
-            settings.selection_text += &format!("{ONLY}{part}");
+            settings.selection_text += &format!("{}{part}", PastUndo::ONLY);
             // An undo refuses a transaction of which it selects nothing.
             settings.transactions =
                 chosen.records.iter().copied().map(TransactionId::Both).collect();
         }
         let rules = RescueRules {
             chosen: self.chosen.as_ref().map(|chosen| chosen.changes.clone()),
-            ..history.rules_for(&settings.selection_text)
+            reversals: history.reversals(),
+            other_rescues: history.rescues_besides(&settings.selection_text),
+            ..RescueRules::default()
         };
         Ok(Undo { settings, context: context.for_rescue(rules) })
     }
@@ -280,6 +272,15 @@ impl Plan {
         settings.conflicts_through = settings.range.bounds.through;
         Ok(Undo { settings, context: context.for_rescue(RescueRules::default()) })
     }
+}
+
+/// Refuses to delete a load again, because the old rows may be among its rows by now.
+pub(crate) fn check_reversals(history: &History<'_>) -> Result<()> {
+    let Some(command) = history.command_against_load() else { return Ok(()) };
+    bail!(
+        "somebody has taken a rescue of this incident back, so nothing was changed. First repeat \
+         that rescue:\n    {command}"
+    )
 }
 
 pub(crate) fn undo_of_ddl(

@@ -15,8 +15,8 @@ use crate::cluster::Cluster;
 use crate::counters;
 use crate::left_rows::{corrected_rows, hash_of, rest_of};
 use crate::listing::warning_of_choice;
-use crate::past::PastUndos;
-use crate::plan::{Plan, undo_of_ddl};
+use crate::past;
+use crate::plan::{Plan, check_reversals, undo_of_ddl};
 use crate::verdict::Questions;
 
 const MAX_SAMPLES: usize = 3;
@@ -27,7 +27,7 @@ const MAX_SAMPLES: usize = 3;
 /// If the binlogs or the database cannot be read.
 pub async fn preview(cluster: &mut Cluster, plan: &Plan, context: &Context) -> Result<Vec<String>> {
     let incident = &plan.incident;
-    plan.check_reversals(&PastUndos::read(&mut cluster.session).await?.of(&plan.id, incident))?;
+    check_reversals(&past::read(&mut cluster.session).await?.of(&plan.id, incident))?;
     let mut lines = vec![title(incident)];
     let mut questions = Questions { command: plan.command.clone(), ..Questions::default() };
     if incident.ddls.is_empty() {

@@ -19,11 +19,10 @@ use binlog_undo_ddl::undo_ddl;
 use crate::cluster::Cluster;
 use crate::left_rows::{Rows, Saver, rest_of, saved_rows_query, write_mark};
 use crate::listing::Listing;
-use crate::past::PastUndos;
-use crate::plan::{Plan, undo_of_ddl};
+use crate::plan::{Plan, check_reversals, undo_of_ddl};
 use crate::preview::try_ddl;
 use crate::verdict::Verdict;
-use crate::{claims, definitions, embedded, orphans, ttl};
+use crate::{claims, definitions, embedded, orphans, past, ttl};
 
 const LOCK: &str = "tidb_binlog_reparo_rescue";
 
@@ -57,9 +56,9 @@ pub async fn run(
     );
     log.begin(plan.incident.range()).await;
     UNDO.create(session).await?;
-    let past = PastUndos::read(session).await?;
+    let past = past::read(session).await?;
     let history = past.of(&plan.id, &plan.incident);
-    plan.check_reversals(&history)?;
+    check_reversals(&history)?;
     let mut verdict = Verdict { is_partial: plan.part.is_some(), ..Verdict::default() };
     verdict.questions.command.clone_from(&plan.command);
     let states = UNDO
@@ -87,7 +86,7 @@ pub async fn run(
         rescue.verdict.questions = Default::default();
     }
     if rescue.verdict.is_complete() && plan.part.is_none() {
-        history.close(&mut rescue.cluster.session, &plan.id).await?;
+        past::close(&mut rescue.cluster.session, &plan.id, &history).await?;
         write_mark(rescue.cluster, plan, RESCUE_FINISHED).await?;
     }
     Ok(rescue.verdict)
@@ -206,7 +205,10 @@ impl Rescue<'_> {
         let usual_source = std::mem::replace(&mut self.cluster.settings.range.source, source);
         match ttl::find_deletes(self.cluster, harmful, self.context, &mut self.verdict).await {
             Ok(run) if run.records.is_empty() => {}
-            Ok(run) => self.verdict.returned_rows += Box::pin(self.undo_run(&run)).await?,
+            Ok(run) => {
+                ttl::note_deletes(self.cluster, harmful, &run).await?;
+                self.verdict.returned_rows += Box::pin(self.undo_run(&run)).await?;
+            }
             Err(error) => self.verdict.differences.push(format!(
                 "the rows that the TTL of {} has deleted: {error:#}. `reparo restore` with \
                  -table, -rename and -before {} copies the table as it was",
@@ -315,7 +317,7 @@ impl Rescue<'_> {
             ));
         }
 
-        let past = PastUndos::read(&mut cluster.session).await?;
+        let past = past::read(&mut cluster.session).await?;
         for command in past.take_back_commands(&undo.settings.selection_text) {
             let goal = if run.rows.keys().any(|effect| effect.verb != Verb::Insert) {
                 "To take the rescue back, except for rows of -counters and -keep-newer"

@@ -3,12 +3,14 @@
 //!
 //! `outline` sums each transaction up. `runs` groups similar ones, and decides which groups stand
 //! out. `migrations` groups DDLs. If pumps have only counted a part of the range, `peaks` tells
-//! which minutes must be read. `recent` applies the same rules inside a pump.
+//! which minutes must be read. `recent` applies the same rules inside a pump. `past` knows the
+//! earlier rescues.
 
 mod chosen;
 mod incident;
 mod migrations;
 mod outline;
+mod past;
 mod peaks;
 mod recent;
 mod runs;
@@ -30,6 +32,7 @@ use self::migrations::Migrations;
 pub use self::migrations::parts_of;
 use self::outline::OpenOutline;
 pub use self::outline::{Effect, Verb};
+pub use self::past::{History, PastUndo, PastUndos, TTL_PREFIX};
 use self::peaks::Minutes;
 pub use self::recent::RecentIncidents;
 pub use self::runs::MAX_PAUSE_MILLIS;
@@ -51,6 +54,7 @@ pub struct Finder {
     minutes: Minutes,
     /// The last state of each mark of a rescue, or of the undo of a DDL.
     marks: HashMap<String, String>,
+    past: PastUndos,
 }
 
 impl Finder {
@@ -77,6 +81,10 @@ impl Finder {
         }
         for mark in UndoMark::of(txn) {
             self.marks.insert(mark.id.to_owned(), mark.state.to_owned());
+            let row = PastUndo::COLUMNS.map(|column| mark.text(column));
+            if let Some(undo) = PastUndo::of_row(row.into()) {
+                self.past.add(undo);
+            }
         }
         self.detector.add_transaction(txn);
         txn.changes.iter().for_each(|change| self.open.add(change));
@@ -149,6 +157,11 @@ impl Finder {
         self.with_states(runs.map(Incident::of_run).collect(), &[])
     }
 
+    /// The rescues of an incident within the range.
+    pub fn history_of(&self, incident: &Incident) -> History<'_> {
+        self.past.of(&incident.id(), incident)
+    }
+
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {
         let peaks = self.minutes.has_counts.then(|| self.minutes.peaks());
         let runs = self.runs.standing_out(range, CommitTs::ZERO, accidents, peaks.as_deref());
@@ -164,6 +177,9 @@ impl Finder {
     }
 
     fn state_of(&self, incident: &Incident, accidents: &[Accident]) -> Undone {
+        if self.history_of(incident).is_reopened() {
+            return Undone::Partly;
+        }
         if let Some(state) = self.marks.get(&format!("{RESCUE_PREFIX}{}", incident.id())) {
             return if state == RESCUE_FINISHED { Undone::Yes } else { Undone::Partly };
         }

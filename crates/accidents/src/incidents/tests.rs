@@ -266,3 +266,41 @@ fn a_swap_is_stale_if_the_table_was_written_after_its_copy() {
     assert_eq!(stale(&[&in_time, &swap, &back[1..]]), []);
     assert_eq!(stale(&[&in_time, &swap, &[rename(7, "old", "copy")]]), []);
 }
+
+/// The table of undos after so many of the frozen writes.
+fn frozen_undos(writes: usize) -> PastUndos {
+    let text = include_str!("../../../../testdata/formats/rescue-1-undos.json");
+    let all: Vec<serde_json::Value> = serde_json::from_str(text).unwrap();
+    let mut past = PastUndos::default();
+    for row in &all[..writes] {
+        let texts = PastUndo::COLUMNS.map(|name| row[name].as_str().map(str::to_owned));
+        past.add(PastUndo::of_row(texts.into()).unwrap());
+    }
+    past
+}
+
+#[test]
+fn a_reversal_reopens_an_incident_until_the_mark_has_its_time() {
+    let record = RecordId { commit_ts: CommitTs::new(10), ..RecordId::default() };
+    let incident = Incident::of_run(Run { records: vec![record], ..Run::default() });
+    let is_reopened = |writes| frozen_undos(writes).of("10x1", &incident).is_reopened();
+    assert_eq!([2, 3, 4, 5, 6].map(is_reopened), [false, true, true, true, false]);
+
+    let past = frozen_undos(9);
+    let history = past.of("10x1", &incident);
+    assert_eq!(history.lines()[2], "a rescue of d.t where id IN (1, 2) has run");
+    assert_eq!(history.reversals(), ["b2"]);
+    let last = format!("after 9, through 10, a rescue of 1 transactions{}b2", PastUndo::SINCE);
+    assert_eq!(history.rescues_besides(&last), ["a1", "c3"]);
+}
+
+#[test]
+fn the_mark_of_a_ttl_ties_the_undo_of_its_deletes_to_the_ddl() {
+    let events = [ddl(1, SchemaChange::DropTable(table("t")))];
+    let mut incident = finder(&events, &[range()]).incidents(range()).remove(0);
+    incident.ddls[0].ddl.commit_ts = CommitTs::new(60);
+    let past = frozen_undos(9);
+    let history = past.of("60x1", &incident);
+    assert_eq!(history.reversals(), ["f6"]);
+    assert_eq!(history.command_against_load(), None);
+}

@@ -1,9 +1,10 @@
 //! Several rescues of one incident, of which the user takes some back.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::printed_command;
 
-use super::case::Case;
+use super::accidents::run_ttl_job;
+use super::case::{Case, NUMBERS};
 use crate::site::Site;
 
 /// Runs a rescue, and returns the command that takes it back.
@@ -80,4 +81,86 @@ pub(super) fn parts_without_a_key(site: &mut Site) -> Result<()> {
     let second = case.newest("-table shop.t -where 'n = 1'")?;
     case.user.run(&format!("{second} -yes"))?;
     case.expect("SELECT COUNT(*), SUM(n) FROM t", "100 101")
+}
+
+/// The application updates one row that has returned, and deletes another.
+pub(super) fn used_rows_without_a_key(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (n INT); INSERT t $ROWS i FROM n";
+    let mut case = Case::new(site, tables, "DELETE FROM t")?;
+    let whole = case.newest("")? + " -yes";
+    rescue(&mut case, "-table shop.t -where 'n <= 3'")?;
+    case.sql("UPDATE t SET n = -1 WHERE n = 1; DELETE FROM t WHERE n = 2")?;
+    for outcome in ["is undone: 97 rows", "is undone: 0 rows"] {
+        case.run(&whole, 0, outcome)?;
+        case.expect("SELECT n FROM t WHERE n < 5 ORDER BY n", "-1 3 4")?;
+    }
+    Ok(())
+}
+
+/// The reversal leaves the row that the application has updated.
+pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT, at DATE);
+        INSERT t $ROWS i, IF(i > 60, '2100-01-01', '2020-01-01') FROM n";
+    let mut case = Case::new(site, tables, "ALTER TABLE t TTL = at + INTERVAL 90 DAY")?;
+    run_ttl_job(&case.client, "t")?;
+    // With capture, the list also has the deletes.
+    let of_ddl = case.user.list("")?.pop().context("no incident")? + " -yes";
+    let verdict = case.user.run(&of_ddl)?.text;
+    let take_back = printed_command(&verdict, "reparo undo", "-of-undo")?;
+    case.sql("UPDATE t SET at = '2100-01-01' WHERE id = 1")?;
+    case.user.run(&format!("{take_back} -leave-conflicts"))?;
+    case.expect("SELECT COUNT(*) FROM t", "41")?;
+    case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back")?;
+    case.run(&of_ddl, 0, "is undone: 59 rows")?;
+    for command in case.user.list("")? {
+        case.run(&format!("{command} -yes"), 0, "is undone: 0 rows")?;
+    }
+    ensure!(case.user.list("")?.is_empty(), case.user.transcript);
+    case.expect("SELECT COUNT(*), SUM(id) FROM t", "100 5050")
+}
+
+/// The dump has only rows that the table lacked, so the reversal can insert them again.
+pub(super) fn load_after_a_reversal(site: &mut Site) -> Result<()> {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY)";
+    let dump = format!("DROP TABLE t; {create}; INSERT t {NUMBERS} SELECT -i FROM n");
+    let mut case = Case::new(site, &format!("{create}; INSERT t $ROWS i FROM n"), &dump)?;
+    let command = case.newest("")? + " -yes";
+    for (advice, rows) in [("To insert the loaded rows", "200 0"), ("First repeat", "100 5050")] {
+        let answer = case.user.run(&command)?;
+        ensure!(answer.code == Some(1) && answer.text.contains(advice), case.user.transcript);
+        case.run(printed_command(&answer.text, "reparo undo", "-of-undo")?, 0, "")?;
+        case.expect("SELECT COUNT(*), SUM(id) FROM t", rows)?;
+    }
+    case.run(&command, 1, "perhaps 100 inserts of the application")?;
+    case.expect("SELECT COUNT(*), SUM(id) FROM t", "100 5050")
+}
+
+/// The application writes another column at each stage. The second rescue is killed, and then two
+/// people resume it at once.
+pub(super) fn kill_after_a_reversal(site: &mut Site) -> Result<()> {
+    let start = site.source.now()?;
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, n INT, other INT); INSERT t $ROWS i, 500, 0 FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET n = n + 100")?;
+    let command = case.newest("")? + " -yes -counters shop.t.n";
+    let take_back = rescue(&mut case, "")?;
+    case.sql("UPDATE t SET other = other + 1 WHERE id IN (1, 2)")?;
+    case.run(&take_back, 0, "")?;
+    case.sql("UPDATE t SET other = other + 1 WHERE id IN (2, 3)")?;
+    let sums = "SELECT MIN(n), MAX(n), SUM(other) FROM shop.t";
+    case.expect(sums, "600 600 4")?;
+    let pd = site.source.pd_address();
+    // Without -stop, it would not wait for the capture.
+    let stop = site.source.now()?;
+    let activity = format!("reparo activity -from pd://{pd} -start {start} -stop {stop}");
+    case.run(&activity, 0, "(partly undone)")?;
+
+    case.kill_at_a_change(&format!("{command} -batch 2 -rate 1"), sums)?;
+    case.expect(sums, "500 600 4")?;
+    let both = case.user.run(&format!("({command} & {command}; wait) 2>&1"))?.text;
+    let endings = ["The incident is undone", "another rescue is running"];
+    ensure!(endings.iter().flat_map(|ending| both.matches(ending)).count() == 2, both);
+    ensure!(case.user.list("")?.is_empty(), case.user.transcript);
+    case.expect(sums, "500 500 4")
 }
