@@ -113,7 +113,7 @@ pub(crate) struct ColumnHistory {
 /// The net added copies of a row without a key, from another rescue's first change on.
 #[derive(Debug, Default)]
 pub(super) struct CopiesSinceRescue {
-    by_rescues: i64,
+    pub(super) by_rescues: i64,
     by_others: i64,
 }
 

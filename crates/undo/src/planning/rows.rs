@@ -104,7 +104,13 @@ impl ChangedRow<'_> {
         let surplus = added_copies + later_copies;
         // Copies are indistinguishable. Later deletes may have removed the very copies that the
         // undo would delete, and later inserts may have brought the deleted ones back.
-        let is_conflict = added_copies.signum() * later_copies.signum() < 0;
+        let mut is_conflict = added_copies.signum() * later_copies.signum() < 0;
+        let lacks_copies = is_conflict && added_copies < 0 && surplus < 0;
+        if lacks_copies && later_copies == self.history.copies.by_rescues && !self.history.is_half {
+            // The inserts are a rescue's, so they are known to be some of the deleted copies.
+            change.copies = surplus.unsigned_abs();
+            is_conflict = false;
+        }
         if is_conflict && added_copies > 0 && self.history.moved.is_some() {
             return Ok(self.moved(change, surplus <= 0));
         }

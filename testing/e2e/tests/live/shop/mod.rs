@@ -35,7 +35,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 32] = [
+pub(crate) const TESTS: [(&str, Test); 33] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
@@ -44,6 +44,7 @@ pub(crate) const TESTS: [(&str, Test); 32] = [
     ("rescue_is_killed_after_a_reversal", repeats::kill_after_a_reversal),
     ("rescue_leaves_a_counter_that_is_partly_back", repeats::counter_partly_back),
     ("rescue_of_two_parts_without_a_key", repeats::parts_without_a_key),
+    ("rescue_of_equal_rows_after_a_reversal", repeats::equal_rows_after_a_reversal),
     ("rescue_returns_no_used_row_twice", repeats::used_rows_without_a_key),
     ("rescue_of_two_narrowed_columns", clean_ups::two_narrowed_columns),
     ("rescue_warns_of_a_stale_copy", clean_ups::stale_copy),

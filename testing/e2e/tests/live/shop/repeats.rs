@@ -97,6 +97,21 @@ pub(super) fn used_rows_without_a_key(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
+/// The application deletes one of four equal rows, and the reversal the other three.
+pub(super) fn equal_rows_after_a_reversal(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (n INT); INSERT t $ROWS i % 25 FROM n";
+    let mut case = Case::new(site, tables, "DELETE FROM t")?;
+    let whole = case.newest("")? + " -yes";
+    let take_back = rescue(&mut case, "")?;
+    case.sql("DELETE FROM t WHERE n = 5 LIMIT 1")?;
+    case.run(&format!("{take_back} -overwrite"), 0, "")?;
+    for outcome in ["is undone: 99 rows", "is undone: 0 rows"] {
+        case.run(&whole, 0, outcome)?;
+        case.expect("SELECT COUNT(*), SUM(n = 5) FROM t", "99 3")?;
+    }
+    Ok(())
+}
+
 /// The reversal leaves the row that the application has updated.
 pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
     let tables = "
