@@ -11,9 +11,24 @@ use crate::meta::{Job, job_in_effect, job_type, parse_table};
 use crate::row::PartitionLoss;
 use crate::{Error, Table};
 
+impl EarlyJob {
+    /// Keeps the lowest version. An ALTER gets the table of its last mark: in the others, a pump
+    /// before 0.3.0 may have stored the result of only some parts.
+    fn add_mark(&mut self, mut other: EarlyJob) {
+        if other.job.version < self.job.version {
+            std::mem::swap(self, &mut other);
+        }
+        if self.job.job_type == job_type::MULTI_SCHEMA_CHANGE && other.table_mark > self.table_mark
+        {
+            let table = Arc::unwrap_or_clone(other.table);
+            self.table = Arc::new(Table { version: self.job.version, ..table });
+            self.table_mark = other.table_mark;
+        }
+    }
+}
+
 impl SchemaHistory {
-    /// Adds the early job that is embedded in a list of enforced indexes, if any. Keeps only the
-    /// lowest version of each job.
+    /// Adds the early job that is embedded in a list of enforced indexes, if any.
     pub(super) fn insert_early_job(&mut self, object: &SchemaObject) -> Result<(), Error> {
         let Some(json) = job_in_effect(&object.json) else { return Ok(()) };
         let (job, objects) = Job::parse_with_objects(&json)?;
@@ -21,12 +36,14 @@ impl SchemaHistory {
             return Ok(());
         };
         let jobs = self.early_jobs.entry(TableId(table.id)).or_default();
-        if jobs.iter().all(|known| known.job.id != job.id || job.version < known.job.version) {
-            jobs.retain(|known| known.job.id != job.id);
-            jobs.push(EarlyJob {
-                table: Arc::new(parse_table(&table.json, job.version)?),
-                job: Arc::new(job),
-            });
+        let marked = EarlyJob {
+            table: Arc::new(parse_table(&table.json, job.version)?),
+            table_mark: job.version,
+            job: Arc::new(job),
+        };
+        match jobs.iter_mut().find(|known| known.job.id == marked.job.id) {
+            Some(known) => known.add_mark(marked),
+            None => jobs.push(marked),
         }
         Ok(())
     }

@@ -481,6 +481,8 @@ pub(crate) struct EarlyJob {
     /// The job, with the first schema version in which its result was visible.
     pub(crate) job: Arc<Job>,
     pub(crate) table: Arc<Table>,
+    /// The version of the mark that `table` comes from.
+    table_mark: SchemaVersion,
 }
 
 #[cfg(test)]

@@ -220,6 +220,51 @@ fn rows_keep_the_column_that_a_running_alter_has_added() {
     assert_eq!(changes(&mut interpreter, 31, &body), [ChangeKind::Insert(wide)]);
 }
 
+#[test]
+fn the_result_of_one_part_is_not_that_of_a_running_alter() {
+    let half = table(10, "t", 3);
+    let done = job_json(&spec(JOB, job_type::MULTI_SCHEMA_CHANGE, 10, 3, Some(&half)));
+    let mut json: serde_json::Value = serde_json::from_slice(done.as_ref()).unwrap();
+    for (state, has_result) in [(1, false), (4, true), (6, true)] {
+        json["state"] = json!(state);
+        let step = JobStep::parse(json.to_string().into()).unwrap();
+        assert_eq!(step.last_table().is_some(), has_result, "state {state}");
+        assert_eq!(step.last_version().is_some(), has_result, "state {state}");
+    }
+}
+
+#[test]
+fn an_alter_moves_whole_although_an_older_pump_has_marked_half_of_it() {
+    let builder = || {
+        TableBuilder::new(TableId(10), "t", SchemaVersion(2))
+            .column("id", ColumnType::bigint())
+            .column("v", ColumnType::varchar(20))
+    };
+    let before = builder().unique("u", &["id"]).build();
+    let half = builder().column("c", ColumnType::int()).unique("u", &["id"]).build();
+    let whole = builder().column("c", ColumnType::int()).build();
+    let running = job_json(&spec(JOB, job_type::MULTI_SCHEMA_CHANGE, 10, 0, None));
+    let running = JobStep::parse(running.into()).unwrap();
+    for versions in [[3, 4, 5], [5, 4, 3], [5, 3, 4]] {
+        let mut objects = vec![database()];
+        objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(&before))));
+        objects.extend(versions.map(|version| {
+            let marked = if version == 5 { &whole } else { &half };
+            running.mark_in_effect(SchemaVersion(version), &marked.json).unwrap()
+        }));
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
+        interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
+        interpreter.move_ddls_early(CommitTs::new(1));
+        event(&mut interpreter, 20, &ddl(100));
+
+        let alter = moved(&mut interpreter, 31, &insert(3, 1));
+        let [SchemaChange::AlterTable { after, .. }] = &alter.changes[..] else {
+            panic!("{alter:?}")
+        };
+        assert_eq!((after.table.columns.len(), after.table.indexes.len()), (3, 0), "{versions:?}");
+    }
+}
+
 /// A killed run may have applied the DDL there already. At its own record, it would run again.
 #[test]
 fn a_ddl_moves_again_after_a_restart_between_its_last_change_and_its_record() {

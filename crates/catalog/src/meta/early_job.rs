@@ -79,6 +79,11 @@ impl JobStep {
     }
 
     fn result_field(&self, name: &str) -> Option<Value> {
+        // Each part of an ALTER writes its own result into the running job. See `ToProxyJob` in
+        // <https://github.com/pingcap/tidb/blob/ad01574a71b3/parser/model/ddl.go>.
+        if !self.is_done() {
+            return None;
+        }
         let job: Value = serde_json::from_slice(&self.json).ok()?;
         field(field(job.as_object()?, "binlog")?.as_object()?, name).cloned()
     }

@@ -210,6 +210,7 @@ fn main() -> anyhow::Result<ExitCode> {
                 killed_ddl::on_partitions,
             ),
             live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl),
+            live.trial(mode, "slow_alter_under_writes", FOREIGN_KEYS, under_writes::slow_alter),
             live.trial(
                 mode,
                 "reorganize_ddl_under_writes",

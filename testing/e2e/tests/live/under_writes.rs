@@ -153,6 +153,28 @@ pub(crate) fn mixed_alters(site: &mut Site) -> anyhow::Result<()> {
     .with_context(|| format!("the tables t0, t1, … got:\n{}", alters.join("\n")))
 }
 
+/// Open transactions hold up each step, so the pumps see the job when only its first part is done.
+pub(crate) fn slow_alter(site: &mut Site) -> anyhow::Result<()> {
+    let source = site.source.client();
+    let start = site.source.now()?;
+    site.start_drainers(&[Target::Mysql], start)?;
+    source.sql("CREATE DATABASE busy; CREATE TABLE busy.t (k INT NOT NULL, x INT, UNIQUE (k))")?;
+    std::thread::scope(|threads| {
+        let alter =
+            threads.spawn(|| source.sql("ALTER TABLE busy.t ADD c INT, DROP INDEX k, DROP x"));
+        let mut key = 0;
+        while !alter.is_finished() {
+            key += 1;
+            let insert = format!("INSERT IGNORE busy.t (k) VALUES (0), ({key})");
+            source.sql(&format!("BEGIN; {insert}; DO SLEEP(2); COMMIT; ").repeat(3))?;
+        }
+        alter.join().ok().context("the ALTER panicked")?
+    })?;
+    site.expect_replicas()?;
+    site.drainers.clear();
+    restore(site, Target::Mysql, start, site.source.now()?).context("the restore")
+}
+
 /// Runs the DDLs under writes. The replicas and a restore must then equal the source.
 fn expect_equal_after(
     site: &mut Site,
