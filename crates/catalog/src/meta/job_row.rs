@@ -80,9 +80,17 @@ pub(super) struct SubJob {
     /// The schema version of the part's latest step. It is 0 if an earlier part shares that
     /// version.
     pub(super) schema_version: i64,
+    raw_args: Value,
 }
 
 impl SubJob {
+    /// Whether this part is still dropping the index with this name, as TiDB's JSON has it.
+    fn drops_index(&self, name: &Value) -> bool {
+        matches!(self.job_type, job_type::DROP_INDEX | job_type::DROP_PRIMARY_KEY)
+            && !self.is_done()
+            && name.get("L").is_some_and(|lower_case| has_name(&self.raw_args, lower_case))
+    }
+
     pub(super) fn is_done(&self) -> bool {
         matches!(self.state, DONE | SYNCED)
     }
@@ -210,6 +218,7 @@ impl JobStep {
         let mut job: serde_json::Map<String, Value> =
             serde_json::from_slice(&self.json).map_err(json_error)?;
         let mut table: Value = serde_json::from_slice(table).map_err(json_error)?;
+        self.remove_dropped_indexes(&mut table);
         keep_public_parts(&mut table);
         let result = json!({
             "SchemaVersion": version.0,
@@ -221,6 +230,30 @@ impl JobStep {
         job.insert("schema_state".to_owned(), json!(0));
         job.insert("binlog".to_owned(), result);
         Self::parse(canonical_json(&job.into()))
+    }
+
+    /// A part that rewrites a column makes its indexes public again, even if an earlier part has
+    /// begun to drop one. See `replaceOldIndexes` in
+    /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/column.go>.
+    fn remove_dropped_indexes(&self, table: &mut Value) {
+        let Some(indexes) = table.get_mut("index_info").and_then(Value::as_array_mut) else {
+            return;
+        };
+        for part in self.multi_schema_info.iter().flat_map(|info| info.sub_jobs.iter().flatten()) {
+            indexes.retain(|index| !part.drops_index(&index["idx_name"]));
+        }
+    }
+}
+
+/// Searches all the arguments of a job, because their layout depends on TiDB's version.
+fn has_name(arguments: &Value, lower_case: &Value) -> bool {
+    match arguments {
+        Value::Array(values) => values.iter().any(|value| has_name(value, lower_case)),
+        Value::Object(fields) => {
+            fields.get("L") == Some(lower_case)
+                || fields.values().any(|value| has_name(value, lower_case))
+        }
+        _ => false,
     }
 }
 
@@ -270,6 +303,22 @@ fn json_error(source: serde_json::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_result_of_an_alter_lacks_a_dropped_index_that_is_public_again() {
+        let index = |name: &str| json!({"idx_name": {"O": name, "L": name}, "state": PUBLIC});
+        let table = json!({"index_info": [index("i"), index("kept")]}).to_string();
+        let name = json!({"O": "I", "L": "i"});
+        for arguments in [json!([name, false]), json!({"index_args": [{"index_name": name}]})] {
+            let part = json!({"type": job_type::DROP_INDEX, "state": 1, "raw_args": arguments});
+            let parts = json!({"revertible": false, "sub_jobs": [part]});
+            let job = json!({"id": 7, "multi_schema_info": parts});
+            let step = JobStep::parse(job.to_string().into()).unwrap();
+            let done = step.completed(SchemaVersion(3), table.as_bytes()).unwrap();
+            let result: Value = serde_json::from_slice(&done.last_table().unwrap()).unwrap();
+            assert_eq!(result["index_info"], json!([index("kept")]));
+        }
+    }
 
     #[test]
     fn drop_partition_hides_its_rows_from_its_first_step_on() {

@@ -153,15 +153,28 @@ pub(crate) fn mixed_alters(site: &mut Site) -> anyhow::Result<()> {
     .with_context(|| format!("the tables t0, t1, … got:\n{}", alters.join("\n")))
 }
 
-/// Open transactions hold up each step, so the pumps see the job when only its first part is done.
+/// In the second ALTER, TiDB makes the dropped indexes public again for one step.
 pub(crate) fn slow_alter(site: &mut Site) -> anyhow::Result<()> {
+    for parts in [
+        "ADD c INT, DROP INDEX k, DROP x, DROP INDEX i",
+        "DROP INDEX k, DROP INDEX i, MODIFY k VARCHAR(20) NOT NULL",
+    ] {
+        alter_slowly(site, &format!("ALTER TABLE busy.t {parts}")).context(parts)?;
+        site.clear()?;
+    }
+    Ok(())
+}
+
+/// Open transactions hold up each step, so the pumps see the job when only its first part is done.
+fn alter_slowly(site: &mut Site, statement: &str) -> anyhow::Result<()> {
     let source = site.source.client();
     let start = site.source.now()?;
     site.start_drainers(&[Target::Mysql], start)?;
-    source.sql("CREATE DATABASE busy; CREATE TABLE busy.t (k INT NOT NULL, x INT, UNIQUE (k))")?;
+    source.sql(
+        "CREATE DATABASE busy; CREATE TABLE busy.t (k INT NOT NULL, x INT, UNIQUE (k), KEY i (k))",
+    )?;
     std::thread::scope(|threads| {
-        let alter =
-            threads.spawn(|| source.sql("ALTER TABLE busy.t ADD c INT, DROP INDEX k, DROP x"));
+        let alter = threads.spawn(|| source.sql(statement));
         let mut key = 0;
         while !alter.is_finished() {
             key += 1;
@@ -170,7 +183,10 @@ pub(crate) fn slow_alter(site: &mut Site) -> anyhow::Result<()> {
         }
         alter.join().ok().context("the ALTER panicked")?
     })?;
+    source.sql("INSERT busy.t (k) VALUES (0), (0)")?;
     site.expect_replicas()?;
+    let indexes = site.client(Target::Mysql).sql("SHOW INDEX FROM busy.t")?;
+    ensure!(indexes.is_empty(), "the replica has kept {indexes}");
     site.drainers.clear();
     restore(site, Target::Mysql, start, site.source.now()?).context("the restore")
 }
