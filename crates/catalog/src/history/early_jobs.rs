@@ -1,5 +1,6 @@
 //! Tracks *early jobs*: DDL jobs whose result became visible before their last step.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
@@ -18,6 +19,7 @@ impl EarlyJob {
         if other.job.version < self.job.version {
             std::mem::swap(self, &mut other);
         }
+        self.has_partial_mark |= other.has_partial_mark || self.lacks_parts_of(&other.table);
         if self.job.job_type == job_type::MULTI_SCHEMA_CHANGE && other.table_mark > self.table_mark
         {
             let table = Arc::unwrap_or_clone(other.table);
@@ -25,6 +27,23 @@ impl EarlyJob {
             self.table_mark = other.table_mark;
         }
     }
+
+    /// Whether this is an ALTER, and `result` has other columns or indexes than its mark.
+    pub(crate) fn lacks_parts_of(&self, result: &Table) -> bool {
+        self.job.job_type == job_type::MULTI_SCHEMA_CHANGE
+            && (column_names(&self.table) != column_names(result)
+                || index_names(&self.table) != index_names(result))
+    }
+}
+
+/// The hidden column of an expression index stays for some steps after that index.
+fn column_names(table: &Table) -> BTreeSet<&str> {
+    let visible = table.columns.iter().filter(|column| !column.hidden);
+    visible.map(|column| &*column.name).collect()
+}
+
+fn index_names(table: &Table) -> BTreeSet<&str> {
+    table.indexes.iter().map(|index| &*index.name).collect()
 }
 
 impl SchemaHistory {
@@ -39,6 +58,7 @@ impl SchemaHistory {
         let marked = EarlyJob {
             table: Arc::new(parse_table(&table.json, job.version)?),
             table_mark: job.version,
+            has_partial_mark: false,
             job: Arc::new(job),
         };
         match jobs.iter_mut().find(|known| known.job.id == marked.job.id) {

@@ -483,6 +483,8 @@ pub(crate) struct EarlyJob {
     pub(crate) table: Arc<Table>,
     /// The version of the mark that `table` comes from.
     table_mark: SchemaVersion,
+    /// Its marks have different columns or indexes.
+    pub(crate) has_partial_mark: bool,
 }
 
 #[cfg(test)]

@@ -115,6 +115,7 @@ impl Interpreter {
         self.forget_old_versions();
         let was_returned_early = self.note_job_record(&job);
         if was_returned_early {
+            self.check_marks(&job, &changes, commit_ts);
             return Ok(Interpreted::no_effect(format!(
                 "job {id} was applied before the first row that needed it"
             )));

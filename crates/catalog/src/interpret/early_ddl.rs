@@ -74,6 +74,7 @@ impl Interpreter {
                 {
                     let ddl = self.move_ddl(&early, table, start_ts, commit_ts);
                     self.check_writes_during(&early.job, &ddl);
+                    self.check_marks(&early.job, &ddl.changes, commit_ts);
                     return Ok(Some(ddl));
                 }
             }
@@ -137,6 +138,18 @@ impl Interpreter {
             _ => SchemaChange::DropPartitions { before, after },
         };
         self.moved_ddl(job, vec![change], start_ts, commit_ts)
+    }
+
+    /// Doubts the table of a moved ALTER if an older pump has marked it with only some parts. An
+    /// earlier run, another drainer or this reader may have applied only those.
+    pub(super) fn check_marks(&mut self, job: &Job, changes: &[SchemaChange], commit_ts: CommitTs) {
+        let [SchemaChange::AlterTable { after, .. }] = changes else { return };
+        let Some(early) = self.history.early_job(after.table.id, job.version) else { return };
+        let is_partial = early.has_partial_mark || early.lacks_parts_of(&after.table);
+        if is_partial && self.early.partly_marked.insert(JobId(job.id)) {
+            let reason = "a pump before 0.3.0 has recorded only half of a running ALTER";
+            self.add_doubt(doubt_about(after, commit_ts, DoubtCause::DdlUnderWrites, reason));
+        }
     }
 
     /// Makes the event of a job that comes just before the record with these timestamps.

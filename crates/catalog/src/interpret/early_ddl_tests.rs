@@ -262,6 +262,35 @@ fn an_alter_moves_whole_although_an_older_pump_has_marked_half_of_it() {
             panic!("{alter:?}")
         };
         assert_eq!((after.table.columns.len(), after.table.indexes.len()), (3, 0), "{versions:?}");
+        assert_eq!(doubts(&mut interpreter), in_doubt());
+    }
+}
+
+#[test]
+fn a_reader_that_has_applied_half_of_an_alter_says_so_at_its_record() {
+    let kind = job_type::MULTI_SCHEMA_CHANGE;
+    let builder = || {
+        TableBuilder::new(TableId(10), "t", SchemaVersion(2))
+            .column("id", ColumnType::bigint())
+            .column("v", ColumnType::varchar(20))
+    };
+    let before = builder().unique("u", &["id"]).build();
+    let half = builder().column("c", ColumnType::int()).unique("u", &["id"]).build();
+    let whole = builder().column("c", ColumnType::int()).build();
+    for (marked, expected) in [(&half, in_doubt()), (&whole, Vec::new())] {
+        let mut objects = vec![database(), mark(kind, marked)];
+        objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(&before))));
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
+        interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
+        interpreter.move_ddls_early(CommitTs::new(1));
+        event(&mut interpreter, 20, &ddl(100));
+        moved(&mut interpreter, 31, &insert(3, 1));
+        assert_eq!(doubts(&mut interpreter), []);
+
+        let end = job_with_json(&spec(JOB, kind, 10, 5, Some(&whole)));
+        interpreter.add_schema_objects(end, SchemaVersion(5)).unwrap();
+        interpret(&mut interpreter, 49, &ddl(JOB)).unwrap();
+        assert_eq!(doubts(&mut interpreter), expected);
     }
 }
 

@@ -343,6 +343,8 @@ struct EarlyDdls {
     decided: HashSet<JobId>,
     /// The jobs that were returned early, and whose own records are still to come.
     pub(super) moved: HashSet<JobId>,
+    /// The jobs whose tables are in doubt, because a pump has marked only some of their parts.
+    partly_marked: HashSet<JobId>,
 }
 
 #[cfg(test)]
