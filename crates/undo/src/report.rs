@@ -22,6 +22,10 @@ pub(super) const MAX_LINES: usize = 100;
 /// The reason for a row that has no conflict of its own.
 pub(super) const LEFT_WITH_UNIT: &str = "it changes only together with another row, which is left";
 
+/// The reason for a row that has got another key, or has none and was updated.
+pub(super) const MOVED: &str =
+    "updated by other transactions since, so that -overwrite cannot find it";
+
 /// A row that cannot be undone safely: other transactions changed it later, or another row holds a
 /// unique value that it needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,8 +120,10 @@ pub struct UndoReport {
     pub(super) overwritten_rows: u64,
     /// Those of `unchanged_rows` that have later changes.
     pub(super) rows_reset_by_others: u64,
-    /// Some conflicts need a unique value, which `-overwrite` does not free.
-    pub(super) lacks_unique_values: bool,
+    /// `-overwrite` would leave some conflicts: it frees no unique value, and finds no moved row.
+    pub(super) resists_overwrite: bool,
+    /// The undo takes another undo back.
+    pub(super) is_reversal: bool,
     /// `-txn` names a DDL.
     pub(super) leaves_named_ddl: bool,
     /// The undo has changed the database.
@@ -142,6 +148,7 @@ impl UndoReport {
         let name = format!("{}.{}", table.schema, table.table.name);
         *self.conflicts_by_table.entry(name).or_default() += copies;
         self.conflict_count += copies;
+        self.resists_overwrite |= conflict.history.starts_with(MOVED);
         self.further_copies += copies.saturating_sub(1);
         // The other rows of a large unit must not crowd out the row that holds it.
         let is_cause = |conflict: &Conflict| conflict.history != LEFT_WITH_UNIT;

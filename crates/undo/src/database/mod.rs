@@ -254,7 +254,7 @@ impl UndoInDatabase {
     pub(super) async fn refuse_conflicts(mut self, mut report: UndoReport) -> Error {
         let runs = self.past_runs();
         note_saved_rows(&mut self.table.session, &runs, &mut report).await;
-        if report.overwrites {
+        if report.overwrites || report.resists_overwrite {
             return UndoError::UnresolvedConflicts { report: report.to_string() }.into();
         }
         UndoError::Conflicts { report: report.to_string() }.into()

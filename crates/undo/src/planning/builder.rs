@@ -65,7 +65,9 @@ impl UndoBuilder {
         let rules =
             Rules { planner, overwrite_conflicts: scope.overwrite_conflicts, ..Rules::default() };
         let mut split_updates = SplitUpdates::default();
+        let mut report = UndoReport::new(scope.range);
         if scope.undo_id.is_some() {
+            report.is_reversal = true;
             split_updates.pairing = Pairing::InSelection;
         }
         UndoBuilder {
@@ -81,7 +83,7 @@ impl UndoBuilder {
             } else {
                 FollowedTables::default()
             },
-            report: UndoReport::new(scope.range),
+            report,
             selector: Selector::new(scope, &[]),
         }
     }

@@ -110,13 +110,6 @@ pub(crate) struct ColumnHistory {
     pub(crate) later: LaterTransactions,
 }
 
-/// The net added copies of a row without a key, from another rescue's first change on.
-#[derive(Debug, Default)]
-pub(super) struct CopiesSinceRescue {
-    pub(super) by_rescues: i64,
-    by_others: i64,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct RowHistory {
     pub(crate) net: NetChange,
@@ -138,7 +131,8 @@ pub(crate) struct RowHistory {
     pub(super) is_partly_back: bool,
     /// The history has begun again, because an undo brought the row back.
     pub(super) has_come_back: bool,
-    pub(super) copies: CopiesSinceRescue,
+    /// The net copies that other rescues of the incident, and their reversals, have added.
+    pub(super) rescued_copies: i64,
 }
 
 impl RowHistory {
@@ -172,10 +166,8 @@ impl RowHistory {
         }
         if matches!(effect.role, Role::OtherRescue | Role::Reversal) {
             self.is_partly_back = true;
-            self.copies.by_rescues += effect.added_copies;
+            self.rescued_copies += effect.added_copies;
             effect.role = Role::Other;
-        } else if self.is_partly_back && effect.role == Role::Other {
-            self.copies.by_others += effect.added_copies;
         }
         if self.removed.take().is_some() {
             self.columns = None;
@@ -212,10 +204,17 @@ impl RowHistory {
         self.net.append(net);
     }
 
-    /// The copies that another rescue has brought back, and that the application has then updated
-    /// or deleted. They must not return a second time.
-    pub(super) fn used_copies(&self) -> i64 {
-        self.copies.by_rescues.min(-self.copies.by_others).max(0)
+    /// The net copies of a row without a key that were added after the selected changes. What
+    /// another rescue has undone counts even if the application's writes cancel it out. Otherwise,
+    /// it would be undone twice.
+    pub(super) fn later_copies(&self) -> i64 {
+        let all = self.net.later_unselected.copies;
+        match (self.net.added_copies.signum(), self.rescued_copies.signum()) {
+            (-1, 1) => all.max(self.rescued_copies),
+            // Different updates can give equal rows. There, the other half tells what is undone.
+            (1, -1) if !self.is_half => all.min(self.rescued_copies),
+            _ => all,
+        }
     }
 
     /// Whether others have since written what a change with this guard sets.

@@ -106,8 +106,12 @@ impl UndoPlan {
             let placement = match dependencies.place(row.number, &change) {
                 Ok(placement) => placement,
                 Err(hold) => {
-                    report.lacks_unique_values |=
-                        matches!(hold, SkipReason::ValueTaken | SkipReason::ValueWantedTwice);
+                    report.resists_overwrite |= matches!(
+                        hold,
+                        SkipReason::ValueTaken
+                            | SkipReason::ValueWantedTwice
+                            | SkipReason::MovedByOthers
+                    );
                     let conflict = Conflict::from_change(&change, hold.reason(), &report.masks);
                     report.add_conflict(conflict, &change);
                     return Ok(());

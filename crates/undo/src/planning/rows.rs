@@ -12,7 +12,7 @@ use binlog_types::{RecordId, local_time};
 use super::history::{ColumnHistory, RowHistory, has_values};
 use super::rules::Rules;
 use super::tables::FollowedTables;
-use crate::report::Conflict;
+use crate::report::{Conflict, MOVED};
 use crate::sql::guarded_change::{Guard, GuardedChange};
 
 #[derive(Debug)]
@@ -94,19 +94,18 @@ struct ChangedRow<'a> {
 
 impl ChangedRow<'_> {
     fn keyless(&self) -> Result<Action, String> {
-        let NetChange { added_copies, later_unselected, .. } = self.history.net;
+        let added_copies = self.history.net.added_copies;
         let row = Some(self.tables.convert_image(self.versions, self.image, added_copies > 0)?);
         let (expected, wanted) = if added_copies > 0 { (row, None) } else { (None, row) };
         let mut change = self.change(expected, wanted, Guard::Row);
         change.copies = added_copies.unsigned_abs();
-        let used_copies = if added_copies < 0 { self.history.used_copies() } else { 0 };
-        let later_copies = later_unselected.copies + used_copies;
+        let later_copies = self.history.later_copies();
         let surplus = added_copies + later_copies;
         // Copies are indistinguishable. Later deletes may have removed the very copies that the
         // undo would delete, and later inserts may have brought the deleted ones back.
         let mut is_conflict = added_copies.signum() * later_copies.signum() < 0;
         let lacks_copies = is_conflict && added_copies < 0 && surplus < 0;
-        if lacks_copies && later_copies == self.history.copies.by_rescues && !self.history.is_half {
+        if lacks_copies && later_copies == self.history.rescued_copies && !self.history.is_half {
             // The inserts are a rescue's, so they are known to be some of the deleted copies.
             change.copies = surplus.unsigned_abs();
             is_conflict = false;
@@ -225,8 +224,7 @@ impl ChangedRow<'_> {
         if is_gone && self.history.is_half {
             return Action::MovedByOthers;
         }
-        let what = "updated by other transactions since, so that -overwrite cannot find it";
-        self.conflict(change, what, self.history.later.0.clone(), false)
+        self.conflict(change, MOVED, self.history.later.0.clone(), false)
     }
 
     /// The action for a row that an earlier run has removed, but not inserted again. That run has

@@ -77,6 +77,13 @@ impl fmt::Display for UndoReport {
                 self.skipped_before
             )?;
         }
+        if self.is_reversal && self.tables.values().any(|rows| rows.deleted > rows.inserted) {
+            writeln!(
+                f,
+                "this takes an undo back, so it deletes the rows that the undo has inserted. They \
+                 count among the rows that \"come back\""
+            )?;
+        }
         if self.unchanged_rows > 0 {
             writeln!(f, "{} rows are already as they were before", self.unchanged_rows)?;
         }
@@ -149,11 +156,15 @@ impl fmt::Display for UndoReport {
             writeln!(f, "to take this undo back: {command}")?;
         }
         if let rows @ 1.. = self.overwritten_rows {
+            let label = if self.is_committed { "OVERWRITTEN" } else { "TO OVERWRITE" };
             writeln!(
                 f,
-                "OVERWRITTEN: {rows} rows were changed again later. -overwrite discards the \
+                "{label}: {rows} rows were changed again later. -overwrite discards the \
                  later values of what it resets"
             )?;
+        }
+        if self.resists_overwrite && !self.overwrites && !self.is_committed {
+            writeln!(f, "-overwrite would leave some of these rows; -dry-run shows which")?;
         }
         match self.conflict_count {
             0 if self.overwritten_rows > 0 => {
@@ -164,7 +175,7 @@ impl fmt::Display for UndoReport {
                 "no conflicts with later changes, up to {}",
                 local_time(self.conflicts_through.ts())
             ),
-            count if self.is_committed || self.overwrites || self.lacks_unique_values => {
+            count if self.is_committed || self.overwrites || self.resists_overwrite => {
                 write!(f, "{count} conflict(s): these rows are not undone")
             }
             count => write!(
