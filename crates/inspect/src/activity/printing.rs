@@ -161,8 +161,11 @@ impl Activity {
         if open.len() > MAX_ACCIDENTS {
             writeln!(f, "  and {} earlier ones", open.len() - MAX_ACCIDENTS)?;
         }
-        let command = self.common_flags.rescue_command(search_start(oldest, self.summary.range));
-        writeln!(f, "`{command}` takes each of them back as a whole.")
+        let start = search_start(oldest, self.summary.range);
+        let command = self.common_flags.selective_rescue_command(start);
+        let extent =
+            if self.common_flags.has_selection() { "in these tables" } else { "as a whole" };
+        writeln!(f, "`{command}` takes each of them back {extent}.")
     }
 
     fn write_authors(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {

@@ -75,6 +75,14 @@ impl CommonFlags {
         words.join(" ")
     }
 
+    /// Like [`CommonFlags::rescue_command`], but with the report's `-db` and `-table`.
+    pub fn selective_rescue_command(&self, after: CommitTs) -> String {
+        let mut flags = FlagList::default();
+        flags.add_list("db", &self.selection.databases);
+        flags.add_list("table", &self.selection.tables);
+        [vec![self.rescue_command(after)], flags.into_words()].concat().join(" ")
+    }
+
     /// Returns the database that the user has named, or else a placeholder for it.
     pub fn database_target(&self) -> Target {
         Target::Database(self.server.as_deref().unwrap_or(UNKNOWN_SERVER).to_owned())
@@ -111,13 +119,7 @@ pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &Common
             _ => flag.text.clone(),
         });
     }
-    for Flag { name, value } in flags.flags {
-        words.push(format!("-{name}"));
-        words.extend(value.as_deref().map(shell_word));
-    }
-    if let Some(file) = flags.redirect {
-        words.push(format!("> {}", shell_word(&file)));
-    }
+    words.extend(flags.into_words());
     words.join(" ")
 }
 
@@ -158,6 +160,18 @@ struct FlagList {
 }
 
 impl FlagList {
+    fn into_words(self) -> Vec<String> {
+        let mut words = Vec::new();
+        for Flag { name, value } in self.flags {
+            words.push(format!("-{name}"));
+            words.extend(value.as_deref().map(shell_word));
+        }
+        if let Some(file) = self.redirect {
+            words.push(format!("> {}", shell_word(&file)));
+        }
+        words
+    }
+
     fn has(&self, name: &str) -> bool {
         self.flags.iter().any(|flag| flag.name == name)
     }
