@@ -137,6 +137,9 @@ impl Listing {
         } else if !incidents.iter().any(|incident| id == Some(&incident.id())) {
             if let Some(mut matches) = Box::pin(Matches::find(&source, settings, context)).await? {
                 incidents.retain(|incident| matches.may_include(incident));
+                for incident in &mut incidents {
+                    incident.run.matching_rows = matches.rows_of(incident);
+                }
                 // A small change is listed twice: with only these rows, and as a whole.
                 let large = found.finder.incidents(source.range);
                 large.iter().for_each(|one| matches.remove(one));
@@ -159,11 +162,14 @@ impl Listing {
         let problems = listing.copies.problems.iter();
         listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
         let past = past::read(&mut cluster.session).await;
+        if let Err(error) = &past {
+            listing.notes.push(format!("Earlier rescues may be missing from this list: {error:#}"));
+        }
         for mut incident in incidents {
             let history = match &past {
-                Ok(past) => past.of(&incident.id(), &incident),
-                // The account may still lack the right to read the undos.
-                Err(_) => found.finder.history_of(&incident),
+                Ok(past) if !past.is_empty() => past.of(&incident.id(), &incident),
+                // The account may still lack the right to see or read the undos.
+                _ => found.finder.history_of(&incident),
             };
             if history.is_reopened() {
                 incident.undone = Undone::Partly;
@@ -379,6 +385,8 @@ impl fmt::Display for Listing {
                 }
                 if let Some(warning) = warning_of_choice(&entry.incident.run) {
                     writeln!(f, "  {warning}")?;
+                } else if let rows @ 1.. = entry.incident.run.matching_rows {
+                    writeln!(f, "  -where selects {rows} of its changed rows")?;
                 }
                 if !entry.incident.ddls.is_empty() && !entry.left_out.is_empty() {
                     writeln!(f, "  the command leaves out {}", entry.left_out.join(", "))?;

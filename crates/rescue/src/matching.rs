@@ -64,6 +64,11 @@ impl Matches {
         !incident.ddls.is_empty() || incident.members().any(|member| self.0.contains_key(&member))
     }
 
+    /// How many of the rows that `incident` has changed are such rows.
+    pub(crate) fn rows_of(&self, incident: &Incident) -> usize {
+        incident.run.records.iter().filter_map(|record| self.0.get(record)).sum()
+    }
+
     pub(crate) fn remove(&mut self, incident: &Incident) {
         for member in incident.members() {
             self.0.remove(&member);

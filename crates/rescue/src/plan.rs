@@ -252,10 +252,11 @@ impl Plan {
             settings.transactions =
                 chosen.records.iter().copied().map(TransactionId::Both).collect();
         }
+        let related = past.related_to(&self.incident, run);
         let rules = RescueRules {
             chosen: self.chosen.as_ref().map(|chosen| chosen.changes.clone()),
-            reversals: history.reversals(),
-            other_rescues: history.rescues_besides(&settings.selection_text),
+            reversals: related.reversals(),
+            other_rescues: related.rescues_besides(&settings.selection_text),
             ..RescueRules::default()
         };
         Ok(Undo { settings, context: context.for_rescue(rules) })

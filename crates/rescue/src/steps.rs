@@ -56,7 +56,7 @@ pub async fn run(
     );
     log.begin(plan.incident.range()).await;
     UNDO.create(session).await?;
-    let past = past::read(session).await?;
+    let mut past = past::read(session).await?;
     let history = past.of(&plan.id, &plan.incident);
     check_reversals(&history)?;
     let mut verdict = Verdict { is_partial: plan.part.is_some(), ..Verdict::default() };
@@ -86,6 +86,11 @@ pub async fn run(
         rescue.verdict.questions = Default::default();
     }
     if rescue.verdict.is_complete() && plan.part.is_none() {
+        if plan.incident.ddls.iter().any(|harmful| harmful.sets_ttl) {
+            // Only now does its mark tell which undos belong to the deletes of a TTL.
+            past = past::read(&mut rescue.cluster.session).await?;
+        }
+        let history = past.of(&plan.id, &plan.incident);
         past::close(&mut rescue.cluster.session, &plan.id, &history).await?;
         write_mark(rescue.cluster, plan, RESCUE_FINISHED).await?;
     }
@@ -346,9 +351,10 @@ impl Rescue<'_> {
         verdict.questions.columns.counters.extend(tally.questions.counters);
         verdict.questions.columns.keep_newer.extend(tally.questions.keep_newer);
         if tally.reset_by_others > 0 {
-            verdict
-                .notes
-                .push(format!("Others have put {} rows back already.", tally.reset_by_others));
+            verdict.notes.push(format!(
+                "{} rows were back already, by an earlier rescue or by somebody's writes.",
+                tally.reset_by_others
+            ));
         }
         if tally.left > 0 {
             verdict.differences.push(format!(
@@ -367,8 +373,14 @@ fn add_deleted_rows(verdict: &mut Verdict, report: &UndoReport) {
     let up_to = if report.skipped_before > 0 { "up to " } else { "" };
     for (table, rows) in report.tables.iter().filter(|(_, rows)| rows.deleted > 0) {
         verdict.has_deleted_rows = true;
+        let origin = if rows.inserted == 0 {
+            "inserted"
+        } else {
+            "inserted or updated. An updated row with another key, or without one, is deleted and \
+             inserted again, and so counts twice"
+        };
         verdict.notes.push(format!(
-            "{table}: deleted {up_to}{} rows that the incident had inserted, or given another key",
+            "{table}: deleted {up_to}{} rows that the incident had {origin}",
             rows.deleted
         ));
     }

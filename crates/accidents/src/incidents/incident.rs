@@ -25,7 +25,7 @@ pub struct Run {
     pub possible_ends: Vec<RecordId>,
     /// If a user has chosen the transactions: what tells them from another choice.
     pub choice: Option<String>,
-    /// How many of the changed rows match the condition of that choice.
+    /// How many of the changed rows match the user's condition, if there is one.
     pub matching_rows: usize,
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use binlog_catalog::internals::RESCUE_PREFIX;
 use binlog_types::CommitTs;
 
+use super::Run;
 use super::incident::Incident;
 
 /// The id of the mark of a stopped TTL is this text, followed by the commit_ts of its DDL.
@@ -28,6 +29,8 @@ pub struct PastUndo {
     /// A mark has that of the last reversal which its rescue has made up for.
     pub planned_at: CommitTs,
     has_changed_rows: bool,
+    /// It has skipped rows, or is interrupted.
+    has_rest: bool,
     take_back: String,
 }
 
@@ -56,8 +59,16 @@ impl Step<'_> {
 
 impl PastUndo {
     /// What [`PastUndo::of_row`] takes.
-    pub const COLUMNS: [&str; 6] =
-        ["id", "selection", "through_ts", "conflicts_through_ts", "done_changes", "take_back"];
+    pub const COLUMNS: [&str; 8] = [
+        "id",
+        "selection",
+        "through_ts",
+        "conflicts_through_ts",
+        "done_changes",
+        "total_changes",
+        "skipped_changes",
+        "take_back",
+    ];
     /// In the selection text of a rescue, this precedes the id of the last reversal before it.
     pub const SINCE: &str = ", since the undo ";
     /// This precedes the chosen part, with which the text ends.
@@ -65,15 +76,25 @@ impl PastUndo {
 
     /// `None`: the row is damaged.
     pub fn of_row(row: Vec<Option<String>>) -> Option<Self> {
-        let [id, selection, through, planned_at, done, take_back] = row.try_into().ok()?;
+        let [id, selection, through, planned_at, done, total, skipped, take_back] =
+            row.try_into().ok()?;
+        let done = done?;
         Some(PastUndo {
             id: id?,
             selection: selection?,
             through: CommitTs::new(through?.parse().ok()?),
             planned_at: CommitTs::new(planned_at?.parse().ok()?),
-            has_changed_rows: done? != "0",
+            has_changed_rows: done != "0",
+            has_rest: total.is_some_and(|total| total != done)
+                || skipped.is_some_and(|rows| rows != "0"),
             take_back: take_back?,
         })
+    }
+
+    /// Whether this is the mark of a TTL that was still deleting at `moment`.
+    fn is_ttl_around(&self, moment: CommitTs) -> bool {
+        let start = self.id.strip_prefix(TTL_PREFIX).and_then(|text| text.parse().ok());
+        start.is_some_and(|start| CommitTs::new(start) < moment && moment <= self.through)
     }
 
     /// Reads the text that a rescue gives its undos.
@@ -102,6 +123,11 @@ impl PastUndos {
         }
     }
 
+    /// Whether no undo or rescue is known.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The commands that take back the runs with this selection text, newest first.
     pub fn take_back_commands(&self, selection: &str) -> Vec<&str> {
         let mut own = Vec::from_iter(self.0.values().filter(|undo| undo.selection == selection));
@@ -115,7 +141,24 @@ impl PastUndos {
         // The deletes of a TTL are no members of their incident.
         let ttl_ids = incident.ddls.iter().map(|one| format!("{TTL_PREFIX}{}", one.ddl.commit_ts));
         let ttl_ends = Vec::from_iter(ttl_ids.filter_map(|id| Some(self.0.get(&id)?.through)));
-        let rescues = self.0.values().filter_map(|one| one.as_rescue_of(incident, &ttl_ends));
+        let steps = self.steps(incident, &ttl_ends);
+        History { steps, mark: self.0.get(&format!("{RESCUE_PREFIX}{id}")) }
+    }
+
+    /// The undos that may have taken back changes of `run`, which `incident` has made. With
+    /// capture, each job of a TTL is an incident, and the TTL's DDL is one that has them all.
+    pub fn related_to(&self, incident: &Incident, run: &Run) -> History<'_> {
+        let ttl_ends: Vec<CommitTs> = if incident.ddls.is_empty() {
+            let marks = self.0.values().filter(|mark| mark.is_ttl_around(incident.first()));
+            marks.map(|mark| mark.through).collect()
+        } else {
+            run.records.iter().map(|record| record.commit_ts).collect()
+        };
+        History { steps: self.steps(incident, &ttl_ends), mark: None }
+    }
+
+    fn steps(&self, incident: &Incident, ttl_ends: &[CommitTs]) -> Vec<Step<'_>> {
+        let rescues = self.0.values().filter_map(|one| one.as_rescue_of(incident, ttl_ends));
         let mut open = Vec::from_iter(rescues);
         let mut steps = Vec::new();
         while let Some(step) = open.pop() {
@@ -125,7 +168,7 @@ impl PastUndos {
             steps.push(step);
         }
         steps.sort_by_key(|step| (step.undo.planned_at, step.depth, &step.undo.id));
-        History { steps, mark: self.0.get(&format!("{RESCUE_PREFIX}{id}")) }
+        steps
     }
 }
 
@@ -165,7 +208,11 @@ impl History<'_> {
     /// Tells the user what has happened.
     pub fn lines(&self) -> Vec<String> {
         let line = |step: &Step<'_>| {
-            let fate = if step.repeats_the_mistake() { "was taken back" } else { "has run" };
+            let fate = match (step.repeats_the_mistake(), step.undo.has_rest) {
+                (true, true) => "was taken back in part",
+                (true, false) => "was taken back",
+                (false, _) => "has run",
+            };
             format!("a rescue of {} {fate}", step.part.unwrap_or("it"))
         };
         let mut lines = Vec::from_iter(self.steps.iter().map(line));

@@ -304,3 +304,20 @@ fn the_mark_of_a_ttl_ties_the_undo_of_its_deletes_to_the_ddl() {
     assert_eq!(history.reversals(), ["f6"]);
     assert_eq!(history.command_against_load(), None);
 }
+
+#[test]
+fn the_rescues_of_a_ttl_and_of_one_of_its_jobs_know_of_each_other() {
+    let run = |commits: &[u64]| {
+        let record = |ts: &u64| RecordId { commit_ts: CommitTs::new(*ts), ..RecordId::default() };
+        Run { records: commits.iter().map(record).collect(), ..Run::default() }
+    };
+    let past = frozen_undos(9);
+    for (commit_ts, expected) in [(55, &[][..]), (65, &["e5"]), (95, &[])] {
+        let job = Incident::of_run(run(&[commit_ts]));
+        assert_eq!(past.related_to(&job, &job.run).rescues_besides(""), expected, "{commit_ts}");
+    }
+
+    let events = [ddl(1, SchemaChange::DropTable(table("t")))];
+    let of_ddl = finder(&events, &[range()]).incidents(range()).remove(0);
+    assert_eq!(frozen_undos(1).related_to(&of_ddl, &run(&[10, 15])).rescues_besides(""), ["a1"]);
+}

@@ -35,7 +35,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 33] = [
+pub(crate) const TESTS: [(&str, Test); 35] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
@@ -46,6 +46,8 @@ pub(crate) const TESTS: [(&str, Test); 33] = [
     ("rescue_of_two_parts_without_a_key", repeats::parts_without_a_key),
     ("rescue_of_equal_rows_after_a_reversal", repeats::equal_rows_after_a_reversal),
     ("rescue_returns_no_used_row_twice", repeats::used_rows_without_a_key),
+    ("rescue_undoes_no_equal_row_twice", repeats::hidden_rescue_without_a_key),
+    ("rescue_of_a_keyless_update_is_reversed", repeats::reversal_of_an_update_without_a_key),
     ("rescue_of_two_narrowed_columns", clean_ups::two_narrowed_columns),
     ("rescue_warns_of_a_stale_copy", clean_ups::stale_copy),
     ("rescue_of_a_double_fee", cases::double_fee),

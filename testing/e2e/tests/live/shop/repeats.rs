@@ -24,16 +24,22 @@ pub(super) fn wrong_part(site: &mut Site) -> Result<()> {
     let counts = "SELECT COUNT(*) FROM riders; SELECT COUNT(*) FROM rides";
     for flags in ["", "-table shop.riders -where 'id <= 20'"] {
         let take_back = rescue(&mut case, flags)?;
-        case.run(&take_back, 0, "")?;
+        case.run(&take_back, 0, "it deletes the rows that the undo has inserted")?;
         case.expect(counts, "0 0")?;
-        case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back")?;
+        case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back\n")?;
     }
     let right = case.newest("-table shop.riders -where 'id BETWEEN 16 AND 25'")? + " -yes";
+    ensure!(case.user.transcript.contains("-where selects 10 of"), case.user.transcript);
     for outcome in ["is undone: 30 rows", "is undone: 0 rows", "-of-undo"] {
         case.run(&right, 0, outcome)?;
         case.expect(counts, "10 20")?;
     }
     case.run(&case.user.first_command.clone(), 0, "where id BETWEEN 16 AND 25 has run")?;
+    case.sql("DROP USER IF EXISTS guest; CREATE USER guest; GRANT PROCESS ON *.* TO guest")?;
+    let as_guest = case.user.first_command.replace("root@", "guest@");
+    case.run(&as_guest, 0, "a rescue of it was taken back")?;
+    case.sql("GRANT INSERT ON tidb_binlog_reparo.* TO guest")?;
+    case.run(&as_guest, 0, "Earlier rescues may be missing")?;
     let whole = case.newest("")? + " -yes";
     case.run(&whole, 0, "The incident is undone: 170 rows")?;
     ensure!(case.user.list("")?.is_empty(), case.user.transcript);
@@ -97,6 +103,38 @@ pub(super) fn used_rows_without_a_key(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
+/// The application's writes cancel out those of the first rescue.
+pub(super) fn hidden_rescue_without_a_key(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE lost (n INT); INSERT lost $ROWS i FROM n; INSERT lost VALUES (1), (2);
+        CREATE TABLE added (n INT)";
+    let accident = "
+        BEGIN; INSERT added SELECT DISTINCT n FROM lost;
+        DELETE FROM lost ORDER BY _tidb_rowid LIMIT 100; COMMIT";
+    let mut case = Case::new(site, tables, accident)?;
+    let whole = case.newest("")? + " -yes";
+    case.sql("DELETE FROM lost WHERE n = 1")?;
+    case.run(&format!("{whole} -table shop.lost -where 'n <= 2'"), 0, "is undone: 2 rows")?;
+    case.run(&format!("{whole} -table shop.added -where 'n = 1'"), 0, "is undone: 1 rows")?;
+    case.sql("DELETE FROM lost WHERE n = 2; INSERT added VALUES (1)")?;
+    case.run(&whole, 0, "3 rows were back already")?;
+    case.expect("SELECT n FROM added", "1")?;
+    case.expect("SELECT n FROM lost WHERE n < 5 ORDER BY n", "1 3 4")
+}
+
+/// Nothing tells which deleted row belongs to the one that the application has updated.
+pub(super) fn reversal_of_an_update_without_a_key(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (n INT); INSERT t $ROWS i FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET n = -n")?;
+    let take_back = rescue(&mut case, "")?;
+    ensure!(case.user.transcript.contains("counts twice"), case.user.transcript);
+    case.sql("UPDATE t SET n = 500 WHERE n = 5")?;
+    case.run(&take_back, 1, "conflicts that -overwrite cannot undo")?;
+    ensure!(!case.user.transcript.contains("-overwrite undoes"), case.user.transcript);
+    case.run(&format!("{take_back} -with-dependents"), 0, "")?;
+    case.expect("SELECT COUNT(*), SUM(n) FROM t", "100 -5050")
+}
+
 /// The application deletes one of four equal rows, and the reversal the other three.
 pub(super) fn equal_rows_after_a_reversal(site: &mut Site) -> Result<()> {
     let tables = "CREATE TABLE t (n INT); INSERT t $ROWS i % 25 FROM n";
@@ -104,7 +142,8 @@ pub(super) fn equal_rows_after_a_reversal(site: &mut Site) -> Result<()> {
     let whole = case.newest("")? + " -yes";
     let take_back = rescue(&mut case, "")?;
     case.sql("DELETE FROM t WHERE n = 5 LIMIT 1")?;
-    case.run(&format!("{take_back} -overwrite"), 0, "")?;
+    case.run(&format!("{take_back} -overwrite -dry-run"), 0, "TO OVERWRITE: 1 rows")?;
+    case.run(&format!("{take_back} -overwrite"), 0, "OVERWRITTEN: 1 rows")?;
     for outcome in ["is undone: 99 rows", "is undone: 0 rows"] {
         case.run(&whole, 0, outcome)?;
         case.expect("SELECT COUNT(*), SUM(n = 5) FROM t", "99 3")?;
@@ -126,7 +165,7 @@ pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
     case.sql("UPDATE t SET at = '2100-01-01' WHERE id = 1")?;
     case.user.run(&format!("{take_back} -leave-conflicts"))?;
     case.expect("SELECT COUNT(*) FROM t", "41")?;
-    case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back")?;
+    case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back in part")?;
     case.run(&of_ddl, 0, "is undone: 59 rows")?;
     for command in case.user.list("")? {
         case.run(&format!("{command} -yes"), 0, "is undone: 0 rows")?;
@@ -170,6 +209,7 @@ pub(super) fn kill_after_a_reversal(site: &mut Site) -> Result<()> {
     let stop = site.source.now()?;
     let activity = format!("reparo activity -from pd://{pd} -start {start} -stop {stop}");
     case.run(&activity, 0, "(partly undone)")?;
+    case.run(&format!("{activity} -db shop"), 0, " -db shop` takes each of them back")?;
 
     case.kill_at_a_change(&format!("{command} -batch 2 -rate 1"), sums)?;
     case.expect(sums, "500 600 4")?;
