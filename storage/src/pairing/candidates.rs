@@ -68,6 +68,11 @@ impl Candidates {
         self.reached
     }
 
+    /// The last result of [`Self::take_reached`].
+    pub(super) fn reached(&self) -> CommitTs {
+        self.reached
+    }
+
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.queue.len()

@@ -266,6 +266,11 @@ impl Pairing {
         (has_moved || !records.is_empty()).then_some(Advance { watermark: self.watermark, records })
     }
 
+    /// Whether the last [`Pairing::advance`] has stopped at its limit of bytes.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.watermark < self.candidates.reached()
+    }
+
     /// Removes a gap that [`Pairing::advance`] has added for a commit without a prewrite. Call this
     /// if `log` has the record. That can happen after a restart, because the store deletes a
     /// prewrite before its marker.

@@ -46,7 +46,7 @@ pub(crate) struct Committer {
     pub(crate) last_sync_duration: Duration,
     /// The watermark in `meta`.
     stored_watermark: CommitTs,
-    /// Commands that arrived during a large write and must wait for its end.
+    /// Commands that arrived during a large write or a copy into `log`, and wait for its end.
     deferred: VecDeque<WriterCommand>,
 }
 
@@ -64,9 +64,19 @@ impl Committer {
         }
     }
 
-    /// Takes the commands that had to wait for the end of a large write.
+    /// Takes the deferred commands.
     pub(crate) fn take_deferred(&mut self) -> VecDeque<WriterCommand> {
         std::mem::take(&mut self.deferred)
+    }
+
+    /// Keeps a command for the next [`Committer::take_deferred`].
+    pub(crate) fn defer(&mut self, command: WriterCommand) {
+        self.deferred.push_back(command);
+    }
+
+    /// Whether a client waits for a deferred write.
+    pub(crate) fn has_deferred_writes(&self) -> bool {
+        self.deferred.iter().any(|command| matches!(command, WriterCommand::Writes(_)))
     }
 
     /// Whether a prewrite is written one fragment at a time.

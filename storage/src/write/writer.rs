@@ -5,6 +5,10 @@
 //! family `log`, and then shows readers the new watermark. Another thread, the flusher, writes
 //! files. If the flusher is two files behind, the writer waits for it.
 //!
+//! After a stall, the watermark can cover gigabytes at once. The writer copies such a backlog in
+//! steps of one file. Small writes are committed during a step, and large prewrites between two
+//! steps, so no write waits for the whole backlog.
+//!
 //! The writer stores the watermark with the next batch. So after a crash, the store may start with
 //! a lower watermark than readers saw. That is safe:
 //!
@@ -45,6 +49,16 @@ pub(crate) struct Writer {
     /// When the flusher last began a cycle.
     last_flush_at: Duration,
     group_wait: GroupCommitWait,
+    /// Set while the copy of a backlog pauses for deferred writes.
+    backlog_pause: Option<BacklogPause>,
+}
+
+/// The time between two steps of a backlog.
+#[derive(Default)]
+struct BacklogPause {
+    /// The bytes of the large prewrites in this pause. The next step copies as many bytes more, so
+    /// that large prewrites cannot make the backlog grow.
+    prewrite_bytes: usize,
 }
 
 impl Writer {
@@ -57,7 +71,17 @@ impl Writer {
         let committer = Committer::new(Arc::clone(&shared), Arc::clone(&db));
         let last_flush_at = shared.clock.monotonic();
         let group_wait = GroupCommitWait::default();
-        Writer { shared, db, committer, log_writer, flusher, last_flush_at, group_wait }
+        let backlog_pause = None;
+        Writer {
+            shared,
+            db,
+            committer,
+            log_writer,
+            flusher,
+            last_flush_at,
+            group_wait,
+            backlog_pause,
+        }
     }
 
     /// Runs until the queue is closed. If the thread panics, for example in a callback, this
@@ -132,15 +156,24 @@ impl Writer {
                     }
                     WriterCommand::Flush(reply) => {
                         self.commit_batch(&mut entries);
-                        // Sending fails if the caller no longer waits, which does no harm.
-                        let _ = reply.send(self.flush_all());
+                        if self.backlog_pause.is_none() {
+                            // The last advance may have returned before it saw all small writes.
+                            self.poison_on_error(Self::advance);
+                        }
+                        if self.backlog_pause.is_some() && shared.health.check().is_ok() {
+                            // After a flush, the caller expects to see the whole backlog.
+                            self.committer.defer(WriterCommand::Flush(reply));
+                        } else {
+                            // Sending fails if the caller no longer waits, which does no harm.
+                            let _ = reply.send(self.flush_all());
+                        }
                     }
                 }
             }
-            if entries.is_empty() {
+            let batch_advances = !entries.is_empty() && self.backlog_pause.is_none();
+            self.commit_batch(&mut entries);
+            if !batch_advances {
                 self.poison_on_error(Self::advance);
-            } else {
-                self.commit_batch(&mut entries);
             }
         }
         if let Err(error) = self.flush_all() {
@@ -151,6 +184,9 @@ impl Writer {
 
     /// Stores a large prewrite one fragment at a time.
     fn write_large(&mut self, ack: PendingAck, prewrite: Prewrite) {
+        if let Some(pause) = &mut self.backlog_pause {
+            pause.prewrite_bytes += prewrite.payload.len();
+        }
         match self.committer.write_fragments(&prewrite) {
             Ok(written_fragments) => {
                 let entry = BatchEntry::PartlyWritten { ack, prewrite, written_fragments };
@@ -166,11 +202,13 @@ impl Writer {
         }
     }
 
-    /// Commits a batch, if it has entries, and advances the watermark.
+    /// Commits a batch, if it has entries, and advances the watermark unless a backlog pauses.
     fn commit_batch(&mut self, entries: &mut Vec<BatchEntry>) {
         if !entries.is_empty() && self.committer.commit_batch(entries).is_ok() {
             self.group_wait.last_sync_duration = self.committer.last_sync_duration;
-            self.poison_on_error(Self::advance);
+            if self.backlog_pause.is_none() {
+                self.poison_on_error(Self::advance);
+            }
             self.poison_on_error(Self::flush_if_due);
         }
     }
@@ -185,11 +223,13 @@ impl Writer {
         }
     }
 
-    /// Advances the watermark as far as possible. All writes so far must be synced.
+    /// Advances the watermark as far as possible, but returns after a step if a write is deferred.
+    /// All writes so far must be synced.
     pub(crate) fn advance(&mut self) -> Result<(), Error> {
-        let max_bytes = self.shared.tuning.log_file_bytes as u64;
         loop {
-            let advance = self.shared.pairing.lock().advance(max_bytes);
+            let pause = self.backlog_pause.take().unwrap_or_default();
+            let step_bytes = self.shared.tuning.log_file_bytes.saturating_add(pause.prewrite_bytes);
+            let advance = self.shared.pairing.lock().advance(step_bytes as u64);
             let Some(advance) = advance else { return Ok(()) };
             let has_no_records = advance.records.is_empty();
             let mut records = Vec::with_capacity(advance.records.len());
@@ -220,6 +260,11 @@ impl Writer {
                 self.committer.store_watermark(Durability::Logged)?;
             }
             self.flush_if_due()?;
+            if self.committer.has_deferred_writes() {
+                let has_backlog = self.shared.pairing.lock().has_backlog();
+                self.backlog_pause = has_backlog.then(BacklogPause::default);
+                return Ok(());
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tests the store through its public API.
 #![expect(clippy::unwrap_used, reason = "a step that fails, fails the test")]
 
+mod backlog;
 mod capture;
 mod corruption;
 mod crash;

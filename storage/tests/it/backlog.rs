@@ -1,0 +1,152 @@
+//! After a stall of the watermark, no write waits until the whole backlog is in `log`.
+
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use binlog_storage::{FailPoint, FailPoints, Store, Tuning, Write, WriteCallback, WriteResult};
+use bytes::Bytes;
+use tempfile::TempDir;
+
+use crate::support::{Row, commit, crash_image, prewrite, prewrite_of, rollback, rows, unsynced};
+
+const RECORD_BYTES: usize = 128 << 10;
+const RECORDS_PER_STEP: usize = 16;
+const RECORDS: usize = 8 * RECORDS_PER_STEP;
+/// More than half a batch, so the store writes it one fragment at a time.
+const LARGE_BYTES: usize = 4 * RECORD_BYTES;
+/// The start_ts of the prewrite that stalls the watermark.
+const STALLING: u64 = 9;
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn record(start: u64, bytes: usize) -> Row {
+    Row { payload: Bytes::from(start.to_be_bytes().repeat(bytes / 8)), ..Row::of(start, start + 1) }
+}
+
+fn backlog() -> Vec<Row> {
+    (10..).step_by(2).take(RECORDS).map(|start| record(start, RECORD_BYTES)).collect()
+}
+
+fn large_records(count: usize) -> Vec<Row> {
+    (1000..).step_by(2).take(count).map(|start| record(start, LARGE_BYTES)).collect()
+}
+
+fn prewrites(records: &[Row]) -> Vec<Write> {
+    records.iter().map(|row| prewrite_of(row.start, row.payload.clone())).collect()
+}
+
+struct Answers(Sender<WriteResult>);
+
+impl WriteCallback for Answers {
+    fn completed(&self, results: Vec<(u64, WriteResult)>) {
+        for (_, result) in results {
+            // A test that has failed no longer listens.
+            let _ = self.0.send(result);
+        }
+    }
+}
+
+/// A store whose writer waits before each step of a backlog, until the test lets it go on.
+struct CatchingUp {
+    /// Takes a reason for the step to fail. Without the sender, the writer no longer waits.
+    permits: Sender<Option<String>>,
+    step_begins: Receiver<()>,
+    store: Store,
+    dir: TempDir,
+}
+
+impl CatchingUp {
+    fn before_first_step() -> Self {
+        let (permits, permit) = channel::<Option<String>>();
+        let (announce_step, step_begins) = channel();
+        let permit = Mutex::new(permit);
+        let mut options = unsynced();
+        options.tuning = Tuning {
+            log_file_bytes: RECORDS_PER_STEP * RECORD_BYTES,
+            fragment_bytes: 2 * RECORD_BYTES,
+            batch_bytes: LARGE_BYTES,
+            failpoints: FailPoints::new(move |point| {
+                if point != FailPoint::BeforeLogWrite {
+                    return None;
+                }
+                announce_step.send(()).ok()?;
+                permit.lock().unwrap().recv().ok()?
+            }),
+            ..Tuning::default()
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(dir.path(), options).unwrap();
+        store.write(prewrite(STALLING)).unwrap();
+        for row in backlog() {
+            store.write(prewrite_of(row.start, row.payload)).unwrap();
+            store.write(commit(row.start, row.commit)).unwrap();
+        }
+        assert_eq!(rows(&store).len(), 0, "the watermark stalls");
+        store.write(rollback(STALLING)).unwrap();
+        step_begins.recv_timeout(PATIENCE).unwrap();
+        CatchingUp { permits, step_begins, store, dir }
+    }
+
+    fn submit(&self, writes: Vec<Write>) -> Receiver<WriteResult> {
+        let (sender, answers) = channel();
+        let callback: Arc<dyn WriteCallback> = Arc::new(Answers(sender));
+        self.store.submit((0..).zip(writes).collect(), &callback);
+        answers
+    }
+
+    /// Runs one step with these writes, and returns the results that arrive before the next step.
+    fn step_with(&self, writes: Vec<Write>) -> Vec<WriteResult> {
+        let answers = self.submit(writes);
+        self.permits.send(None).unwrap();
+        self.step_begins.recv_timeout(PATIENCE).unwrap();
+        answers.try_iter().collect()
+    }
+}
+
+#[test]
+fn all_large_prewrites_pass_after_one_step_and_survive_a_crash() {
+    let catching_up = CatchingUp::before_first_step();
+    let large = large_records(3);
+    assert_eq!(catching_up.step_with(prewrites(&large)), vec![Ok(()); 3]);
+    assert_eq!(rows(&catching_up.store).len(), RECORDS_PER_STEP);
+
+    let image = crash_image(catching_up.dir.path());
+    drop(catching_up.permits);
+    let mut options = unsynced();
+    options.tuning = Tuning::default();
+    let recovered = Store::open(image.path(), options).unwrap();
+    for store in [&catching_up.store, &recovered] {
+        // A crash may forget a rollback.
+        store.write(rollback(STALLING)).unwrap();
+        for row in &large {
+            store.write(commit(row.start, row.commit)).unwrap();
+        }
+        store.flush().unwrap();
+        assert!(rows(store) == [backlog(), large.clone()].concat());
+    }
+}
+
+#[test]
+fn the_backlog_shrinks_however_many_large_prewrites_arrive() {
+    let catching_up = CatchingUp::before_first_step();
+    assert_eq!(catching_up.step_with(prewrites(&large_records(8))), vec![Ok(()); 8]);
+    catching_up.step_with(Vec::new());
+    let for_prewrites = 8 * LARGE_BYTES / RECORD_BYTES;
+    assert_eq!(rows(&catching_up.store).len(), 2 * RECORDS_PER_STEP + for_prewrites);
+}
+
+#[test]
+fn a_flush_waits_for_the_backlog_and_holds_up_no_prewrite() {
+    for failure in [None, Some("the disk has failed".to_owned())] {
+        let catching_up = CatchingUp::before_first_step();
+        let store = catching_up.store.clone();
+        let flush = std::thread::spawn(move || store.flush().map(|()| rows(&store).len()));
+        for large in large_records(4).chunks(1) {
+            assert_eq!(catching_up.step_with(prewrites(large)), [Ok(())]);
+        }
+        assert!(!flush.is_finished());
+        catching_up.permits.send(failure.clone()).unwrap();
+        drop(catching_up.permits);
+        assert_eq!(flush.join().unwrap().ok(), failure.is_none().then_some(RECORDS));
+    }
+}
