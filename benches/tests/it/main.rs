@@ -86,7 +86,7 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_benchmarks_of_growth_measure_two_sizes() {
     let dir = tempfile::tempdir().unwrap();
     let reports =
@@ -101,7 +101,7 @@ fn the_benchmarks_of_growth_measure_two_sizes() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_pump_captures_a_large_transaction_with_little_memory() {
     let dir = tempfile::tempdir().unwrap();
     let small = run(dir.path(), &["--benchmarks=capture", "--num=1000"]);
@@ -124,7 +124,7 @@ fn four_pumps_give_the_rows_of_one() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn mysql_and_the_drainer_serve_the_same_file() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmark fails if a client does not get all of it.
@@ -134,7 +134,7 @@ fn mysql_and_the_drainer_serve_the_same_file() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn restores_and_the_undo_give_the_right_rows() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmarks fail if the results differ.

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn tikv_keeps_its_versions_while_a_snapshot_is_read() {
         let cluster = FakeCluster::start().unwrap();
         let tls = TlsConfig::default();

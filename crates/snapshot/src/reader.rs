@@ -387,7 +387,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn a_snapshot_stays_the_same_and_cannot_be_changed() {
         for server in SqlServer::both().unwrap() {
             server
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn a_silent_connection_fails_and_a_long_query_does_not() {
         // The watchdog must get past the second server, which does not know the session.
         let servers = [Mariadb::start().unwrap(), Mariadb::start().unwrap()];
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn no_row_comes_from_another_session_than_that_of_the_snapshot() {
         let server = Mariadb::start().unwrap();
         let mut reader = reader_at(server.port()).await;

@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn the_oldest_hold_counts_and_none_is_left() {
         let cluster = FakeCluster::start().unwrap();
         let pd = PdClient::connect(&[cluster.url()], &TlsConfig::default()).await.unwrap();

@@ -185,21 +185,21 @@ async fn back_to(name: &str, from: &str, to: &str, comparison: &Comparison, memo
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_range_is_undone() {
     back_to("seed", "before_delete", "full_backup", &Comparison::exact(), 64 << 20).await;
     back_to("seed", "before_drop", "full_backup", &Comparison::exact(), 64 << 20).await;
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn concurrent_transactions_are_undone_across_ddl_with_little_memory() {
     back_to("txn", "t012", "t006", &Comparison::exact(), 64 << 20).await;
     back_to("txn", "t012", "t006", &Comparison::exact(), 400_000).await;
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_of_every_type_are_undone() {
     let events = events("types");
     let after = mark("types", "mid");
@@ -239,7 +239,7 @@ fn mistake(events: &[Event]) -> (&Transaction, usize) {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_single_transaction_is_undone() {
     let events = events("seed");
     let (txn, deletes) = mistake(&events);
@@ -286,7 +286,7 @@ fn later_ddls_of_other_tables_do_not_concern_an_undone_transaction() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn unexpected_rows_stop_the_whole_undo() {
     let events = events("seed");
     let after = mark("seed", "full_backup");
@@ -314,7 +314,7 @@ async fn unexpected_rows_stop_the_whole_undo() {
 
 /// The interactive `mysql` runs all statements of a file, also after an error.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_client_that_continues_after_an_error_changes_nothing() {
     let events = events("seed");
     let after = mark("seed", "full_backup");

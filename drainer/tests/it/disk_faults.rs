@@ -173,7 +173,7 @@ async fn a_hole_before_the_first_checkpoint_is_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Linux namespaces: ./dev test"]
+#[ignore = "needs Linux namespaces: ./dev test --all"]
 async fn a_full_disk_stops_the_drainer_and_the_next_start_continues() {
     let mut source = Source::start().await;
     let disk = SmallDisk::mount(4 << 20);

@@ -88,7 +88,7 @@ fn savepoint(site: &Site) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_transaction_is_one_message_or_stops_the_drainer() {
     let site = Site::new();
     let broker = KafkaBroker::start(&[]).unwrap();
@@ -140,7 +140,7 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_checkpoint_of_the_original_may_be_in_a_database() {
     let site = Site::new();
     let broker = KafkaBroker::start(&[]).unwrap();
@@ -180,7 +180,7 @@ async fn the_checkpoint_of_the_original_may_be_in_a_database() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
     let site = Site::new();
     let broker = KafkaBroker::start(&[]).unwrap();
@@ -202,7 +202,7 @@ async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_topic_that_compresses_with_zstd_gets_a_warning() {
     let site = Site::new();
     let broker = KafkaBroker::start(&[("compression.type", "zstd")]).unwrap();

@@ -124,7 +124,7 @@ fn count(server: &SqlServer, sql: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_transaction_far_beyond_the_budget_is_applied_once_within_it() {
     for server in SqlServer::both_if_long().unwrap() {
         is_applied_once_within_the_budget(&server, 16).await;
@@ -132,7 +132,7 @@ async fn a_transaction_far_beyond_the_budget_is_applied_once_within_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn one_connection_keeps_it_whole_within_the_budget() {
     for server in SqlServer::both_if_long().unwrap() {
         is_applied_once_within_the_budget(&server, 1).await;

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// The original has no name lease. Only its entry, which it writes every second, shows that it
 /// runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_original_that_runs_keeps_its_name() {
     let cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
@@ -60,7 +60,7 @@ async fn an_original_that_runs_keeps_its_name() {
 /// A drainer that was cut off from etcd for too long must not write beside the one that has its
 /// name now.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_stops_when_another_process_has_its_name() {
     let mut cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
@@ -91,7 +91,7 @@ async fn a_drainer_stops_when_another_process_has_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn pumps_of_the_original_are_replicated_with_the_schema_from_tikv() {
     for server in SqlServer::both().unwrap() {
         let dir = tempfile::tempdir().unwrap();

@@ -46,7 +46,7 @@ fn assert_rows(server: &SqlServer, snapshot: &Snapshot, tables: &[&str]) {
 /// The destination's tables are maintained by somebody else. One lacks a column, one has more, and
 /// one gets a column later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn without_ddl_rows_go_into_the_tables_that_are_there() {
     for server in SqlServer::both().unwrap() {
         let site = Site::new();
@@ -104,7 +104,7 @@ async fn without_ddl_rows_go_into_the_tables_that_are_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn event_rules_leave_out_kinds_of_changes_of_some_tables() {
     for server in SqlServer::both().unwrap() {
         let site = Site::new();
@@ -151,7 +151,7 @@ async fn event_rules_leave_out_kinds_of_changes_of_some_tables() {
 /// A reader of the destination never sees a part of a transaction, also while a killed drainer
 /// catches up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn without_dispatch_no_part_of_a_transaction_shows() {
     for server in SqlServer::both().unwrap() {
         let site = Site::new();

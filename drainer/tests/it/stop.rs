@@ -10,7 +10,7 @@ use crate::site::Site;
 /// The drainer notices the restart only when it saves its last checkpoint. It must not start again
 /// then.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_that_stops_does_not_start_again_after_a_failover() {
     let site = Site::new();
     let _pump = site.pump("pump").await;

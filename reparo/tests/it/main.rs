@@ -11,7 +11,7 @@ use binlog_testkit::Mariadb;
 use binlog_types::{SystemClock, Ts};
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn timers_and_signals_work_while_a_long_table_is_read() {
     let server = Mariadb::start().unwrap();
     server

@@ -106,7 +106,7 @@ impl Pump {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Linux namespaces: ./dev test"]
+#[ignore = "needs Linux namespaces: ./dev test --all"]
 async fn a_nearly_full_disk_refuses_prewrites_until_it_has_room() {
     let disk = SmallDisk::mount(48 * MIB);
     let mut pump = Pump::start(disk.path(), 20 * MIB, &[]).await;
@@ -130,7 +130,7 @@ async fn a_nearly_full_disk_refuses_prewrites_until_it_has_room() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Linux namespaces: ./dev test"]
+#[ignore = "needs Linux namespaces: ./dev test --all"]
 async fn a_disk_without_a_free_byte_stops_writes_until_it_has_room() {
     let disk = SmallDisk::mount(48 * MIB);
     let mut pump = Pump::start(disk.path(), 0, &[]).await;

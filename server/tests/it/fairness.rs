@@ -67,7 +67,7 @@ async fn idle_connections_do_not_block_new_clients() {
 /// A pump that joins a cluster with a long schema history has to read all its versions. It accepts
 /// connections meanwhile.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_long_schema_history_keeps_nobody_waiting() {
     const TABLES: i64 = 1_000;
     const VERSIONS: i64 = 9_999;

@@ -289,7 +289,7 @@ async fn gc_keeps_unread_binlogs_and_readers_learn_of_purged_ones() {
 /// The pump did not reach etcd for longer than its lease lasts, and another process took the name.
 /// Drainers still need this pump's binlogs.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_without_its_name_serves_and_takes_the_name_back() {
     let mut cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();

@@ -94,7 +94,7 @@ fn final_version(name: &str) -> i64 {
 /// One pump receives everything from the bootstrap of the cluster on. Also checks its entry in etcd
 /// and its schema history.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_walk_through_is_answered_as_by_the_original() {
     let (cluster, mut pumps) = replay("seed", 1).await;
     compare("seed", &mut pumps).await;
@@ -113,7 +113,7 @@ async fn the_walk_through_is_answered_as_by_the_original() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_kind_of_ddl_is_answered_and_its_schema_followed() {
     let (_cluster, pumps) = replay("ddl", 1).await;
     check_ddl(pumps).await;
@@ -122,7 +122,7 @@ async fn every_kind_of_ddl_is_answered_and_its_schema_followed() {
 /// Some storage nodes return an empty value for a missing key. The schema diffs name partitions,
 /// which have no key of their own.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_schema_is_followed_if_missing_keys_have_empty_values() {
     let cluster = FakeCluster::for_fixture("ddl").unwrap();
     cluster.answer_as_unistore();
@@ -141,7 +141,7 @@ async fn check_ddl(mut pumps: Vec<TestPump>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn three_pumps_answer_as_the_originals() {
     let (_cluster, mut pumps) = replay("txn", 3).await;
     compare("txn", &mut pumps).await;
@@ -152,7 +152,7 @@ async fn three_pumps_answer_as_the_originals() {
 
 /// TiDB was killed: three prewrites have neither commit nor rollback, and TiKV knows their outcome.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn unresolved_prewrites_are_resolved_as_by_the_original() {
     let (_cluster, mut pumps) = replay("crash", 2).await;
     compare("crash", &mut pumps).await;

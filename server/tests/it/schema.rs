@@ -109,7 +109,7 @@ async fn a_reader_waits_for_the_version_it_needs() {
 /// Job ids come from a counter that tables and partitions use, too. So a job that ran for long can
 /// have a much lower id than its neighbours in the history.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_job_with_a_low_id_is_found() {
     let cluster = FakeCluster::start().unwrap();
     let finish_job = |id: i64| {
@@ -155,7 +155,7 @@ async fn a_job_with_a_low_id_is_found() {
 /// A pump restarts while TiDB creates a database. TiKV has the database before its job is in the
 /// history.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
     let cluster = FakeCluster::start().unwrap();
     let database = |version: i64| Database {

@@ -34,7 +34,7 @@ fn a_start_that_waits_for_pd_can_be_ended() {
 
 /// A new pump waits because it cannot notify a drainer.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_start_that_waits_for_drainers_can_be_ended() {
     let root = Root::new();
     let cluster = FakeCluster::start().unwrap();
@@ -56,7 +56,7 @@ async fn a_start_that_waits_for_drainers_can_be_ended() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_first_signal_pauses_and_the_second_one_ends_at_once() {
     let first = Root::new();
     let second = Root::new();

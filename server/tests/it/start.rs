@@ -52,7 +52,7 @@ async fn connections_are_refused_until_the_pump_can_answer() {
 /// One drainer died while it was online, and the pump takes long to notify it. The living drainers
 /// know the pump already, and need its watermark meanwhile.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_starting_pump_serves_drainers_while_it_notifies_a_dead_one() {
     let cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
@@ -107,7 +107,7 @@ impl Cistern for OriginalDrainer {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_original_drainer_reads_a_pump_as_soon_as_it_is_online() {
     let cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
@@ -133,7 +133,7 @@ async fn an_original_drainer_reads_a_pump_as_soon_as_it_is_online() {
 /// The original cannot read our store, so it may use the directory only after every drainer has
 /// read everything.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_original_is_kept_out_until_the_pump_is_offline() {
     let cluster = FakeCluster::start().unwrap();
     let root = Root::new();

@@ -52,7 +52,7 @@ async fn a_commit_ts_from_the_future_does_not_move_the_watermark() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn gc_ignores_a_jump_of_the_oracle() {
     let cluster = FakeCluster::start().unwrap();
     let root = Root::new();

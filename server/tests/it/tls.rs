@@ -162,7 +162,7 @@ async fn a_list_without_an_authority_is_refused() {
 
 /// PD, etcd and TiKV ask for a client certificate, and so does the pump.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_lives_in_a_cluster_behind_tls() {
     let root = Root::new();
     let authority = Authority::new("ca").unwrap();

@@ -36,7 +36,7 @@ async fn pull_transactions(client: &mut Client, through: i64) -> Vec<(i64, i64)>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn outcomes_are_learnt_through_elections_and_moved_regions() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -74,7 +74,7 @@ async fn outcomes_are_learnt_through_elections_and_moved_regions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn live_locks_stay_and_expired_locks_are_rolled_back() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -114,7 +114,7 @@ async fn live_locks_stay_and_expired_locks_are_rolled_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn debug_binlog_shows_the_lock_in_tikv() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -131,7 +131,7 @@ async fn debug_binlog_shows_the_lock_in_tikv() {
 /// PD and its etcd stop while the pump serves. The pump continues to serve, and registers again by
 /// itself.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_survives_an_outage_of_pd() {
     let mut cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -174,7 +174,7 @@ async fn a_pump_survives_an_outage_of_pd() {
 /// PD's leader changes, and the member that the pump was given is removed. Writes, timestamps and
 /// the registry continue to work.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_follows_a_new_pd_leader() {
     let mut cluster = FakeCluster::start().unwrap();
     let first = cluster.url();
@@ -207,7 +207,7 @@ async fn a_pump_follows_a_new_pd_leader() {
 /// The age of a prewrite is measured by this machine's monotonic clock, so a jump of PD's clock
 /// does not make it older.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_jump_of_pds_clock_rolls_nothing_back() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -251,7 +251,7 @@ async fn wait_until_resolved(client: &mut Client) -> StatsResponse {
 
 /// TiDB reports a rollback whenever its commit returns an error, even if the commit succeeded.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_transaction_that_committed_survives_the_rollback_that_tidb_reports() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -280,7 +280,7 @@ async fn a_transaction_that_committed_survives_the_rollback_that_tidb_reports() 
 /// Conflicts are frequent in some workloads. A rollback may delay readers only until TiKV has
 /// answered.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn ordinary_rollbacks_are_confirmed_at_once() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -305,7 +305,7 @@ async fn ordinary_rollbacks_are_confirmed_at_once() {
 
 /// TiKV answers only after TiDB has given up waiting. The pump remembers the reported rollback.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_reported_rollback_is_confirmed_also_when_its_client_is_gone() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -325,7 +325,7 @@ async fn a_reported_rollback_is_confirmed_also_when_its_client_is_gone() {
 
 /// If TiKV rolled back such a transaction, nobody could write the key until that time.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_prewrite_from_the_future_delays_no_reader_and_is_not_sent_to_tikv() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -349,7 +349,7 @@ async fn a_prewrite_from_the_future_delays_no_reader_and_is_not_sent_to_tikv() {
 /// Nobody could ever find the outcome of such a prewrite, so readers and TiKV's GC would wait for
 /// it for ever.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_prewrite_without_a_key_is_refused() {
     let cluster = FakeCluster::start().unwrap();
     let mut pump = replay::start(&cluster, 0).await;
@@ -365,7 +365,7 @@ async fn a_prewrite_without_a_key_is_refused() {
 /// A prewrite is delayed on its way to the first pump, so TiDB commits through the second one. Then
 /// the delayed prewrite arrives.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_late_prewrite_is_no_gap_if_another_pump_has_the_transaction() {
     let cluster = FakeCluster::start().unwrap();
     let mut first = replay::start(&cluster, 0).await;

@@ -23,7 +23,7 @@ fn check_arguments(server: &str, arguments: &[String]) -> anyhow::Result<()> {
     let has = |flag: &str| arguments.iter().any(|argument| argument == flag);
     ensure!(
         !has("--exact") || has("--ignored") || has("--include-ignored"),
-        "this test starts {server}: mark it with #[ignore = \"needs a server: ./dev test\"]"
+        "this test starts {server}: mark it with #[ignore = \"needs a server: ./dev test --all\"]"
     );
     Ok(())
 }

@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     fn contents_survive_a_crash_and_have_the_form_of_the_captures() {
         for mut server in SqlServer::both().unwrap() {
             server

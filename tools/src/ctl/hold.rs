@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn a_hold_reaches_pd_pumps_and_drainers() {
         let cluster = FakeCluster::start().unwrap();
         // TiDB's GC is about to delete everything up to here.
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn a_release_does_not_end_the_hold_of_others() {
         let cluster = FakeCluster::start().unwrap();
         let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();

@@ -108,7 +108,7 @@ fn fails(answer: (Option<i32>, String), code: i32, line: &str) {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn nodes_are_listed_paused_and_taken_offline() {
     let site = SecureCluster::new();
     let mut first = site.pump("pump-1");
@@ -187,7 +187,7 @@ fn nodes_are_listed_paused_and_taken_offline() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_savepoint_is_made_of_a_timestamp() {
     let site = SecureCluster::new();
     let dir = site.path("deep/position");
@@ -265,7 +265,7 @@ fn command_lines_end_with_the_originals_codes() {
 
 /// The registry as the original's nodes had left it, shown as the original's program showed it.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn lines_are_the_originals() {
     use binlog_cluster::{NodeKind, NodeStatus, Registry};
 

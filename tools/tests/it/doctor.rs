@@ -229,7 +229,7 @@ async fn serve(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
     let mut cluster = FakeCluster::start().unwrap();
     let site = Site::with_pd(&cluster.url());
@@ -332,7 +332,7 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn one_pump_that_captures_is_enough() {
     let cluster = FakeCluster::with_one_region().unwrap();
     let site = Site::with_pd(&cluster.url());
@@ -369,7 +369,7 @@ fn a_pump_with_a_full_disk_records_nothing() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn mistakes_with_tls_are_told_apart() {
     let authority = Authority::new("ca").unwrap();
     let stranger = Authority::new("other").unwrap();

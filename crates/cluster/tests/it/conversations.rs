@@ -75,7 +75,7 @@ fn pd_is_asked_in_the_originals_words_and_understood() {
 
 /// A heartbeat reads the entry, then writes it if it still exists.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn etcd_is_written_in_the_originals_words() {
     let about_pump = |message: &Bytes| message.windows(KEY.len()).any(|part| part == KEY);
     let one = |method: &str| messages(method, true).into_iter().find(about_pump).unwrap();

@@ -121,7 +121,7 @@ async fn old_versions_are_kept_from_the_lowest_point_that_pd_accepts() {
 
 /// PD has three members. The leader changes, members die, and the last one is not in the settings.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn leadership_is_followed_and_dead_members_are_left() {
     let mut cluster = FakeCluster::start().unwrap();
     let first = cluster.url();

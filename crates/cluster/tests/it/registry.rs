@@ -18,7 +18,7 @@ fn status(name: &str, update_ts: i64) -> NodeStatus {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn etcd_holds_what_an_original_pump_would_write() {
     let cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
@@ -43,7 +43,7 @@ async fn etcd_holds_what_an_original_pump_would_write() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn actions_are_logged_once_and_in_order() {
     let etcd = Etcd::start().unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -75,7 +75,7 @@ async fn actions_are_logged_once_and_in_order() {
 
 /// Pumps that are down or join later read the hold, too.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_hold_lasts_until_nobody_needs_it() {
     let mut etcd = Etcd::start().unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -134,7 +134,7 @@ async fn a_hold_lasts_until_nobody_needs_it() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn one_bad_entry_does_not_hide_the_others() {
     let etcd = Etcd::start().unwrap();
     let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
@@ -156,7 +156,7 @@ async fn one_bad_entry_does_not_hide_the_others() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_dead_endpoint_and_a_restart_cost_nothing_but_time() {
     let mut etcd = Etcd::start().unwrap();
     let dead = format!("http://127.0.0.1:{}", free_port());
@@ -246,7 +246,7 @@ async fn a_name_has_one_owner_in_a_directory() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_name_has_one_owner_in_etcd() {
     let mut cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
@@ -285,7 +285,7 @@ async fn a_name_has_one_owner_in_etcd() {
 
 /// PD compacts its etcd about every hour.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_compaction_is_not_noticed() {
     let etcd = Etcd::start().unwrap();
     let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
@@ -305,7 +305,7 @@ async fn a_compaction_is_not_noticed() {
 
 /// etcd has three members, and the leader is killed.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_loss_of_etcds_leader_costs_nothing_but_time() {
     let mut members = Etcd::start_three().unwrap();
     let urls: Vec<String> = members.iter().map(Etcd::url).collect();

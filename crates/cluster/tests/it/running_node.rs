@@ -48,7 +48,7 @@ async fn the_last_request_decides_the_final_state(registry: &Registry) {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_last_request_decides_the_final_state_in_etcd() {
     let etcd = Etcd::start().unwrap();
     let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
@@ -62,7 +62,7 @@ async fn the_last_request_decides_the_final_state_in_a_directory() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_node_notices_that_another_process_has_its_name() {
     let etcd = Etcd::start().unwrap();
     let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();

@@ -27,7 +27,7 @@ fn node(name: &str) -> NodeStatus {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn etcd_is_used_with_a_certificate_that_may_be_renewed() {
     let authority = Authority::new("ca").unwrap();
     let mut etcd = Etcd::start_tls(&authority).unwrap();
@@ -65,7 +65,7 @@ async fn etcd_is_used_with_a_certificate_that_may_be_renewed() {
 
 /// The servers do not use ALPN, like older versions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn pd_and_tikv_are_used_behind_tls_through_a_change_of_leader() {
     let authority = Authority::new("ca").unwrap();
     let mut cluster = FakeCluster::start_tls(&authority).unwrap();

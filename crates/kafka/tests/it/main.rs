@@ -38,7 +38,7 @@ fn send(producer: &mut Producer, sizes: &[usize]) -> Vec<Vec<u8>> {
 
 /// One test for all, because a broker takes seconds to start.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn messages_arrive_once_in_order_and_without_a_hole() {
     let authority = Authority::new("kafka test").unwrap();
     let topic_limit = TOPIC_LIMIT.to_string();

@@ -181,7 +181,7 @@ async fn prove_on(events: &[Event], server: &SqlServer) -> ProveReport {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn converted_timestamps_use_the_time_zone_of_the_ddl_session() {
     let events = history();
     for server in applied(&events).await {
@@ -213,7 +213,7 @@ async fn converted_timestamps_use_the_time_zone_of_the_ddl_session() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_that_cannot_be_followed_is_named() {
     let stamp = ColumnType::timestamp(0);
     let clock = ColumnType::datetime(0);
@@ -245,7 +245,7 @@ async fn a_table_that_cannot_be_followed_is_named() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn undone_timestamps_use_the_time_zone_of_the_ddl_session() {
     let events = history();
     for server in applied(&events).await {

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn a_restore_after_a_killed_drill_keeps_its_databases() {
         let server = Mariadb::start().unwrap();
         let destination = destination(server.port());
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn databases_with_odd_names_are_dropped() {
         let server = Mariadb::start().unwrap();
         server.sql("SET GLOBAL innodb_force_primary_key = ON").unwrap();

@@ -45,7 +45,7 @@ fn ddl(query: &str) -> Ddl {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn ddl_that_other_servers_do_not_take_as_it_is_written() {
     for server in SqlServer::both().unwrap() {
         server.sql("CREATE DATABASE d1; CREATE DATABASE d2; CREATE TABLE d1.b2(a INT)").unwrap();
@@ -68,7 +68,7 @@ async fn ddl_that_other_servers_do_not_take_as_it_is_written() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn keys_that_differ_in_the_source_differ_in_the_destination() {
     for server in SqlServer::both().unwrap() {
         for (number, compares_bytes) in [(1, false), (2, true)] {
@@ -100,7 +100,7 @@ async fn keys_that_differ_in_the_source_differ_in_the_destination() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn partitions_that_the_destination_lacks_do_not_stop_the_restore() {
     for server in SqlServer::both().unwrap() {
         let parts = "PARTITION BY RANGE (a) (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 \
@@ -128,7 +128,7 @@ async fn partitions_that_the_destination_lacks_do_not_stop_the_restore() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_added_primary_key_replaces_only_a_hidden_one() {
     let server = Mysql::start_with(&["--sql-generate-invisible-primary-key=ON"]).unwrap();
     server
@@ -155,7 +155,7 @@ async fn an_added_primary_key_replaces_only_a_hidden_one() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn columns_that_the_destination_lacks_are_an_error() {
     let server = binlog_testkit::Mariadb::start().unwrap();
     server.sql("CREATE DATABASE d; CREATE TABLE d.t(a INT)").unwrap();
@@ -230,7 +230,7 @@ fn only_ddl_that_touches_no_rows_may_be_skipped() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn names_in_another_case_mean_the_same_table() {
     for server in SqlServer::both().unwrap() {
         server

@@ -150,7 +150,7 @@ async fn existing_rows_get_the_value_of_a_new_column() {
 
 /// A session with time zone +08:00 converted TIMESTAMPs to DATETIMEs, and the reverse.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn timestamps_are_converted_in_the_time_zone_of_the_session() {
     let at = |text: &str, column: &Column| Some(Value::from_text(text.as_bytes(), column).unwrap());
     let zone = Zone::of_location("UTC", 28_800);
@@ -211,7 +211,7 @@ async fn timestamps_are_converted_in_the_time_zone_of_the_session() {
 /// TiDB rounds times that lose their fraction, and removes the time from dates. MariaDB would cut
 /// the fraction off.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn removed_fractions_are_rounded() {
     let before = table(ColumnType::datetime(2));
     let column = &before.table.columns[1];
@@ -234,7 +234,7 @@ async fn removed_fractions_are_rounded() {
 
 /// `DEFAULT CURRENT_DATE` is an expression, not a value.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn current_date_is_a_default() {
     let with = |names: &[(&str, ColumnType)]| {
         let mut builder = builder(1, "t").column("id", ColumnType::int());
@@ -264,7 +264,7 @@ async fn current_date_is_a_default() {
 /// The servers of the tests have no tables of time zones. TiDB takes the repeated hour as winter
 /// time.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_datetime_becomes_a_timestamp_by_the_offset_of_its_own_season() {
     let before = table(ColumnType::datetime(0));
     let after = table(ColumnType::timestamp(0));

@@ -21,7 +21,7 @@ fn expected(name: &str) -> DatabaseContents {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn seed_and_txn() {
     for database in Database::all() {
         drain("seed", &database).await;
@@ -39,7 +39,7 @@ fn without_ttl(contents: DatabaseContents) -> DatabaseContents {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_type_in_a_server() {
     for server in Database::servers() {
         drain("types", &server).await;
@@ -70,7 +70,7 @@ async fn every_type_in_sqlite() {
 /// `d1.trunc_old`, `d1.rec_me` and `fb2.t`. The test opens a new sink after each DDL, because the
 /// destination itself lists the kept tables.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_ddl() {
     for database in Database::all() {
         let recycle_bin = RecycleBin::For(std::time::Duration::from_secs(86_400));

@@ -42,7 +42,7 @@ fn table(id: i64, name: &str) -> TableRef {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn values_that_the_server_changes_are_logged() {
     for server in SqlServer::both().unwrap() {
         let columns = "id int, l varchar(20) character set latin1, u varchar(20) character set \
@@ -89,7 +89,7 @@ async fn values_that_the_server_changes_are_logged() {
 
 /// TiDB can be set to accept 4-byte characters in utf8 columns, and an old TiDB always does.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_with_characters_that_utf8_lacks_are_kept_or_at_least_found() {
     let utf8 = ColumnType {
         charset: "utf8".into(),

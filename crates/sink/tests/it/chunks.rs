@@ -35,7 +35,7 @@ pub(crate) fn checkpoint(commit_ts: u64) -> Checkpoint {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn chunks_are_applied_once_after_a_crash_between_them() {
     for database in Database::all() {
         let keyed = in_db(

@@ -25,7 +25,7 @@ async fn open(server: &SqlServer, partial_columns: bool) -> Sink {
 
 /// An UPDATE only changes the source's columns, as with the original, also when it is repeated.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn columns_that_only_the_destination_has_keep_their_values() {
     for server in SqlServer::both().unwrap() {
         server
@@ -87,7 +87,7 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
 
 /// Also in keyless tables, where an update is usually a delete and an insert.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn columns_that_only_the_destination_has_keep_their_values_without_a_key() {
     let server = Mariadb::start().unwrap();
     server.sql("CREATE DATABASE d; CREATE TABLE d.n(id int, v int, note varchar(9))").unwrap();
@@ -105,7 +105,7 @@ async fn columns_that_only_the_destination_has_keep_their_values_without_a_key()
 
 /// A skipped DDL has no changes. Somebody may have made the same change by hand.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_column_that_somebody_adds_later_gets_its_values() {
     for server in SqlServer::both().unwrap() {
         server.sql("CREATE DATABASE d; CREATE TABLE d.p(id int primary key)").unwrap();
@@ -127,7 +127,7 @@ async fn a_column_that_somebody_adds_later_gets_its_values() {
 
 /// A restore from binlog files runs the text of DDL itself.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_generated_column_that_becomes_a_plain_one_gets_its_values() {
     let server = Mariadb::start().unwrap();
     server
@@ -143,7 +143,7 @@ async fn a_generated_column_that_becomes_a_plain_one_gets_its_values() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn values_of_a_dropped_column_are_skipped() {
     for server in SqlServer::both().unwrap() {
         server
@@ -178,7 +178,7 @@ async fn values_of_a_dropped_column_are_skipped() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn missing_columns_do_not_shorten_statements() {
     let server = Mariadb::start().unwrap();
     server.sql("CREATE DATABASE d; CREATE TABLE d.p(id int primary key)").unwrap();

@@ -24,7 +24,7 @@ fn causes(sink: &Sink) -> Vec<(String, DoubtCause)> {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn doubts_are_saved_with_the_checkpoint() {
     for database in Database::all() {
         let mut sink = database.open().await;
@@ -47,7 +47,7 @@ async fn doubts_are_saved_with_the_checkpoint() {
 
 /// A later run passes the DDL because of its intent, so the doubt cannot wait for the checkpoint.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_ddl_that_the_destination_cannot_take_is_saved_as_a_doubt_at_once() {
     for database in Database::servers() {
         let options = SinkOptions { skip_ddl_of_missing_objects: true, ..options() };
@@ -60,7 +60,7 @@ async fn a_ddl_that_the_destination_cannot_take_is_saved_as_a_doubt_at_once() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_id_of_a_deleted_row_is_not_handed_out_again() {
     for server in SqlServer::both().unwrap() {
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
@@ -83,7 +83,7 @@ impl ChangeFilter for WithoutDeletes {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_without_its_deletes_ends_the_same_in_any_batches() {
     let t = table("t");
     let row = |id, code| vec![int(id), text(code)];

@@ -84,7 +84,7 @@ async fn check(database: &Database, why: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_that_violate_a_dropped_index_are_applied() {
     for database in Database::all() {
         let Story { keyed, keyless, events } = story();
@@ -97,7 +97,7 @@ async fn rows_that_violate_a_dropped_index_are_applied() {
 
 /// A crash after each event, with the checkpoint before the first row or at the event.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn early_index_drops_are_repeated_after_a_crash() {
     for database in Database::all_if_long() {
         let Story { keyed, keyless, events } = story();
@@ -164,7 +164,7 @@ fn moved(event: &Event, by: u64) -> Event {
 /// A restart repeats the early drop before another record. By then, a later DDL may have created
 /// the index again.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_repeated_early_drop_keeps_a_new_index() {
     let keyed = story().keyed;
     let dropped = without(&keyed);

@@ -28,7 +28,7 @@ async fn a_table_with_undecodable_rows_is_set_aside() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_count_of_rows_from_another_filter_makes_a_doubt() {
     for database in Database::all_if_long() {
         let [first, second] = [keyless(1, "first"), keyless(2, "second")];
@@ -49,7 +49,7 @@ async fn a_count_of_rows_from_another_filter_makes_a_doubt() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_keyless_row_that_a_conversion_has_changed_stops_no_later_row() {
     for database in Database::all() {
         let columns = builder(1, "t").column("k", ColumnType::int()).column("v", ColumnType::int());

@@ -75,7 +75,7 @@ fn fill(server: &SqlServer) -> Vec<(TableRef, Vec<Row>)> {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_are_found_by_keys_of_any_type() {
     for server in SqlServer::both().unwrap() {
         let tables = fill(&server);
@@ -110,7 +110,7 @@ fn scanned(server: &SqlServer) -> u64 {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_delete_by_a_composite_key_reads_its_rows_only() {
     let table = builder(1, "k")
         .column("a", ColumnType::int().not_null())
@@ -135,7 +135,7 @@ async fn a_delete_by_a_composite_key_reads_its_rows_only() {
 
 /// Clusters that were created before TiDB 6.0 compare texts by their bytes.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn keys_that_differ_in_case_or_spaces_stay_different() {
     let ty =
         ColumnType { collate: "utf8mb4_general_ci".into(), ..ColumnType::varchar(20).not_null() };
@@ -153,7 +153,7 @@ async fn keys_that_differ_in_case_or_spaces_stay_different() {
 /// A script finds rows of keyless tables by all their values. JSON is text in MariaDB, and a type
 /// in MySQL.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn scripts_find_rows_with_json() {
     let table = in_db(builder(1, "n").column("j", ColumnType::json()).build());
     let json = |text: &[u8]| vec![Some(Value::from_text(text, &table.table.columns[0]).unwrap())];
@@ -184,7 +184,7 @@ async fn scripts_find_rows_with_json() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn thousands_of_keyless_rows_are_found_in_a_few_passes() {
     let table = builder(1, "t")
         .column("i", ColumnType::int())

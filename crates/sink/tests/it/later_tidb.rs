@@ -30,7 +30,7 @@ fn lose_partitions(before: &TableRef, after: &TableRef) -> Event {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_global_unique_value_is_free_again_after_its_partition_is_dropped() {
     let columns = builder(1, "t")
         .column("zone", ColumnType::int())
@@ -56,7 +56,7 @@ async fn a_global_unique_value_is_free_again_after_its_partition_is_dropped() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_hash_partition_has_the_rows_that_tidb_puts_there() {
     let signed = [-7, -2, -1, 0, 1, 2].map(Value::Int);
     let unsigned = [1, 2, u64::MAX - 1, u64::MAX].map(Value::UInt);
@@ -92,7 +92,7 @@ async fn a_hash_partition_has_the_rows_that_tidb_puts_there() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_key_partition_over_text_is_refused() {
     let table = builder(1, "t").column("word", ColumnType::varchar(9)).build();
     let head = r#""type":4,"columns":[{"O":"word","L":"word"}]"#;
@@ -105,7 +105,7 @@ async fn a_key_partition_over_text_is_refused() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn vectors_keep_their_text_and_identify_keyless_rows() {
     let vector = ColumnType {
         tp: tp::VECTOR_FLOAT32,

@@ -23,7 +23,7 @@ fn altered(commit_ts: u64, job_type: u8, before: &TableRef, after: &TableRef) ->
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn wide_tables_are_created_and_grow() {
     let server = Mysql::start().unwrap();
     let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
@@ -55,7 +55,7 @@ async fn wide_tables_are_created_and_grow() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn tables_get_the_primary_key_that_the_server_demands() {
     let server = Mysql::start().unwrap();
     let counter = ColumnType { flag: flag::NOT_NULL | flag::AUTO_INCREMENT, ..ColumnType::int() };
@@ -96,7 +96,7 @@ async fn tables_get_the_primary_key_that_the_server_demands() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_refused_conversion_waits_for_a_copy() {
     let server = Mysql::start().unwrap();
     let options = SinkOptions { expects_repairs: true, ..options() };

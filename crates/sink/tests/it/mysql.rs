@@ -29,7 +29,7 @@ fn in_charset(ty: ColumnType, charset: &str) -> ColumnType {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_password_needs_no_tls() {
     let server = Mysql::start_with(&["--tls-version="]).unwrap();
     server.sql("CREATE USER app@'127.0.0.1' IDENTIFIED BY 'sécret'").unwrap();
@@ -46,7 +46,7 @@ async fn a_password_needs_no_tls() {
 
 /// The sink sets what the server's configuration would forbid or limit.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn sessions_override_the_servers_settings() {
     for server in SqlServer::both().unwrap() {
         let column = |name: &str| (name.to_owned(), ColumnType::int());
@@ -106,7 +106,7 @@ fn counting() -> TableRef {
 
 /// A new primary key replaces the invisible one, whether the server or the sink created it.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_without_a_key_has_a_hidden_one_where_the_server_asks_for_it() {
     for setting in ["--sql-generate-invisible-primary-key=ON", "--sql-require-primary-key=ON"] {
         let server = Mysql::start_with(&[setting]).unwrap();
@@ -152,7 +152,7 @@ async fn a_table_without_a_key_has_a_hidden_one_where_the_server_asks_for_it() {
 
 /// TiDB stores any character in latin1 columns, and does not limit the length of rows.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn long_texts_and_long_keys_fit() {
     let latin1 = |chars| in_charset(ColumnType::varchar(chars), "latin1");
     for server in SqlServer::both().unwrap() {
@@ -199,7 +199,7 @@ async fn long_texts_and_long_keys_fit() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_may_have_many_columns() {
     let mut table = builder(1, "t").column("id", ColumnType::int());
     for number in 0..240 {
@@ -224,7 +224,7 @@ async fn a_table_may_have_many_columns() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn auto_increment_is_removed_while_its_index_changes() {
     for server in SqlServer::both().unwrap() {
         let mut table = builder(1, "t")
@@ -253,7 +253,7 @@ async fn auto_increment_is_removed_while_its_index_changes() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn doubles_get_auto_increment_only_where_supported() {
     for server in SqlServer::both().unwrap() {
         let mut table = builder(1, "t")
@@ -273,7 +273,7 @@ async fn doubles_get_auto_increment_only_where_supported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn others_can_still_log_in() {
     let server = Mysql::start_with(&["--max-connections=8"]).unwrap();
     let table = in_db(builder(1, "t").column("id", ColumnType::int()).primary_key(&["id"]).build());
@@ -292,7 +292,7 @@ async fn others_can_still_log_in() {
 
 /// Literals are compared by their bytes if no column decides the collation.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn generated_columns_compare_texts_as_the_source_does() {
     let mut table = builder(1, "t")
         .column("id", ColumnType::int())

@@ -28,7 +28,7 @@ fn keyed() -> TableRef {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_silent_connection_is_closed() {
     for server in SqlServer::both().unwrap() {
         let proxy = Proxy::before(&server).await;
@@ -63,7 +63,7 @@ async fn a_silent_connection_is_closed() {
 
 /// After a restart, a server gives out the same session IDs again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_new_connection_does_not_end_the_session_of_another_client() {
     for destination_of in [destination_of, socket_of] {
         check_reused_session_id(destination_of).await;
@@ -71,7 +71,7 @@ async fn a_new_connection_does_not_end_the_session_of_another_client() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_new_connection_ends_the_statement_of_the_old_one() {
     let server = Mariadb::start().unwrap();
     let count =
@@ -130,7 +130,7 @@ async fn check_reused_session_id(destination_of: fn(&SqlServer) -> Destination) 
 /// The new server lacks the last commits of the old one. The sink stops, and a new sink applies
 /// them again, once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_replica_that_lacks_the_last_commits_is_noticed() {
     let old = Mariadb::start().unwrap();
     let replica = Mariadb::start().unwrap();
@@ -180,7 +180,7 @@ async fn a_replica_that_lacks_the_last_commits_is_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_ddl_whose_answer_is_lost_is_found_to_be_done() {
     for server in SqlServer::both().unwrap() {
         let proxy = Proxy::before(&server).await;
@@ -218,7 +218,7 @@ async fn a_ddl_whose_answer_is_lost_is_found_to_be_done() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn duplicates_that_show_at_the_end_of_a_whole_transaction_are_replaced() {
     let server = Mariadb::start().unwrap();
     let proxy = Proxy::before(&server).await;
@@ -243,7 +243,7 @@ async fn duplicates_that_show_at_the_end_of_a_whole_transaction_are_replaced() {
 
 /// `read_only`, and MySQL's `offline_mode`, which closes connections and refuses new ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn writes_are_retried_while_the_server_is_read_only() {
     for server in SqlServer::both().unwrap() {
         let (rights, settings): (_, &[&str]) = match server.kind() {
@@ -290,7 +290,7 @@ async fn writes_are_retried_while_the_server_is_read_only() {
 
 /// The server would close the connection at each attempt.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_row_that_is_too_long_is_an_error() {
     for server in [Mariadb::start_with(&[SHORT]).unwrap(), Mysql::start_with(&[SHORT]).unwrap()] {
         let long = "x".repeat(1 << 20);
@@ -321,7 +321,7 @@ async fn a_row_that_is_too_long_is_an_error() {
 
 /// Each row is short enough, but not all of them in one statement.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn many_long_rows_without_a_key_go_in_several_searches() {
     for server in [Mariadb::start_with(&[SHORT]).unwrap(), Mysql::start_with(&[SHORT]).unwrap()] {
         let mut table = builder(1, "n")
@@ -346,7 +346,7 @@ async fn many_long_rows_without_a_key_go_in_several_searches() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn ddl_of_missing_objects_is_skipped_if_lenient() {
     for server in SqlServer::both().unwrap() {
         let table = keyed();

@@ -17,7 +17,7 @@ fn checkpoint(commit_ts: u64) -> Checkpoint {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_without_a_key_are_applied_once() {
     let table = in_db(
         builder(1, "hist")
@@ -56,7 +56,7 @@ async fn rows_without_a_key_are_applied_once() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_repeated_truncate_keeps_later_rows() {
     let keyed = in_db(builder(1, "k").column("id", ColumnType::int()).primary_key(&["id"]).build());
     let keyless = in_db(builder(2, "n").column("a", ColumnType::int()).build());
@@ -85,7 +85,7 @@ async fn a_repeated_truncate_keeps_later_rows() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_may_swap_unique_values() {
     let table = in_db(
         builder(1, "u")
@@ -124,7 +124,7 @@ async fn rows_may_swap_unique_values() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn keys_that_a_collation_treats_as_equal_are_replaced() {
     let mut table = builder(1, "ci")
         .column("k", ColumnType::varchar(10))
@@ -151,7 +151,7 @@ async fn keys_that_a_collation_treats_as_equal_are_replaced() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_update_keeps_columns_without_a_value() {
     let table = in_db(
         builder(1, "p")
@@ -183,7 +183,7 @@ async fn an_update_keeps_columns_without_a_value() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_missing_row_of_a_keyless_table_is_an_error() {
     let table = in_db(builder(1, "n").column("a", ColumnType::int()).build());
     for database in Database::all() {
@@ -198,7 +198,7 @@ async fn a_missing_row_of_a_keyless_table_is_an_error() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_checkpoint_row_has_the_originals_format() {
     for database in Database::servers() {
         let Database::Server(server) = &database else { unreachable!() };
@@ -225,7 +225,7 @@ async fn the_checkpoint_row_has_the_originals_format() {
 
 /// The server is killed and restarted while rows are being written, each time at another moment.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restart_of_the_server_is_waited_for() {
     let keyed = in_db(
         builder(1, "k")
@@ -307,7 +307,7 @@ async fn a_restart_of_the_server_is_waited_for() {
 /// The second update comes without the value of a column that TiDB is dropping, so the rows are
 /// written one by one.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_row_comes_back_after_another_took_its_unique_value() {
     for database in Database::all() {
         let table = builder(1, "t").column("id", ColumnType::int()).column("u", ColumnType::int());

@@ -23,7 +23,7 @@ fn alter(commit_ts: u64, before: &TableRef, after: &TableRef) -> Event {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn columns_are_added_dropped_moved_and_changed() {
     let before = in_db(
         builder(1, "t")
@@ -71,7 +71,7 @@ async fn columns_are_added_dropped_moved_and_changed() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn tables_swap_names() {
     let one = in_db(builder(1, "one").column("id", ColumnType::int()).primary_key(&["id"]).build());
     let two = in_db(builder(2, "two").column("id", ColumnType::int()).primary_key(&["id"]).build());
@@ -100,7 +100,7 @@ async fn tables_swap_names() {
 
 /// A crash after each statement of a swap, before and after it was recorded.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_swap_survives_a_crash_at_each_step() {
     for database in Database::all_if_long() {
         let Database::Server(server) = &database else { continue };
@@ -161,7 +161,7 @@ async fn a_swap_survives_a_crash_at_each_step() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn unsupported_ddl_is_an_error() {
     let table = in_db(builder(1, "t").column("id", ColumnType::int()).primary_key(&["id"]).build());
     for database in Database::all() {
@@ -175,7 +175,7 @@ async fn unsupported_ddl_is_an_error() {
 
 /// A reader that starts late does not get tables that no later record needs.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn dropping_a_database_drops_all_its_tables() {
     let kept = builder(3, "k").column("id", ColumnType::int()).primary_key(&["id"]).build();
     let kept = TableRef { schema: "d.d".into(), table: Arc::new(kept) };
@@ -201,7 +201,7 @@ async fn dropping_a_database_drops_all_its_tables() {
 
 /// The unique key would be too long for InnoDB in utf8mb4.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn columns_of_long_keys_keep_their_character_set() {
     let latin1 = |chars| {
         let mut ty = ColumnType::varchar(chars);
@@ -233,7 +233,7 @@ async fn columns_of_long_keys_keep_their_character_set() {
 /// A table from a backup has the source's character set, in which an index may have more characters
 /// than in utf8mb4.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn utf8_columns_of_a_backup_become_utf8mb4_when_they_change() {
     let utf8 = ColumnType {
         charset: "utf8".into(),
@@ -262,7 +262,7 @@ async fn utf8_columns_of_a_backup_become_utf8mb4_when_they_change() {
 
 /// While TiDB drops a key column, its binlogs lack the column.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_without_a_dropped_key_column_are_found() {
     let letters = ColumnType::varchar(20).not_null();
     let only = in_db(
@@ -319,7 +319,7 @@ async fn rows_without_a_dropped_key_column_are_found() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_view_works_without_the_account_of_its_definer() {
     let table = in_db(builder(1, "t").column("v", ColumnType::int()).build());
     let view = builder(2, "w").column("v", ColumnType::int()).build();

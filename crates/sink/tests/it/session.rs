@@ -24,7 +24,7 @@ fn mysql(server: &SqlServer) -> MySqlDestination {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_checkpoint_of_another_drainer_is_not_overwritten() {
     for database in Database::servers() {
         let Database::Server(server) = &database else { panic!("a server") };
@@ -59,7 +59,7 @@ async fn a_checkpoint_of_another_drainer_is_not_overwritten() {
 
 /// The first drainer was suspended or had no PD, and goes on from its old position.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_earlier_sink_writes_nothing_once_a_later_one_has_opened() {
     for database in Database::servers() {
         let table = builder(1, "k").column("id", ColumnType::int()).column("v", ColumnType::int());
@@ -87,7 +87,7 @@ async fn an_earlier_sink_writes_nothing_once_a_later_one_has_opened() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_checkpoint_may_be_on_another_server() {
     let rows = Mariadb::start().unwrap();
     let elsewhere = Mariadb::start().unwrap();
@@ -114,7 +114,7 @@ async fn a_checkpoint_may_be_on_another_server() {
 
 /// The copy in the destination corrects the checkpoint only after lost commits.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_operator_may_move_a_checkpoint_on_another_server() {
     let rows = Mariadb::start().unwrap();
     let elsewhere = Mariadb::start().unwrap();
@@ -133,7 +133,7 @@ async fn an_operator_may_move_a_checkpoint_on_another_server() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn session_settings_and_loopback_marks_are_applied() {
     for server in SqlServer::both().unwrap() {
         let destination = MySqlDestination {
@@ -179,7 +179,7 @@ async fn session_settings_and_loopback_marks_are_applied() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn values_of_missing_columns_are_skipped() {
     for server in SqlServer::both().unwrap() {
         server
@@ -219,7 +219,7 @@ async fn values_of_missing_columns_are_skipped() {
 /// Two drainers of one cluster write to one server, each with its own checkpoint. Their row
 /// progress is separate.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn each_checkpoint_has_its_own_progress() {
     let server = Mariadb::start().unwrap();
     let elsewhere = Mariadb::start().unwrap();
@@ -254,7 +254,7 @@ async fn each_checkpoint_has_its_own_progress() {
 
 /// As MySQL 5.7 with its own certificates.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
     let authority = binlog_testkit::Authority::new("ca").unwrap();
     let files = authority.issue("server", "127.0.0.1").unwrap();

@@ -68,7 +68,7 @@ async fn stops_consistently(sink: &mut Sink, commit_ts: CommitTs) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn refused_tables_are_set_aside() {
     for database in Database::all() {
         refused_rows(&database, repairing(1)).await;
@@ -177,7 +177,7 @@ impl ChangeFilter for Archive {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn nothing_is_set_aside_if_no_copy_would_help() {
     let database = Database::Server(Box::new(Mariadb::start().unwrap()));
     let marks = Some(LoopbackMarks { channel: 1 });

@@ -19,7 +19,7 @@ fn after(millis: u64) -> u64 {
 /// The original was killed one second after its last checkpoint. The events of that second are
 /// repeated.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_that_was_killed_leaves_a_window_unsure() {
     let server = Mariadb::start().unwrap();
     let keyless = in_db(
@@ -89,7 +89,7 @@ async fn a_drainer_that_was_killed_leaves_a_window_unsure() {
 
 /// A drainer that stopped cleanly has applied nothing after its checkpoint.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_orderly_end_leaves_nothing_unsure() {
     let server = Mariadb::start().unwrap();
     let keyless = in_db(builder(1, "n").column("a", ColumnType::int()).build());

@@ -78,7 +78,7 @@ fn kill_sessions(server: &SqlServer) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restart_shows_no_earlier_state() {
     let server = Mariadb::start().unwrap();
     let events = [txn(20, step(1)), txn(30, step(2)), txn(40, step(3))];
@@ -102,7 +102,7 @@ async fn a_restart_shows_no_earlier_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_rows_of_a_killed_parallel_run_are_applied_again() {
     let server = Mariadb::start().unwrap();
     drop(start(*server).await);
@@ -120,7 +120,7 @@ async fn the_rows_of_a_killed_parallel_run_are_applied_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_checkpoint_that_is_set_back_counts() {
     let server = Mariadb::start().unwrap();
     let mut sink = start(*server).await;
@@ -142,7 +142,7 @@ async fn a_checkpoint_that_is_set_back_counts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn all_rows_of_a_commit_ts_appear_at_once() {
     for server in SqlServer::both().unwrap() {
         let mut sink = start(*server).await;
@@ -168,7 +168,7 @@ async fn all_rows_of_a_commit_ts_appear_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_batch_takes_two_round_trips_and_survives_lost_sessions() {
     let server = Mariadb::start().unwrap();
     let far = FarServer::before(*server, Duration::from_millis(4)).unwrap();
@@ -198,7 +198,7 @@ async fn a_batch_takes_two_round_trips_and_survives_lost_sessions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_missing_row_is_named_and_commits_nothing() {
     let server = Mariadb::start().unwrap();
     let missing = update(&table("log"), vec![int(77)], vec![int(78)]);
@@ -209,7 +209,7 @@ async fn a_missing_row_is_named_and_commits_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_doubt_about_a_skipped_row_survives_a_crash() {
     let server = Mariadb::start().unwrap();
     let mut sink = start(*server).await;
@@ -220,7 +220,7 @@ async fn the_doubt_about_a_skipped_row_survives_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_transaction_beyond_a_limit_says_what_to_raise() {
     let limits = [
         "--log-bin=log",
@@ -240,7 +240,7 @@ async fn a_transaction_beyond_a_limit_says_what_to_raise() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_wider_filter_gets_the_rows_after_the_checkpoint() {
     let server = Mariadb::start().unwrap();
     let only_log = txn(20, step(1).split_off(1));

@@ -92,7 +92,7 @@ impl Servers {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_fill_writes_only_what_is_missing() {
     const UNMARK: &str = "DELETE FROM fill2_5 WHERE lane = -1";
     let mut servers = Servers::start().await;
@@ -144,7 +144,7 @@ async fn a_fill_writes_only_what_is_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_fill_keeps_to_the_limits_of_its_size_and_of_a_packet() {
     let mut servers = Servers::start().await;
     let grow = "UPDATE d.numbers SET v = REPEAT(0xFF, IF(id = 2000000, 60000, 1000))";

@@ -96,7 +96,7 @@ async fn check_walk(side: &mut Side, table: &TableRef, case: &str) -> Vec<Vec<Va
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_kind_of_key_gives_each_row_once() {
     let mut script = "CREATE DATABASE d; USE d; SET sql_mode = '';".to_owned();
     for (number, [ty, part, _, values]) in KEYS.iter().enumerate() {
@@ -142,7 +142,7 @@ async fn every_kind_of_key_gives_each_row_once() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_page_stays_small_when_the_rows_grow() {
     let server = Mariadb::start().unwrap();
     server.sql("CREATE DATABASE d").unwrap();

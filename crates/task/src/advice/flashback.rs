@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn statements_are_named_while_tidb_has_the_rows() {
         let cluster = FakeCluster::start().unwrap();
         let access = ClusterAccess { pd_urls: vec![cluster.url()], ..ClusterAccess::default() };

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "needs a server: ./dev test"]
+    #[ignore = "needs a server: ./dev test --all"]
     async fn each_database_has_a_log() {
         let folder = tempfile::tempdir().unwrap();
         let file = Destination::Sqlite(folder.path().join("a.db"));

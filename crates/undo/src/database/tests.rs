@@ -135,7 +135,7 @@ fn updated_account(mut plan: UndoPlan) -> i64 {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let events = events("txn");
     let after = mark("txn", "t006");
@@ -225,7 +225,7 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
     let events = events("seed");
     let after = mark("seed", "before_delete");

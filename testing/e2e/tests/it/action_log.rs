@@ -27,7 +27,7 @@ async fn replayed() -> (System, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_database_knows_who_changed_it() {
     let (_system, from) = replayed().await;
     let points = fixtures::points("seed").unwrap();
@@ -124,7 +124,7 @@ async fn a_database_knows_who_changed_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn masked_columns_are_shown_nowhere() {
     let (_system, from) = replayed().await;
     let table = ["-from", &from, "-table", TABLE];
@@ -178,7 +178,7 @@ async fn masked_columns_are_shown_nowhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn reports_are_also_json() {
     let (_system, from) = replayed().await;
     let folder = tempfile::tempdir().unwrap();

@@ -38,7 +38,7 @@ fn load(directory: &Path, server: &SqlServer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let system = replayed("txn").await;
     let taken_at = point("txn", "t006");
@@ -126,7 +126,7 @@ fn damage(path: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
     let system = replayed("seed").await;
     let taken_at = point("seed", "full_backup");

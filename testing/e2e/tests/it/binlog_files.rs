@@ -14,7 +14,7 @@ fn restored(server: &SqlServer, fixture: &str, args: &[&str]) {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn files_restore_the_contents_of_the_source() {
     let server = Mariadb::start().unwrap();
     // The capture `crash` has duplicate rows in a keyless table, and incomplete traffic.
@@ -26,7 +26,7 @@ fn files_restore_the_contents_of_the_source() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_repeated_restore_whose_stop_lies_after_the_files_writes_nothing_twice() {
     let server = Mariadb::start().unwrap();
     let reparo = Reparo::into(&server);
@@ -42,7 +42,7 @@ fn a_repeated_restore_whose_stop_lies_after_the_files_writes_nothing_twice() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn files_restore_to_each_capture_point() {
     let server = Mariadb::start().unwrap();
     for (point, moment) in fixtures::points("seed").unwrap() {
@@ -55,7 +55,7 @@ fn files_restore_to_each_capture_point() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn files_restore_every_column_type() {
     let server = Mariadb::start().unwrap();
     restored(&server, "types", &["-db=types,types_v1"]);

@@ -46,7 +46,7 @@ fn assert_restored_to(system: &System, server: &SqlServer, fixture: &str, point:
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn seed_is_replicated_and_restored_to_every_capture_point() {
     let mut system = replayed("seed", 1).await;
     assert_pulled("seed", &system).await;
@@ -86,7 +86,7 @@ fn assert_undone(system: &System, server: &SqlServer, fixture: &str, from: &str,
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn txn_of_three_pumps_is_restored_to_the_middle() {
     let system = replayed("txn", 3).await;
     assert_pulled("txn", &system).await;
@@ -166,14 +166,14 @@ async fn check_everywhere(fixture: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_type_is_replicated_and_restored_to_every_capture_point() {
     check_everywhere("types").await;
 }
 
 /// This includes RECOVER and FLASHBACK, which take their rows from the recycle bin.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_ddl_is_replicated_and_restored_to_every_capture_point() {
     check_everywhere("ddl").await;
 }

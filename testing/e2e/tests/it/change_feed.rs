@@ -78,25 +78,25 @@ async fn check_everywhere(name: &str) -> System {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn seed_is_captured() {
     check_everywhere("seed").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_type_is_captured() {
     check_everywhere("types").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_ddl_is_captured() {
     check_everywhere("ddl").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn transactions_span_regions_and_the_original_protocol_joins_those_with_one_commit_ts() {
     let system = check_everywhere("txn").await;
     let port = system.ports()[0];
@@ -107,13 +107,13 @@ async fn transactions_span_regions_and_the_original_protocol_joins_those_with_on
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn regions_that_split_merge_and_lose_their_store_are_captured() {
     check_everywhere("regions").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_tikv_without_event_feed_v2_is_captured() {
     let cluster = FakeCluster::for_change_feed("seed").unwrap();
     cluster.answer_as_old_tikv();
@@ -123,7 +123,7 @@ async fn a_tikv_without_event_feed_v2_is_captured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_continues_while_replicas_are_killed_in_turns() {
     let mut system = capturing("regions", 2);
     let folder = tempfile::tempdir().unwrap();
@@ -153,7 +153,7 @@ async fn a_drainer_continues_while_replicas_are_killed_in_turns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_replica_that_joins_later_does_not_change_the_earlier_schema() {
     let mut system = capturing("ddl", 1);
     system.cluster.play_until(point("ddl", "s080"));

@@ -25,7 +25,7 @@ fn play_first_rows(system: &System) {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn tables_move_between_pumps_that_lag_and_are_killed() {
     // The recording renames, exchanges or recovers each of these into the other selection.
     let some = "d1.b,d1.s1,d1.px,d1.trunc_me,fb.*";
@@ -67,7 +67,7 @@ fn tables_move_between_pumps_that_lag_and_are_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn earlier_readers_are_refused_only_where_selections_differ() {
     let (first, second) = (format!("-db={FIRST}"), format!("-db={SECOND}"));
     let except = format!("-except={FIRST}.*");
@@ -99,7 +99,7 @@ async fn earlier_readers_are_refused_only_where_selections_differ() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_pump_that_is_stuck_on_a_dropped_table_names_the_way_out() {
     let (first, second) = (format!("-db={FIRST}"), format!("-db={SECOND}"));
     let cluster = FakeCluster::with_damaged_table("seed", SECOND_TABLE_ID).unwrap();
@@ -125,7 +125,7 @@ fn a_pump_that_is_stuck_on_a_dropped_table_names_the_way_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_goes_offline_only_when_another_has_its_tables() {
     let mut system =
         sharing("seed", &[&[&format!("-db={FIRST}")], &[&format!("-except={FIRST}.*")]]);
@@ -146,7 +146,7 @@ async fn a_pump_goes_offline_only_when_another_has_its_tables() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_old_copy_of_a_store_does_not_claim_tables_that_its_archive_lacks() {
     let bucket = S3Server::start();
     let url = bucket.url("pumps");
@@ -180,7 +180,7 @@ fn an_old_copy_of_a_store_does_not_claim_tables_that_its_archive_lacks() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_pump_that_restarts_during_a_rename_keeps_the_table() {
     let first = format!("-db={FIRST}");
     let mut system = sharing("seed", &[&[&first]]);

@@ -17,7 +17,7 @@ use crate::change_feed::{LIMIT, assert_restored, capturing, contents, point};
 use crate::support::{dump, output_of, schemas};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_that_gc_has_passed_names_its_gap_and_a_replica_fills_it() {
     let mut system = capturing("seed", 2);
     assert_eq!(system.cluster.service_safe_points().len(), 2);
@@ -40,7 +40,7 @@ async fn a_pump_that_gc_has_passed_names_its_gap_and_a_replica_fills_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_that_goes_offline_lets_gc_continue() {
     let mut system = capturing("seed", 2);
     system.cluster.play_until(point("seed", "full_backup"));
@@ -61,7 +61,7 @@ async fn a_pump_that_goes_offline_lets_gc_continue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_original_drainer_cannot_skip_the_time_before_the_capture() {
     let system = capturing("seed", 1);
     let mut client = PumpClient::connect(format!("http://{}", system.hosts()[0])).await.unwrap();
@@ -73,7 +73,7 @@ async fn the_original_drainer_cannot_skip_the_time_before_the_capture() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn changes_never_come_from_both_tidb_and_tikv() {
     let mut system = capturing("seed", 1);
     let mut client = PumpClient::connect(format!("http://{}", system.hosts()[0])).await.unwrap();
@@ -94,7 +94,7 @@ async fn changes_never_come_from_both_tidb_and_tikv() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_refuses_to_capture_beside_binlogs() {
     let mut system = System::start_in(FakeCluster::with_one_region().unwrap(), 1).unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -138,7 +138,7 @@ fn from_tikv(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_delete_is_undone_without_a_pump() {
     let before = point("seed", "before_delete");
     let after = point("seed", "before_drop");

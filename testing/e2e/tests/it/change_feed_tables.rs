@@ -60,7 +60,7 @@ pub(crate) fn pumps(system: &System) -> String {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
     for (name, selections) in
         [("ddl", &["-db=*", "-table=*.s1,*.b?,*.p*,*.*trunc*"][..]), ("regions", &["-db=*"])]
@@ -96,7 +96,7 @@ fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_reader_that_asks_for_other_tables_gets_an_error() {
     let bucket = S3Server::start();
     let folder = tempfile::tempdir().unwrap();
@@ -153,7 +153,7 @@ async fn every_reader_that_asks_for_other_tables_gets_an_error() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_wider_selection_counts_only_from_its_start() {
     let mut system = capturing_with("seed", &[&format!("-db={FIRST}")]);
     let other = format!("-db={SECOND}");
@@ -169,7 +169,7 @@ fn a_wider_selection_counts_only_from_its_start() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_undo_waits_until_the_capture_has_its_transaction() {
     let ours = format!("-db={FIRST}");
     let before = point("seed", "before_delete");

@@ -184,7 +184,7 @@ fn start_drainer(folder: &TempDir) -> Process {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn random_rows_and_ddl_reach_mysql() {
     let seed = seed();
     check_replication(Replication::start(ServerKind::Mysql, seed), seed).await;
@@ -218,7 +218,7 @@ async fn check_replication(replication: Replication, seed: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_balances_of_a_bank_keep_their_sum() {
     let seed = seed();
     let replication = Replication::start(ServerKind::Mariadb, seed);

@@ -13,7 +13,7 @@ fn reparo(args: &[&str]) -> Result<(String, String), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_diff_leads_from_the_first_state_to_the_last() {
     let system = System::start("txn", 3).unwrap();
     let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();

@@ -225,7 +225,7 @@ impl User {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn each_accident_has_commands_that_run_as_printed() {
     let folder = tempfile::tempdir().unwrap();
     let _pumps = start_pumps(folder.path(), 1);
@@ -261,7 +261,7 @@ async fn each_accident_has_commands_that_run_as_printed() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn without_a_pump_the_pages_agree_that_tikv_has_the_changes() {
     let cluster = FakeCluster::for_change_feed("seed").unwrap();
     cluster.wait_for_nobody();
@@ -276,7 +276,7 @@ fn without_a_pump_the_pages_agree_that_tikv_has_the_changes() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_undo_without_tables_selects_those_that_the_pump_captures() {
     let points = fixtures::points("change-feed/seed").unwrap();
     let [start, stop] = ["before_delete", "before_drop"].map(|name| points[name].tso);

@@ -14,7 +14,7 @@ use crate::support::{dump, last_commit_ts, schemas};
 /// The keyless table `churn.hist` has duplicate rows. A row that is applied twice or not at all
 /// changes its contents.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn txn_survives_killed_pumps_and_drainers() {
     let seed = std::env::var("BINLOG_SEED")
         .ok()
@@ -56,7 +56,7 @@ async fn txn_survives_killed_pumps_and_drainers() {
 /// their unresolved prewrites. If the fake PD is still below such a start_ts, they delete the
 /// prewrite.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_replay_may_pause_after_a_prewrite() {
     let mut system = System::start("txn", 1).unwrap();
     let server = Mariadb::start().unwrap();

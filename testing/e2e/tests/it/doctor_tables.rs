@@ -29,7 +29,7 @@ fn assert_line(report: &str, start: &str, end: &str) {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_doctor_names_the_tables_of_no_pump_and_of_one() {
     let (first, rest) = (format!("-db={FIRST}"), format!("-except={FIRST}.*,{SECOND}.*"));
     let mut system = sharing("seed", &[&[&first], &[&rest]]);

@@ -49,7 +49,7 @@ fn transaction(number: i64) -> (&'static str, BTreeMap<i64, Option<Row>>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn transactions_with_equal_commit_ts_are_applied_once() {
     let folder = tempfile::tempdir().unwrap();
     let _pumps = start_pumps(folder.path(), 2);

@@ -15,7 +15,7 @@ fn reparo(word: Option<&str>, args: &[&str]) -> Result<(String, String), String>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn addresses_and_datetimes_give_the_same_range() {
     let system = System::start("seed", 2).unwrap();
     let replayer = Replayer::fixture("seed", &system.hosts()).unwrap();
@@ -131,7 +131,7 @@ fn a_range_from_before_the_pumps_is_refused() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn dry_run_and_plan_print_the_same() {
     let server = Mariadb::start().unwrap();
     let files = tempfile::tempdir().unwrap();

@@ -80,7 +80,7 @@ pub(crate) fn assert_has_records_of_the_original(fixture: &str, dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_records_are_those_of_the_original() {
     assert_written_as_by_the_original("seed", 1).await;
     assert_written_as_by_the_original("txn", 3).await;
@@ -88,7 +88,7 @@ async fn the_records_are_those_of_the_original() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() {
     let mut system = capturing("txn", 1);
     let files = tempfile::tempdir().unwrap();
@@ -137,7 +137,7 @@ async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() 
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_restore_from_our_files_has_their_doubts_and_protects_later_changes() -> anyhow::Result<()> {
     let source = StandIn::start()?;
     let start = format!("-initial-commit-ts={}", source.now());

@@ -99,7 +99,7 @@ async fn what_the_files_of_the_original_do_not_tell_is_an_error() {
 
 /// This includes RECOVER, FLASHBACK, and partitions that are dropped and exchanged.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn our_files_restore_every_ddl() {
     let mut system = System::start("ddl", 1).unwrap();
     let dir = tempfile::tempdir().unwrap();

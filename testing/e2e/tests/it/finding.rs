@@ -19,7 +19,7 @@ async fn set_all(source: &mut Source, price: i64, stock: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_last_line_undoes_the_new_group() {
     let folder = tempfile::tempdir().unwrap();
     let _pumps = start_pumps(folder.path(), 1);

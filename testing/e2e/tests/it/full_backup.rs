@@ -101,7 +101,7 @@ impl Restore {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_backup_is_loaded_once_and_never_over_other_tables() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
@@ -176,7 +176,7 @@ fn add_large_table(dir: &Path, rows: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
     let seed = std::env::var("BINLOG_SEED")
         .ok()
@@ -233,7 +233,7 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_load_can_be_interrupted_while_it_counts_rows() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
@@ -268,7 +268,7 @@ async fn a_load_can_be_interrupted_while_it_counts_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_window_names_the_backups_that_can_be_used() {
     let system = replayed().await;
     let backups = tempfile::tempdir().unwrap();
@@ -306,7 +306,7 @@ async fn a_window_names_the_backups_that_can_be_used() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drill_leaves_only_its_metrics() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
@@ -353,7 +353,7 @@ async fn a_drill_leaves_only_its_metrics() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_new_drainer_continues_where_the_restore_has_ended() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();

@@ -54,7 +54,7 @@ fn each_command_of_the_manual_is_understood() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()> {
     let mut manual = Manual::read()?;
     let end = point("seed", "before_drop");

@@ -106,7 +106,7 @@ impl Site {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn idle_pumps_let_a_record_pass_without_a_sync_and_then_rest() -> Result<()> {
     let mut site = Site::start().await?;
     site.commit_and_read(1).await?;
@@ -130,7 +130,7 @@ async fn idle_pumps_let_a_record_pass_without_a_sync_and_then_rest() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_open_prewrite_holds_a_pump_that_is_asked() -> Result<()> {
     let mut site = Site::start().await?;
     let first = site.prewrite(1).await?;
@@ -143,7 +143,7 @@ async fn an_open_prewrite_holds_a_pump_that_is_asked() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn reparo_and_upkeep_reach_the_present() -> Result<()> {
     let mut source = Source::start().await?;
     let system = &mut source.system;

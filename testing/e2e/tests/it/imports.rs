@@ -9,7 +9,7 @@ use binlog_types::TlsConfig;
 use crate::full_backup::{replayed, tso};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn readers_learn_of_an_import_by_lightning_after_its_end() {
     let mut system = replayed().await;
     let server = Mariadb::start().unwrap();

@@ -83,7 +83,7 @@ fn count_dumped_changes(args: &[String]) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn large_transactions_are_replicated_restored_and_printed() {
     let folder = tempfile::tempdir().unwrap();
     let mut pumps = start_pumps(folder.path(), 2);
@@ -127,7 +127,7 @@ async fn large_transactions_are_replicated_restored_and_printed() {
 /// With TiDB, the drainer wants a checkpoint at its last event right after the start, and then once
 /// a minute.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_tidb_destination_does_not_stall_in_a_large_transaction() {
     let folder = tempfile::tempdir().unwrap();
     let _pumps = start_pumps(folder.path(), 1);

@@ -42,7 +42,7 @@ fn renamed(expected: &DatabaseContents) -> DatabaseContents {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_does_not_overwrite_newer_rows() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
@@ -90,7 +90,7 @@ async fn a_restore_does_not_overwrite_newer_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn of_two_restores_at_once_only_one_writes() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
@@ -131,7 +131,7 @@ async fn of_two_restores_at_once_only_one_writes() {
 
 /// A user repeats a restore that was killed after its last commit, before it could say so.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_repeated_restore_writes_only_if_its_result_is_gone() {
     let system = replayed().await;
     let server = Mariadb::start().unwrap();
@@ -150,7 +150,7 @@ async fn a_repeated_restore_writes_only_if_its_result_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_into_the_source_cluster_is_refused() {
     let system = replayed().await;
     let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
@@ -189,7 +189,7 @@ async fn a_restore_into_the_source_cluster_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn wrong_names_and_incomplete_undos_are_reported() {
     let system = replayed().await;
     let folder = tempfile::tempdir().unwrap();

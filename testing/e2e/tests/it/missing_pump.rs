@@ -8,7 +8,7 @@ use binlog_e2e::{System, program};
 use binlog_testkit::Replayer;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_from_one_of_two_directories_is_refused() -> Result<()> {
     let mut system = System::start("seed", 2)?;
     Replayer::fixture("seed", &system.hosts())?.run_all(Some(&system.cluster)).await?;
@@ -35,7 +35,7 @@ async fn a_restore_from_one_of_two_directories_is_refused() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_that_is_killed_just_after_another_has_joined_knows_it() -> Result<()> {
     let mut system = System::start("seed", 1)?;
     Replayer::fixture("seed", &system.hosts())?.run_all(Some(&system.cluster)).await?;

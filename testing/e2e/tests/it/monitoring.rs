@@ -39,7 +39,7 @@ fn succeed(command: &mut Command) -> String {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn each_alert_fires_and_stays_quiet_as_its_cases_say() {
     succeed(
         Command::new("promtool")
@@ -143,7 +143,7 @@ fn dashboard() -> Value {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_dashboard_shows_the_work_of_a_capturing_pump() {
     let system = capturing("seed", 1);
     system.cluster.play_until(Ts::MAX);
@@ -231,7 +231,7 @@ fn make_gap(pump: &str) {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();

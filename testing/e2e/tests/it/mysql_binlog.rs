@@ -77,25 +77,25 @@ async fn follow(fixture: &str, pumps: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_replica_follows_all_types() -> Result<()> {
     follow("types", 1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_replica_follows_ddl() -> Result<()> {
     follow("ddl", 1).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_replica_follows_transactions() -> Result<()> {
     follow("txn", 3).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn mysqlbinlog_reads_the_files_and_finds_their_places() -> Result<()> {
     let system = replayed("types").await;
     let mysql = BinlogServer::mysql()?;
@@ -149,7 +149,7 @@ async fn mysqlbinlog_reads_the_files_and_finds_their_places() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
     let system = System::start("seed", 1)?;
     let authority = Authority::new("test")?;
@@ -212,7 +212,7 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn other_transactions_have_another_uuid() -> Result<()> {
     let system = replayed("seed").await;
     let end = Ts::new(last_commit_ts("seed"));
@@ -254,7 +254,7 @@ fn server_of(source: &Source) -> Result<BinlogServer> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_dump_has_the_selected_tables_and_their_gtids() -> Result<()> {
     let source = Source::start().await?;
     let mysql = BinlogServer::mysql()?;

@@ -29,7 +29,7 @@ fn refusal(system: &System, url: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn objects_of_a_drainer_that_is_killed_again_and_again_restore_the_source() {
     let mut system = capturing("txn", 1);
     let store = S3Server::start();
@@ -62,7 +62,7 @@ async fn objects_of_a_drainer_that_is_killed_again_and_again_restore_the_source(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_checkpoint_waits_for_the_upload_and_a_stop_does_not() {
     let mut system = System::start("seed", 1).unwrap();
     let store = S3Server::start();

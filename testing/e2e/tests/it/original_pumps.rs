@@ -15,7 +15,7 @@ use binlog_types::{NodeId, TlsConfig, Ts};
 use crate::support::{Reparo, clear, dump, last_commit_ts, output_of, schemas};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn restores_work_with_pumps_of_the_original() {
     let cluster = FakeCluster::for_fixture("txn").unwrap();
     cluster.show_all();
@@ -77,7 +77,7 @@ async fn restores_work_with_pumps_of_the_original() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_store_of_a_killed_pump_completes_the_running_ones() {
     let mut system = System::start("txn", 3).unwrap();
     let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();
@@ -140,7 +140,7 @@ async fn the_store_of_a_killed_pump_completes_the_running_ones() {
 
 /// The binlogs that TiDB sent to the original pump are missing in our store.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_detects_the_time_in_which_an_original_pump_ran() {
     let mut system = System::start("txn", 2).unwrap();
     system.cluster.release_tso();

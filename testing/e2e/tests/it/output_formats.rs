@@ -35,7 +35,7 @@ fn load(server: &SqlServer, file: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_sql_output_gives_the_same_rows_as_a_restore() {
     let server = Mariadb::start().unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -66,7 +66,7 @@ async fn the_sql_output_gives_the_same_rows_as_a_restore() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_sql_output_works_with_binlog_files() {
     let server = Mariadb::start().unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -83,7 +83,7 @@ fn the_sql_output_works_with_binlog_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn all_output_formats_have_the_same_changes() {
     let system = replayed("seed").await;
     let pd = format!("-pd-urls={}", system.cluster.url());
@@ -155,7 +155,7 @@ async fn all_output_formats_have_the_same_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn look_finds_a_row_by_its_key() {
     let system = replayed("seed").await;
     let pd = format!("-pd-urls={}", system.cluster.url());
@@ -189,7 +189,7 @@ async fn look_finds_a_row_by_its_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn undo_reverts_the_rows_that_match_a_condition() {
     let system = replayed("seed").await;
     let server = Mariadb::start().unwrap();

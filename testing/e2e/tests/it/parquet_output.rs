@@ -47,7 +47,7 @@ pub(crate) fn json_rows(json: &str) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn parquet_files_have_the_rows_of_the_json_output() {
     let system = System::start("seed", 1).unwrap();
     Replayer::fixture("seed", &system.hosts())

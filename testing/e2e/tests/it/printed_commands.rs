@@ -60,7 +60,7 @@ fn command_in_alert(shell: &Shell, curl_arguments: &str, part: &str) -> Result<S
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn commands_select_what_the_pump_captures() -> Result<()> {
     let (system, from) = pump_after_a_delete();
     let shell = Shell::new()?;
@@ -87,7 +87,7 @@ fn commands_select_what_the_pump_captures() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn commands_keep_the_configuration_file_but_not_its_task() -> Result<()> {
     let (system, _) = pump_after_a_delete();
     let shell = Shell::new()?;
@@ -136,7 +136,7 @@ fn commands_keep_the_configuration_file_but_not_its_task() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs curl: ./dev test"]
+#[ignore = "needs curl: ./dev test --all"]
 fn the_command_of_an_alert_reaches_a_pump_with_tls() -> Result<()> {
     let shell = Shell::new()?;
     let elsewhere = Shell::new()?;
@@ -157,7 +157,7 @@ fn the_command_of_an_alert_reaches_a_pump_with_tls() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_commands_of_hold_and_doctor_reach_a_cluster_with_tls_from_any_directory() -> Result<()> {
     let shell = Shell::new()?;
     let elsewhere = Shell::new()?;

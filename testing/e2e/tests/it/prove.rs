@@ -20,7 +20,7 @@ fn holds(proof: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn prove_confirms_restores_into_mariadb_and_sqlite() {
     let folder = tempfile::tempdir().unwrap();
     for fixture in ["types", "ddl"] {
@@ -67,7 +67,7 @@ async fn prove_confirms_restores_into_mariadb_and_sqlite() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn prove_takes_missing_keys_from_the_destination() {
     let server = Mariadb::start().unwrap();
     let reparo = Reparo::into(&server);
@@ -91,7 +91,7 @@ fn prove_takes_missing_keys_from_the_destination() {
 /// database's name, and rows of swapped tables have the wrong database. The restore must stop where
 /// the information is missing: here, at a FLASHBACK TABLE, whose rows are in no binlog.
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn files_are_restored_up_to_the_first_missing_information() {
     let server = Mariadb::start().unwrap();
     let reparo = Reparo::into(&server);
@@ -110,7 +110,7 @@ fn files_are_restored_up_to_the_first_missing_information() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn prove_fails_if_it_compared_nothing() {
     let server = Mariadb::start().unwrap();
     let reparo = Reparo::into(&server);

@@ -114,7 +114,7 @@ async fn check_restores(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn killed_restores_into_mariadb_end_with_the_rows_of_the_source() {
     let server = Mariadb::start().unwrap();
     let into = format!("mysql://root@127.0.0.1:{}", server.port());
@@ -140,7 +140,7 @@ async fn killed_restores_into_a_file_end_with_the_rows_of_the_source() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_that_are_longer_than_the_memory_are_restored() {
     const TEXT_BYTES: usize = 4_000_000;
     let folder = tempfile::tempdir().unwrap();

@@ -25,7 +25,7 @@ fn dump(name: &str) -> TempDir {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn each_form_of_a_dump_gives_the_same_rows() {
     let system = replayed().await;
     for server in SqlServer::both().unwrap() {

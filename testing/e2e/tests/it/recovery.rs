@@ -52,7 +52,7 @@ impl Script {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn point_in_time_recovery_as_in_the_documentation() {
     let system = System::start("seed", 1).unwrap();
     let replayer = Replayer::fixture("seed", &system.hosts()).unwrap();
@@ -123,7 +123,7 @@ async fn point_in_time_recovery_as_in_the_documentation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn undo_reverts_a_delete_in_the_live_database() {
     let system = System::start("seed", 1).unwrap();
     let replayer = Replayer::fixture("seed", &system.hosts()).unwrap();

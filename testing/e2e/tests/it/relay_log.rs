@@ -86,7 +86,7 @@ fn wait_for_rows(server: &SqlServer, sql: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn small_transactions_and_ddl_are_completed() {
     let mut system = System::start("txn", 2).unwrap();
     let relay_dir = tempfile::tempdir().unwrap();
@@ -135,7 +135,7 @@ fn rows(ids: std::ops::Range<i64>) -> BTreeMap<i64, Option<Row>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_large_transaction_is_completed_or_not_begun() {
     let folder = tempfile::tempdir().unwrap();
     let server = Mariadb::start().unwrap();
@@ -244,7 +244,7 @@ fn load(server: &SqlServer, contents: &DatabaseContents) {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_relay_log_of_the_original_gives_the_point_that_the_original_reached() {
     let server = Mariadb::start().unwrap();
     let relay_dir = tempfile::tempdir().unwrap();

@@ -16,7 +16,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_log_of_a_running_drainer_restores_each_point() {
     let mut system = System::start("seed", 1).unwrap();
     let relay_dir = tempfile::tempdir().unwrap();
@@ -56,7 +56,7 @@ async fn the_log_of_a_running_drainer_restores_each_point() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_log_of_the_original_is_read_and_stays_as_it_is() {
     let server = Mariadb::start().unwrap();
     let relay_dir = tempfile::tempdir().unwrap();
@@ -79,7 +79,7 @@ fn the_log_of_the_original_is_read_and_stays_as_it_is() {
 
 /// The original's log does not say from which cluster it is.
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_log_of_the_original_needs_a_new_name_for_each_database_in_a_tidb() {
     let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
     let relay_dir = tempfile::tempdir().unwrap();

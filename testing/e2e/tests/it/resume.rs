@@ -84,7 +84,7 @@ fn check_killed_restores(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_killed_restore_resumes() {
     let seed = std::env::var("BINLOG_SEED")
         .ok()
@@ -120,7 +120,7 @@ async fn a_killed_restore_resumes() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn continue_restores_from_one_capture_point_to_the_next() {
     let server = Mariadb::start().unwrap();
     let files = tempfile::tempdir().unwrap();

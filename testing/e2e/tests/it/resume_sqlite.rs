@@ -12,7 +12,7 @@ use crate::sqlite;
 use crate::support::{is_restored, last_commit_ts, output_of};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_killed_restore_into_a_file_resumes() {
     let system = System::start("txn", 3).unwrap();
     let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();

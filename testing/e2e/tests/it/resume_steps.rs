@@ -83,7 +83,7 @@ fn steps(
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn killed_steps_stop_before_the_same_ddls() {
     let mut rng = seeded();
     let server = Mariadb::start().unwrap();
@@ -122,7 +122,7 @@ fn killed_steps_stop_before_the_same_ddls() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_killed_continue_resumes() {
     let mut rng = seeded();
     let server = Mariadb::start().unwrap();
@@ -211,7 +211,7 @@ async fn check_killed_restores(system: &System, file: &Path, rng: &mut SmallRng)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_into_a_file_survives_random_kills() {
     let mut rng = seeded();
     let system = System::start("txn", 2).unwrap();

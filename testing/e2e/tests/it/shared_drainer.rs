@@ -50,7 +50,7 @@ fn expect_the_binlog_of_one_pump(name: &str, pumps: &[&[&str]]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn transactions_across_pumps_have_the_gtids_and_rows_of_one_pump() -> Result<()> {
     let pumps: [&[&str]; 3] = [
         &["-table=bank.accounts,churn.hist"],
@@ -63,13 +63,13 @@ fn transactions_across_pumps_have_the_gtids_and_rows_of_one_pump() -> Result<()>
 /// The recording renames `b` to `b2` and then to `d2.b3`, and swaps `s1` and `s2`. A gap or a doubt
 /// would halt the binlog.
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn renames_across_pumps_have_the_gtids_and_rows_of_one_pump() -> Result<()> {
     expect_the_binlog_of_one_pump("ddl", &[&["-table=*.b2,*.s1"], &["-except=*.b2,*.s1"]])
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_pump_that_is_down_holds_up_only_the_readers_of_its_tables() -> Result<()> {
     let mut system =
         sharing("seed", &[&[&format!("-db={FIRST}")], &[&format!("-except={FIRST}.*")]]);
@@ -92,7 +92,7 @@ fn a_pump_that_is_down_holds_up_only_the_readers_of_its_tables() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_database_moves_to_a_new_pump_under_a_running_drainer() -> Result<()> {
     let mut system = sharing("seed", &[&[]]);
     let folder = tempfile::tempdir()?;

@@ -89,7 +89,7 @@ fn page(from: &str, path: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn every_kind_of_source_has_whole_transactions_while_a_table_moves() {
     let start = point("regions", "loaded");
     let later = |seconds: u64| Ts::compose(start.physical() + seconds * 1000, 0);
@@ -158,7 +158,7 @@ fn every_kind_of_source_has_whole_transactions_while_a_table_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_that_is_down_holds_up_only_its_tables() {
     let [start, stop] = ["before_delete", "before_drop"].map(|name| point("seed", name));
     let oracle = oracle("seed", stop);
@@ -186,7 +186,7 @@ async fn a_pump_that_is_down_holds_up_only_its_tables() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_console_offers_no_undo_of_half_a_cluster_in_silence() {
     let [start, stop] = ["before_delete", "before_drop"].map(|name| point("seed", name));
     let mut system = sharing("seed", &[&["-db", FIRST], &[&format!("-except={FIRST}.*")]]);
@@ -204,7 +204,7 @@ fn the_console_offers_no_undo_of_half_a_cluster_in_silence() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_range_without_bounds_is_the_time_in_which_all_pumps_ran() {
     let mut system = sharing("seed", &[&["-db", FIRST]]);
     play(&system, point("seed", "full_backup"));
@@ -221,7 +221,7 @@ fn a_range_without_bounds_is_the_time_in_which_all_pumps_ran() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_move_in_the_wrong_order_leaves_a_gap_of_that_table() {
     let stop = point("seed", "end");
     let mut system = sharing("seed", &[&[]]);
@@ -251,7 +251,7 @@ fn a_move_in_the_wrong_order_leaves_a_gap_of_that_table() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_undo_follows_renames_and_cascades_into_other_pumps() {
     let stop = point("ddl", "s160");
     let oracle = sharing("ddl", &[&[]]);
@@ -276,7 +276,7 @@ fn an_undo_follows_renames_and_cascades_into_other_pumps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_interrupted_restore_keeps_its_way_to_count_rows() {
     let stop = point("seed", "before_delete");
     let system = oracle("seed", stop);

@@ -18,7 +18,7 @@ const TEXT_BYTES: usize = 16_000;
 /// Rows of keyless tables stay in memory until they are written. The restore must notice when they
 /// are.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_goes_on_when_the_destination_does() {
     let folder = tempfile::tempdir().unwrap();
     let _pumps = start_pumps(folder.path(), 1);

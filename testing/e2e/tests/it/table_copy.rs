@@ -105,7 +105,7 @@ fn into_file(file: &Path) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn tables_are_copied_as_they_were() {
     let system = replayed("txn").await;
     let live = live_server(&system, Ts::new(last_commit_ts("txn")), &[]);
@@ -183,7 +183,7 @@ async fn tables_are_copied_as_they_were() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_dropped_table_needs_another_way() {
     let system = replayed("seed").await;
     let live = live_server(&system, Ts::new(last_commit_ts("seed")), &[]);
@@ -202,7 +202,7 @@ async fn a_dropped_table_needs_another_way() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn tidb_reads_the_moment_itself_while_it_can() {
     let system = replayed("txn").await;
     // The live tables are older than the last binlogs, as if those were written meanwhile.
@@ -239,7 +239,7 @@ async fn tidb_reads_the_moment_itself_while_it_can() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn values_of_all_types_survive() {
     let system = replayed("types").await;
     let live = live_server(&system, Ts::new(last_commit_ts("types")), &[]);
@@ -252,7 +252,7 @@ async fn values_of_all_types_survive() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn long_rows_are_copied_and_gaps_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     let _pumps = start_pumps(folder.path(), 1);
@@ -307,7 +307,7 @@ async fn long_rows_are_copied_and_gaps_are_reported() {
 
 /// Without the privilege PROCESS, TiDB does not name its PD.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_pd_of_from_keeps_the_old_versions() {
     let system = replayed("seed").await;
     let present = point("seed", "before_drop");

@@ -82,7 +82,7 @@ fn expect_all(text: &str, parts: &[&str]) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() -> Result<()> {
     let source = Source::start().await?;
     for server in SqlServer::both()? {
@@ -158,7 +158,7 @@ async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_wider_filter_and_a_new_route_bring_their_tables() -> Result<()> {
     let source = Source::start().await?;
     let mut replica = source.replica(None, "~^(bits|fixed|floats|jsons|strs|times|we.*)$")?;
@@ -178,7 +178,7 @@ async fn a_wider_filter_and_a_new_route_bring_their_tables() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_gc() -> Result<()> {
     let source = Source::start().await?;
     let server = Mariadb::start()?;
@@ -216,7 +216,7 @@ async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Result<()> {
     let source = Source::start().await?;
     let server = Mariadb::start()?;

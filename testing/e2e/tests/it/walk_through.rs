@@ -72,7 +72,7 @@ fn first_drop(replayer: &Replayer) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> {
     let system = System::start("seed", 1)?;
     let replayer = Replayer::fixture("seed", &system.hosts())?;

@@ -12,7 +12,7 @@ use crate::table_copy::{point, replayed};
 const WARNING: &str = "this restore has no stop";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_new_file_is_restored_and_continued_with_a_warning() {
     let mut system = replayed("seed").await;
     let folder = tempfile::tempdir().unwrap();
@@ -43,7 +43,7 @@ async fn a_new_file_is_restored_and_continued_with_a_warning() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_server_with_other_tables_needs_a_stop() {
     let system = replayed("seed").await;
     let server = Mariadb::start().unwrap();

@@ -81,7 +81,7 @@ fn paste(command: &str, dir: &Path) -> Output {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_user_finds_the_accident_and_takes_it_back() {
     let dir = tempfile::tempdir().unwrap();
     let playground = Playground::start(dir.path());

@@ -57,7 +57,7 @@ async fn differences(
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn one_changed_row_of_many_is_found() {
     for server in SqlServer::both().unwrap() {
         let long = "x".repeat(1000);
@@ -75,7 +75,7 @@ async fn one_changed_row_of_many_is_found() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn tables_without_a_key_are_compared_by_their_copies() {
     for server in SqlServer::both().unwrap() {
         let rows = "(1, 'a'), (1, 'a'), (2, 'b'), (3, 'c')";
@@ -115,7 +115,7 @@ async fn tables_without_a_key_are_compared_by_their_copies() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn keyless_rows_may_differ_only_in_values_that_are_not_compared() {
     let definition = TableBuilder::new(TableId(1), "t", SchemaVersion(1));
     let definition =
@@ -135,7 +135,7 @@ async fn keyless_rows_may_differ_only_in_values_that_are_not_compared() {
 
 /// The sample of such a range has only a part of the rows, and few states of the busy one.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn all_rows_are_compared_with_all_their_states() {
     const ROWS: i64 = 30_000;
     let server = binlog_testkit::Mariadb::start().unwrap();
@@ -163,7 +163,7 @@ async fn all_rows_are_compared_with_all_their_states() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
     let server = binlog_testkit::Mariadb::start().unwrap();
     let create = "CREATE DATABASE d; CREATE TABLE d.t(id INT PRIMARY KEY, v DOUBLE)";
@@ -200,7 +200,7 @@ async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_with_a_frozen_position_takes_only_the_range_that_starts_there() {
     let server = binlog_testkit::Mariadb::start().unwrap();
     server.sql(include_str!("../../../../../testdata/formats/table-positions-1.sql")).unwrap();

@@ -413,7 +413,7 @@ async fn interrupted_restores_into_a_file_end_with_the_rows_of_the_source() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn interrupted_restores_into_mariadb_end_with_the_rows_of_the_source() {
     let server = Mariadb::start().unwrap();
     let destination = Destination::MySql(MySqlDestination {

@@ -41,7 +41,7 @@ async fn check_round_trip(destination: &Destination) {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_row_is_read_as_it_was_written() {
     let folder = tempfile::tempdir().unwrap();
     let file = Destination::Sqlite(folder.path().join("a.db"));
@@ -54,7 +54,7 @@ async fn a_row_is_read_as_it_was_written() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_table_of_an_earlier_version_is_taken_over() {
     for server in SqlServer::both().unwrap() {
         server
@@ -74,7 +74,7 @@ async fn a_table_of_an_earlier_version_is_taken_over() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_new_restore_deletes_earlier_progress() {
     for server in SqlServer::both().unwrap() {
         let mut table = RestoreTable::open(&destination(&server)).await.unwrap();
@@ -105,7 +105,7 @@ fn close_connections(server: &SqlServer) {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_lost_connection_is_reopened() {
     for server in SqlServer::both().unwrap() {
         let mut table = RestoreTable::open(&destination(&server)).await.unwrap();
@@ -128,7 +128,7 @@ async fn a_lost_connection_is_reopened() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restore_that_lost_its_lock_stops() {
     for server in SqlServer::both().unwrap() {
         let mut table = RestoreTable::open(&destination(&server)).await.unwrap();
@@ -140,7 +140,7 @@ async fn a_restore_that_lost_its_lock_stops() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn idle_connections_stay_open() {
     for server in SqlServer::both().unwrap() {
         server.sql("SET GLOBAL wait_timeout = 1").unwrap();
@@ -152,7 +152,7 @@ async fn idle_connections_stay_open() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_unreadable_checkpoint_and_a_failed_lock_are_errors() {
     let server = binlog_testkit::Mariadb::start().unwrap();
     let destination = destination(&server);

@@ -160,7 +160,7 @@ async fn sqlite_converts_values_as_tidb_does() {
 
 /// Servers have their own rules for conversions.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn servers_convert_values_as_tidb_does() {
     let json = ColumnType::json();
     let text = ColumnType::varchar(60);

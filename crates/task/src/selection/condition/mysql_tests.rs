@@ -66,7 +66,7 @@ fn holds(text: &str, row: [&str; 4]) -> bool {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn calculations_have_the_results_of_mysql() {
     let seed = std::env::var("BINLOG_SEED").map_or(1, |seed| seed.parse().unwrap());
     println!("to repeat: BINLOG_SEED={seed}");

@@ -149,7 +149,7 @@ const WAYS: [Way; 3] =
     [Way::Script, Way::Database { batch_rows: None }, Way::Database { batch_rows: Some(100) }];
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn prices_come_back_and_later_changes_stay() {
     let mut shop = Shop::without_prices(true);
     shop.commit([([1, 0, 9, 2], [1, 0, 8, 3])]);
@@ -192,7 +192,7 @@ async fn prices_come_back_and_later_changes_stay() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_keyless_table_is_not_read_for_each_row() {
     let shop = Shop::without_prices(false);
     let notes = shop.plan(column_options(), Vec::new(), usize::MAX).report().notes.clone();
@@ -316,7 +316,7 @@ proptest! {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_statements_of_a_part_share_their_round_trips() {
     let server = Mariadb::start().unwrap();
     let far = FarServer::before(*server, Duration::ZERO).unwrap();

@@ -56,7 +56,7 @@ async fn proxy_that_loses_an_answer(server: &SqlServer, number: u32) -> (u16, Ar
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_lost_answer_to_commit_repeats_nothing() {
     let server = server(|_| None);
     for (round, batch_rows) in [(1, None), (2, Some(ROWS_PER_PART))] {
@@ -80,7 +80,7 @@ async fn a_lost_answer_to_commit_repeats_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_undo_in_one_transaction_says_that_it_changed_nothing() {
     let server = server(|id| Some(format!("new{id}")));
     let settings = UndoSettings { batch_rows: None, ..settings(&server) };
@@ -109,7 +109,7 @@ async fn an_undo_in_one_transaction_says_that_it_changed_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
     let server = server(|_| None);
     let settings = settings(&server);
@@ -134,7 +134,7 @@ async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_interrupted_undo_resumes_only_in_parts() {
     let server = server(|_| None);
     let mut settings = settings(&server);
@@ -149,7 +149,7 @@ async fn an_interrupted_undo_resumes_only_in_parts() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn two_equal_undos_do_not_both_run_if_the_first_one_loses_its_lock() {
     let server = server(|_| None);
     let settings = settings(&server);
@@ -165,7 +165,7 @@ async fn two_equal_undos_do_not_both_run_if_the_first_one_loses_its_lock() {
 
 /// Older versions of TiDB have no locks. Then only the rows of the undo table keep two undos apart.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn without_locks_only_one_of_two_equal_undos_changes_rows() {
     let server = server(|_| None);
     let settings = settings(&server);
@@ -216,7 +216,7 @@ async fn without_locks_only_one_of_two_equal_undos_changes_rows() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_part_ends_between_the_copies_of_a_row() {
     let server = server(|_| None);
     let settings = settings(&server);

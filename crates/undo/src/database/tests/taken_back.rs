@@ -87,7 +87,7 @@ fn plan_back(id: &str, events: &[Event]) -> UndoPlan {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_undo_is_taken_back_and_the_changes_of_others_stay() {
     // In the second round, the rows exchange their unique values.
     for (mistake, email, is_one_unit) in [

@@ -41,7 +41,7 @@ async fn in_each_way(
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_row_keeps_its_new_key_if_the_old_one_or_its_unique_value_is_taken() {
     let moved_keys = || {
         plan(&table(1, "users", true), |id| ChangeKind::Update {
@@ -67,7 +67,7 @@ async fn a_row_keeps_its_new_key_if_the_old_one_or_its_unique_value_is_taken() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_large_unit_saves_what_it_removes_and_resumes() {
     let server = server(|id| Some(moved_email(id)));
     let mut settings = settings(&server);
@@ -84,7 +84,7 @@ async fn a_large_unit_saves_what_it_removes_and_resumes() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_row_that_cannot_return_stays_in_the_side_table() {
     let server = server(|id| Some(moved_email(id)));
     let settings = skipping(&server);
@@ -105,7 +105,7 @@ async fn a_row_that_cannot_return_stays_in_the_side_table() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_large_unit_that_is_being_skipped_stays_whole_after_an_interruption() {
     let server = server(|id| Some(moved_email(id)));
     let settings = skipping(&server);
@@ -118,7 +118,7 @@ async fn a_large_unit_that_is_being_skipped_stays_whole_after_an_interruption() 
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_unit_that_does_not_fit_into_memory_is_undone_or_left_whole() {
     let long = "x".repeat(30_000);
     let server = server(|id| Some(moved_email(id)));
@@ -148,7 +148,7 @@ async fn a_unit_that_does_not_fit_into_memory_is_undone_or_left_whole() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_value_is_not_cut_for_a_column_that_was_narrowed_after_the_plan() {
     let server = server(|_| None);
     for (name, has_key) in [("users", true), ("log", false)] {
@@ -176,7 +176,7 @@ async fn a_value_is_not_cut_for_a_column_that_was_narrowed_after_the_plan() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_script_cuts_no_value_of_a_keyless_row_with_ignore_or_in_lax_mode() {
     let log = || {
         TableBuilder::new(TableId(1), "log", SchemaVersion(1))
@@ -239,7 +239,7 @@ fn visits(has_key: bool, is_stored: bool) -> TableRef {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_generated_column_is_computed_in_the_zone_that_wrote_it() {
     for server in SqlServer::both().unwrap() {
         for (has_key, kind) in [(false, "STORED"), (true, "STORED"), (true, "VIRTUAL")] {
@@ -311,7 +311,7 @@ fn small_mistake(planner: PlanVersion) -> UndoPlan {
 const SMALL_BEFORE: &str = "1\ta\n2\tb\n3\tc\n4\td\n";
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_undo_without_units_resumes_in_its_own_order() {
     let server = server(|_| None);
     server.sql("INSERT INTO shop.users VALUES (1, 'b'), (2, 'c'), (3, 'a'), (5, 'e')").unwrap();
@@ -329,7 +329,7 @@ async fn an_undo_without_units_resumes_in_its_own_order() {
 
 /// The fixture has version 3 of the digest and version 1 of the side table. It must never change.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_frozen_undo_resumes_inside_its_unit() {
     let server = server(|_| None);
     let settings = UndoSettings { batch_rows: Some(1), ..settings(&server) };

@@ -105,7 +105,7 @@ pub(super) async fn run_until(
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_finished_undo_is_not_repeated() {
     let server = server(|_| None);
     let settings = settings(&server);
@@ -119,7 +119,7 @@ async fn a_finished_undo_is_not_repeated() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_interrupted_undo_loses_no_rows_and_resumes_after_another_one() {
     let server = server(|id| Some(format!("new{id}")));
     let mut settings = settings(&server);
@@ -148,7 +148,7 @@ async fn an_interrupted_undo_loses_no_rows_and_resumes_after_another_one() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_email_that_another_user_has_now_is_a_conflict() {
     let server = server(|_| None);
     let mut settings = settings(&server);
@@ -173,7 +173,7 @@ async fn an_email_that_another_user_has_now_is_a_conflict() {
 
 /// Somebody registers again while the undo runs.
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_email_that_is_taken_during_the_undo_is_a_conflict() {
     let server = server(|_| None);
     let mut settings = settings(&server);
@@ -192,7 +192,7 @@ async fn an_email_that_is_taken_during_the_undo_is_a_conflict() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn with_leave_conflicts_an_undo_starts_although_a_row_has_changed() {
     let server = server(|id| Some(format!("new{id}")));
     let settings = UndoSettings { skip_conflicts: true, ..settings(&server) };
@@ -204,7 +204,7 @@ async fn with_leave_conflicts_an_undo_starts_although_a_row_has_changed() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_signal_ends_an_undo_inside_a_part() {
     let server = server(|id| Some(format!("new{id}")));
     let settings = settings(&server);
@@ -240,7 +240,7 @@ pub(super) fn moved_emails() -> UndoPlan {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_that_exchange_unique_values_change_together() {
     let server = server(|id| Some(moved_email(id)));
     let mut settings = settings(&server);
@@ -265,7 +265,7 @@ async fn rows_that_exchange_unique_values_change_together() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_row_does_not_take_a_value_from_itself() {
     // The collation treats é and e as equal.
     let server = server(|id| Some(format!("e{id}")));
@@ -278,7 +278,7 @@ async fn a_row_does_not_take_a_value_from_itself() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_column_that_no_binlog_knows_keeps_its_values() {
     let server = server(|id| Some(moved_email(id)));
     server.sql("ALTER TABLE shop.users ADD note VARCHAR(9) DEFAULT 'new'").unwrap();
@@ -295,7 +295,7 @@ async fn a_column_that_no_binlog_knows_keeps_its_values() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn foreign_keys_that_the_undo_may_break_are_noted() {
     let server = server(|id| Some(format!("new{id}")));
     server

@@ -9,7 +9,7 @@ use binlog_testkit::Mysql;
 use super::tests::collated;
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn characters_are_equal_keys_if_and_only_if_they_have_equal_weights() {
     let server = Mysql::start().unwrap();
     for (collation, last) in [

@@ -41,7 +41,7 @@ async fn apply(name: &str, skipped: impl Fn(bool) -> Vec<usize>) -> [DatabaseCon
 
 /// With its 16 workers, the original stops at keys that only a collation or a prefix makes equal.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_type() {
     // TiDB's TTL worker deleted a row without a binlog.
     let [truth, server, file] =
@@ -56,7 +56,7 @@ async fn every_type() {
 
 /// The original stops at the RENAME into another database.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn every_ddl() {
     // No binlog has the rows of a FLASHBACK (58), of a RECOVER after a DROP (61, 62), or of
     // partitions (86, 88).
@@ -69,7 +69,7 @@ async fn every_ddl() {
 
 /// The drainer was killed twice. The last transaction is decoded in chunks.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn repeated_messages() {
     let [truth, server, file] = apply("restart", |_| Vec::new()).await;
     assert_same(&truth, &server, &Comparison::exact());

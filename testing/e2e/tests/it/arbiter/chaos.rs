@@ -35,7 +35,7 @@ fn arbiter(destination: &Destination, topic: &Topic) -> Process {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_destinations_equal_the_source_whatever_is_killed() {
     let seed = seed();
     let folder = tempfile::tempdir().unwrap();

@@ -54,7 +54,7 @@ fn values(server: &Destination, table: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_checkpoint_is_taken_over_both_ways() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let server = server();
@@ -100,7 +100,7 @@ fn the_checkpoint_is_taken_over_both_ways() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn nothing_is_skipped_without_an_order() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let server = server();
@@ -133,7 +133,7 @@ async fn nothing_is_skipped_without_an_order() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_swap_of_names_happens_once() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let server = server();
@@ -153,7 +153,7 @@ fn a_swap_of_names_happens_once() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_unique_key_that_the_source_drops_replaces_no_row() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let server = server();
@@ -178,7 +178,7 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_unique_key_that_the_source_drops_replaces_no_row_in_a_file() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -208,7 +208,7 @@ async fn a_unique_key_that_the_source_drops_replaces_no_row_in_a_file() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_restart_passes_neither_a_refused_ddl_nor_a_good_message() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let server = server();
@@ -223,7 +223,7 @@ fn a_restart_passes_neither_a_refused_ddl_nor_a_good_message() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_new_topic_that_begins_after_the_checkpoint_of_the_original_is_a_gap() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let server = server();

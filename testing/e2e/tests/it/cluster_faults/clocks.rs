@@ -57,7 +57,7 @@ fn days_ahead(site: &Site, pump: usize) -> i64 {
 
 /// The first pump keeps its binlogs in the store for 7 days, the second only in its archive.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn pumps_and_archives_keep_their_binlogs() {
     let mut site = Site::new();
     let bucket = S3Server::start();
@@ -109,7 +109,7 @@ async fn pumps_and_archives_keep_their_binlogs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_hold_keeps_its_length() {
     let site = Site::new();
     let mut pump = site.start_pump(0, &EAGER_GC);
@@ -131,7 +131,7 @@ async fn a_hold_keeps_its_length() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_operator_with_a_wrong_clock_does_not_end_the_hold_of_another() {
     let mut site = Site::in_cluster(FakeCluster::start().unwrap());
     WallClock::of(&mut site).set(30);
@@ -144,7 +144,7 @@ async fn an_operator_with_a_wrong_clock_does_not_end_the_hold_of_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_that_captures_may_learn_of_a_jump_from_tikv_first() {
     let site = Site::in_cluster(FakeCluster::with_one_region().unwrap());
     let before = site.cluster.now();
@@ -166,7 +166,7 @@ async fn a_pump_that_captures_may_learn_of_a_jump_from_tikv_first() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_keeps_its_binlog_files() {
     let mut site = Site::new();
     let _pump = site.start_pump(0, &[]);
@@ -193,7 +193,7 @@ async fn a_drainer_keeps_its_binlog_files() {
 /// A new relay log can repair the destination only from the time of its start on. A killed drainer
 /// may have applied anything before that time.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_relay_log_begins_at_the_time_of_pd() {
     let mut site = Site::new();
     let server = Mariadb::start().unwrap();

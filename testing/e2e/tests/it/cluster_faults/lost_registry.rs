@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::site::{EAGER_GC, LIMIT, Site, eventually};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn running_nodes_register_again_and_put_the_hold_back() {
     let mut site = Site::new();
     let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &EAGER_GC));
@@ -32,7 +32,7 @@ async fn running_nodes_register_again_and_put_the_hold_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restarted_drainer_waits_for_a_pump_that_was_down() {
     let mut site = Site::new();
     let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &[]));
@@ -66,7 +66,7 @@ async fn a_restarted_drainer_waits_for_a_pump_that_was_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restarted_pump_remembers_the_nodes_that_were_down() {
     let mut site = Site::new();
     let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &EAGER_GC));
@@ -98,7 +98,7 @@ async fn a_restarted_pump_remembers_the_nodes_that_were_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_pump_that_is_gone_for_good_can_be_taken_offline() {
     let mut site = Site::new();
     let mut pumps = [0, 1].map(|pump| site.start_pump(pump, &[]));

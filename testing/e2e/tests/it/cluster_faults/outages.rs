@@ -22,7 +22,7 @@ fn outage() -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn without_a_leader_of_pd_pumps_take_binlogs_and_the_drainer_waits() {
     let mut site = Site::new();
     let _pumps = [0, 1].map(|pump| site.start_pump(pump, &[]));
@@ -49,7 +49,7 @@ async fn without_a_leader_of_pd_pumps_take_binlogs_and_the_drainer_waits() {
 
 /// The pump needs TiKV for the schema, and for the outcome of a transaction whose TiDB has died.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn without_tikv_pumps_take_binlogs_and_the_drainer_waits() {
     let site = Site::new();
     let mut pump = site.start_pump(0, &[]);
@@ -88,7 +88,7 @@ async fn without_tikv_pumps_take_binlogs_and_the_drainer_waits() {
 /// The drainer still reaches the first pump. If it read on, it would pass the binlogs of the
 /// second.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_drainer_that_cannot_list_the_pumps_misses_no_new_pump() {
     const INVALID_ENTRY: &str = "/tidb-binlog/v1/pumps/invalid";
     let mut site = Site::new();

@@ -26,7 +26,7 @@ fn return_to_snapshot(server: &mut SqlServer) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_destination_with_an_earlier_checkpoint_gets_the_lost_rows_again() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
@@ -52,7 +52,7 @@ async fn a_destination_with_an_earlier_checkpoint_gets_the_lost_rows_again() {
 
 /// The checkpoint in the destination is the last one that the drainer has saved. It shows no loss.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
@@ -79,7 +79,7 @@ async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
     let mut setup = Setup::start().await;
     let mut servers = [start_server(), start_server()];
@@ -100,7 +100,7 @@ async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
     let mut setup = Setup::start().await;
     let server = start_server();
@@ -127,7 +127,7 @@ async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
 
 /// Without `-initial-commit-ts`, a drainer that has no checkpoint starts at the present.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
@@ -156,7 +156,7 @@ async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_signal_stops_a_drainer_that_waits_for_a_read_only_replica() {
     let mut setup = Setup::start().await;
     let mut server = start_server();

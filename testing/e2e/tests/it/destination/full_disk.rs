@@ -64,7 +64,7 @@ impl Drop for SmallDisk {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_drainer_waits_until_mariadb_has_room_again() {
     if !has_own_mounts("the_drainer_waits_until_mariadb_has_room_again") {
         return;
@@ -94,7 +94,7 @@ async fn the_drainer_waits_until_mariadb_has_room_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Linux namespaces: ./dev test"]
+#[ignore = "needs Linux namespaces: ./dev test --all"]
 async fn a_full_disk_under_sqlite_stops_the_drainer_and_loses_nothing() {
     if !has_own_mounts("a_full_disk_under_sqlite_stops_the_drainer_and_loses_nothing") {
         return;

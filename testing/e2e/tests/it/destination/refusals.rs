@@ -5,7 +5,7 @@ use binlog_testkit::Mariadb;
 use super::setup::{LIMIT, Setup, begin, status, wait_for_lock_wait};
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_victim_of_a_deadlock_is_applied_once() {
     let mut setup = Setup::start().await;
     let server = Mariadb::start().unwrap();
@@ -32,7 +32,7 @@ async fn the_victim_of_a_deadlock_is_applied_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn rows_and_ddl_wait_while_the_destination_is_read_only() {
     let mut setup = Setup::start().await;
     let server = Mariadb::start().unwrap();

@@ -10,7 +10,7 @@ use crate::change_feed::LIMIT;
 const PAGE: &str = "first-replica";
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_replica_is_copied_and_equal() -> Result<()> {
     let source = StandIn::start()?;
     source.sql(

@@ -19,7 +19,7 @@ const TABLES: &str = "CREATE DATABASE shop; USE shop;
     INSERT INTO products SELECT seq, 20, 9 FROM seq_1_to_300";
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_undo_of_the_readme_needs_no_pump() -> Result<()> {
     let recording = "recorded/undo-keeps-later-changes";
     let cluster = FakeCluster::for_change_feed(recording)?;
@@ -101,7 +101,7 @@ impl Shop {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_mistakes_of_a_shop_are_found_undone_and_restored() -> Result<()> {
     let mut shop = Shop::open()?;
     let mut manual = Manual::read()?;

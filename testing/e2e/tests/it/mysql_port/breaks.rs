@@ -89,7 +89,7 @@ fn advised<'a>(message: &'a str, flag: &str) -> Result<&'a str> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn new_directories_refuse_the_clients_of_the_old_ones() -> Result<()> {
     let mut port = Port::start(SHOP, &["-mysql-numbering=2"])?;
     // The first history has the UUID of a release. The second one has no change.
@@ -112,7 +112,7 @@ fn new_directories_refuse_the_clients_of_the_old_ones() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn streams_and_listed_events_end_at_the_read_lock() -> Result<()> {
     let port = Port::start(SHOP, &[])?;
     let mut client = port.connect()?;
@@ -152,7 +152,7 @@ fn streams_and_listed_events_end_at_the_read_lock() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_conversion_that_replicas_do_in_their_own_way_is_a_doubt() -> Result<()> {
     let prices = "CREATE TABLE shop.prices (id INT PRIMARY KEY, v DOUBLE);
         ALTER TABLE shop.prices MODIFY v DOUBLE(10,3)";
@@ -201,7 +201,7 @@ fn run_the_manual(
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_manual_brings_a_replica_past_a_doubt() -> Result<()> {
     let ignored = "ignore-table = [{ db-name = 'shop', tbl-name = 'draft' }]";
     let draft = "CREATE TABLE shop.draft (id INT PRIMARY KEY); INSERT INTO shop.draft VALUES (0)";
@@ -256,7 +256,7 @@ fn the_manual_brings_a_replica_past_a_doubt() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_gap_comes_after_all_that_was_before_it() -> Result<()> {
     const FLAGS: [&str; 2] = ["-initial-commit-ts=0", KEEP_SERVING];
     let mut system = System::start("seed", 1)?;
@@ -286,7 +286,7 @@ async fn a_gap_comes_after_all_that_was_before_it() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_restart_does_not_pass_an_import_that_was_noticed_late() -> Result<()> {
     const TASK: &str = "/tidb/brie/import/lightning/short";
     const FLAGS: [&str; 2] = ["-detect-interval=1", KEEP_SERVING];

@@ -177,7 +177,7 @@ fn prepared_statements() -> Vec<Vec<u8>> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_packets_are_those_of_mysql() -> Result<()> {
     let schema = format!("{SCHEMA}{MORE_TABLES}");
     let port = Port::start(&schema, &[])?;

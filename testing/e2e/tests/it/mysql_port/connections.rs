@@ -34,7 +34,7 @@ fn fetch_ids(client: &mut RawClient, count: u32) -> Result<Vec<u8>> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_cursor_streams_more_than_a_connection_may_keep() -> Result<()> {
     let port = Port::start(TABLE, &[])?;
     let client = &mut port.connect()?;
@@ -64,7 +64,7 @@ fn a_cursor_streams_more_than_a_connection_may_keep() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn beyond_a_limit_the_client_gets_an_error() -> Result<()> {
     let port = Port::start(TABLE, &[])?;
     let client = &mut port.connect()?;
@@ -105,7 +105,7 @@ fn damaged(packet: &[u8], random: &mut impl Rng) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_drainer_serves_after_damaged_packets() -> Result<()> {
     let seed = std::env::var("BINLOG_SEED").map_or_else(|_| Ok(rand::random()), |s| s.parse())?;
     println!("to repeat: BINLOG_SEED={seed}");

@@ -17,7 +17,7 @@ const SHOP: &str = "CREATE DATABASE shop;
 const SYSTEM: &str = "('information_schema', 'performance_schema', 'mysql')";
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn every_view_has_the_selected_tables_under_their_new_names() -> Result<()> {
     let port = Port::with_settings(SETTINGS, SHOP, &[])?;
     let mut client = port.connect()?;

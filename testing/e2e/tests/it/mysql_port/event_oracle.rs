@@ -165,7 +165,7 @@ fn events_of_mysql() -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_drainer_writes_the_events_that_mysql_writes() -> Result<()> {
     let mut expected = events_of_mysql()?;
     for (reason, texts) in INTENDED_DIFFERENCES {

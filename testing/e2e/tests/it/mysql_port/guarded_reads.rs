@@ -6,7 +6,7 @@ use binlog_e2e::guarded_reads::{FILTER, PEEK, TABLES, check};
 use super::setup::Port;
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn generated_statements_read_only_what_is_selected() -> Result<()> {
     let port = Port::with_settings(FILTER, TABLES, &[])?;
     port.source.create_view("shop", "peek", PEEK)?;

@@ -117,7 +117,7 @@ impl Connection {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn each_statement_sees_the_moment_of_the_model() -> Result<()> {
     let mut random = StdRng::seed_from_u64(crate::chaos::seed());
     // Small files, so that positions are also searched across them.

@@ -36,7 +36,7 @@ pub(super) fn count_in_binlog(port: &Port) -> Result<u64> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn one_connection_serves_for_long() -> Result<()> {
     let ignored = "ignore-table = [{ db-name = 'd', tbl-name = 'draft' }]";
     let port = Port::with_settings(ignored, COUNTER, &["-mysql-keep-serving"])?;
@@ -149,7 +149,7 @@ fn a_ddl_concerns_only_its_table(port: &Port, client: &mut RawClient) -> Result<
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn idle_and_stalled_clients_lose_their_holds_and_learn_of_it() -> Result<()> {
     let port = Port::start(COUNTER, &["-mysql-max-snapshot-age=2s"])?;
     let (mut holder, mut worker) = (port.connect()?, port.connect()?);
@@ -195,7 +195,7 @@ fn idle_and_stalled_clients_lose_their_holds_and_learn_of_it() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_position_needs_the_pumps_and_is_never_stale_in_silence() -> Result<()> {
     let mut system = System::start("seed", 0)?;
     // Only a request of the drainer makes this pump advance.

@@ -32,7 +32,7 @@ fn follow(mut client: RawClient, server_id: u32, uuid: &str) -> Result<RawClient
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn followers_are_listed_replaced_and_killed() -> Result<()> {
     let port = &Port::start(TABLE, &[])?;
     let mut operator = port.connect()?;
@@ -86,7 +86,7 @@ fn followers_are_listed_replaced_and_killed() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn refusals_are_shown_without_secrets_and_without_a_flood() -> Result<()> {
     let port = &mut Port::start(TABLE, &[])?;
     for _ in 0..50 {
@@ -113,7 +113,7 @@ fn refusals_are_shown_without_secrets_and_without_a_flood() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_drainer_offers_and_keeps_a_certificate_of_its_own() -> Result<()> {
     let Port { server, .. } = &mut Port::start(TABLE, &[])?;
     let copy = tempfile::NamedTempFile::new()?;
@@ -134,7 +134,7 @@ fn the_drainer_offers_and_keeps_a_certificate_of_its_own() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_drainer_from_before_tls_offers_it_only_when_told() -> Result<()> {
     let Port { server, .. } =
         &mut Port::start(TABLE, &["-mysql-numbering=1", "-mysql-own-certificate=false"])?;

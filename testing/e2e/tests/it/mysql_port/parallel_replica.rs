@@ -33,7 +33,7 @@ const STATE: &str = "SELECT MAX(id) - 100 FROM d.gate;
 /// A lock in the replica holds up the first transaction of each pair. An independent one must then
 /// commit, and the second of the pair must wait.
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn only_independent_transactions_pass_a_slow_one() -> Result<()> {
     let Port { server, source } = &Port::start(TABLES, &[])?;
     let replica = ServerKind::Mysql80.start(&[

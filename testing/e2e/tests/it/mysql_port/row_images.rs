@@ -39,7 +39,7 @@ fn expect_rows(replica: &SqlServer, expected: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_mysql_replica_finds_all_rows_and_computes_virtual_values() -> Result<()> {
     let system = replayed(RECORDING).await;
     let mut server = drained(&system, "images", &[])?;
@@ -65,7 +65,7 @@ async fn a_mysql_replica_finds_all_rows_and_computes_virtual_values() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn mariadb_follows_without_virtual_columns() -> Result<()> {
     let system = replayed(RECORDING).await;
     let server = drained(&system, "images", &[HIDE])?;

@@ -42,7 +42,7 @@ async fn freeze() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_arbiter_continues_at_its_bookmark() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let topic = Topic::new(&broker, "frozen");

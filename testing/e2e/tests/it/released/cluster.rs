@@ -375,19 +375,19 @@ fn without_bin(mut contents: DatabaseContents) -> DatabaseContents {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_killed_cluster_with_all_kinds_of_drainers_is_read_and_continues() {
     read_and_continue(DDL).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn all_types_and_an_encrypted_archive_are_read_and_continue() {
     read_and_continue(TYPES).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_relay_log_repairs_its_destination_without_the_cluster() {
     for folder in Folder::of_all_releases("cluster-ddl") {
         let site = Site::new(DDL, folder);

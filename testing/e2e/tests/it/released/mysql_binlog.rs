@@ -103,7 +103,7 @@ async fn freeze() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_directory_keeps_its_uuid_and_its_numbering() -> Result<()> {
     let system = replayed(CAPTURE).await;
     for folder in Folder::of_all_releases("mysql-binlog") {
@@ -116,7 +116,7 @@ async fn a_directory_keeps_its_uuid_and_its_numbering() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_second_drainer_can_start_with_the_numbering_of_a_release() -> Result<()> {
     let system = replayed(CAPTURE).await;
     for folder in Folder::of_all_releases("mysql-binlog") {

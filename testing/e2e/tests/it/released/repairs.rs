@@ -59,7 +59,7 @@ async fn freeze() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_repair_resumes_and_a_table_stays_aside_until_it_is_copied() -> Result<()> {
     let source = Source::start().await?;
     for folder in Folder::of_all_releases("repairs") {

@@ -75,7 +75,7 @@ async fn freeze_restores() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn interrupted_restores_resume() {
     let system = replayed("ddl").await;
     let stop = stop_at("ddl", "end");
@@ -140,7 +140,7 @@ async fn freeze_backup() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_backup_is_loaded_and_its_interrupted_load_resumes() {
     let system = replayed("types").await;
     let truth = selected(fixtures::contents("types", "v2_end").unwrap(), &["types"]);
@@ -200,7 +200,7 @@ async fn freeze_undo_and_parquet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_interrupted_undo_resumes() {
     let system = replayed("seed").await;
     for folder in Folder::of_all_releases("undo") {
@@ -215,7 +215,7 @@ async fn an_interrupted_undo_resumes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn parquet_files_get_the_later_changes_once() {
     let system = replayed("seed").await;
     let middle = point("seed", "before_delete").to_string();

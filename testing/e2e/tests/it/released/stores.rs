@@ -44,7 +44,7 @@ async fn freeze_captured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_captured_store_is_read_and_continues() {
     for folder in Folder::of_all_releases("captured-store") {
         let store = folder.path("pump");

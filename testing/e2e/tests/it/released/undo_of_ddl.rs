@@ -53,7 +53,7 @@ async fn freeze() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn the_other_rows_return_from_the_side_table() {
     let system = replayed("seed").await;
     let truth = selected(fixtures::contents("seed", "before_drop").unwrap(), &[DATABASE]);

@@ -108,7 +108,7 @@ async fn freeze() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_interrupted_first_copy_and_an_interrupted_swap_end() -> Result<()> {
     let source = Source::start().await?;
     for folder in Folder::of_all_releases("upkeep") {

@@ -94,7 +94,7 @@ const CLIENTS: [(&str, &str, &str); 15] = [
 ];
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn clients_refuse_a_server_with_another_authority_or_name() {
     let authority = Authority::new("ca").unwrap();
     let other = Authority::new("other").unwrap();
@@ -196,7 +196,7 @@ fn a_client_with_an_authority_sends_nothing_to_a_mysql_without_tls() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn nodes_admit_only_allowed_certificates_and_guard_their_endpoints() {
     let authority = Authority::new("ca").unwrap();
     let other = Authority::new("other").unwrap();

@@ -221,7 +221,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
 }
 
 #[test]
-#[ignore = "needs curl: ./dev test"]
+#[ignore = "needs curl: ./dev test --all"]
 fn a_pump_survives_hostile_clients() {
     let dir = tempfile::tempdir().unwrap();
     let pump = Victim::pump(dir.path());
@@ -266,7 +266,7 @@ fn a_pump_survives_hostile_clients() {
 }
 
 #[test]
-#[ignore = "needs curl: ./dev test"]
+#[ignore = "needs curl: ./dev test --all"]
 fn a_drainer_survives_hostile_clients() {
     let dir = tempfile::tempdir().unwrap();
     let _pump = Victim::pump(dir.path());
@@ -289,7 +289,7 @@ fn a_drainer_survives_hostile_clients() {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_arbiter_survives_hostile_clients() {
     let dir = tempfile::tempdir().unwrap();
     // An arbiter stops by itself if it cannot read its topic at the start.

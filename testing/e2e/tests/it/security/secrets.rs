@@ -124,7 +124,7 @@ fn encrypted() -> String {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn secrets_in_use_appear_nowhere() {
     let mut site = Site::new();
     let server = Mariadb::start().unwrap();
@@ -221,7 +221,7 @@ fn secrets_in_use_appear_nowhere() {
 }
 
 #[test]
-#[ignore = "needs curl: ./dev test"]
+#[ignore = "needs curl: ./dev test --all"]
 fn secrets_in_the_wrong_place_are_not_repeated() {
     let site = Site::new();
     let no_account = "must not contain";

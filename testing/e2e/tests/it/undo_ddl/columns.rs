@@ -8,7 +8,7 @@ use binlog_catalog::{Column, ColumnType};
 use super::shop::Shop;
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn values_follow_their_rows() {
     let mut shop = Shop::open().await;
     let definition =
@@ -34,7 +34,7 @@ async fn values_follow_their_rows() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn what_cannot_return_is_named() {
     let mut shop = Shop::open().await;
     shop.create_with_backup("keyless", "(c INT, v INT)", "(1,2)").await;
@@ -61,7 +61,7 @@ async fn what_cannot_return_is_named() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn newer_values_and_times_of_updates_stay() {
     let mut shop = Shop::open().await;
     let rows: Vec<String> = (1..=300).map(|id| format!("({id},{id},'2020-01-01')")).collect();

@@ -12,7 +12,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PLAIN: &str = "(id INT PRIMARY KEY, v INT)";
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn both_rows_of_a_reused_id_survive_a_truncate() {
     let mut shop = Shop::open().await;
     let definition = "(id INT AUTO_INCREMENT PRIMARY KEY, v INT UNIQUE)";
@@ -43,7 +43,7 @@ async fn both_rows_of_a_reused_id_survive_a_truncate() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn only_the_user_gives_up_the_values_of_a_column_that_was_dropped_later() {
     let mut shop = Shop::open().await;
     shop.create_with_backup("t", PLAIN, "(1,10),(2,20)").await;
@@ -57,7 +57,7 @@ async fn only_the_user_gives_up_the_values_of_a_column_that_was_dropped_later() 
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn a_database_returns_with_its_definitions() {
     let mut shop = Shop::open().await;
     shop.create_with_backup("t", PLAIN, "(1,10),(2,20)").await;
@@ -75,7 +75,7 @@ async fn a_database_returns_with_its_definitions() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn refusals_change_nothing_and_rows_wait_for_a_taken_name() {
     let mut shop = Shop::open().await;
     shop.create_with_backup("t", PLAIN, "(1,10),(2,20)").await;
@@ -100,7 +100,7 @@ async fn refusals_change_nothing_and_rows_wait_for_a_taken_name() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn partitions_return_unless_their_range_is_taken() {
     let mut shop = Shop::open().await;
     let definition = format!(
@@ -135,7 +135,7 @@ async fn partitions_return_unless_their_range_is_taken() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn equal_rows_return_once_after_a_kill_and_two_runs_at_a_time() {
     let mut shop = Shop::open().await;
     shop.create_with_backup("t", "(v INT)", &["(1)"; 300].join(",")).await;
@@ -184,7 +184,7 @@ async fn a_kill_at_any_moment_loses_and_repeats_nothing() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn an_undo_in_format_1_resumes_and_misses_a_removed_row() {
     let mut shop = Shop::open().await;
     shop.create("t", PLAIN).await;
@@ -198,7 +198,7 @@ async fn an_undo_in_format_1_resumes_and_misses_a_removed_row() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn binlogs_since_the_creation_replace_a_backup() {
     let mut shop = Shop::open().await;
     shop.create("t", PLAIN).await;
@@ -214,7 +214,7 @@ async fn binlogs_since_the_creation_replace_a_backup() {
 }
 
 #[tokio::test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn without_a_source_of_the_old_rows_nothing_changes() {
     let mut shop = Shop::open().await;
     shop.create_as(job_type::RECOVER_TABLE, "t", PLAIN).await;

@@ -38,7 +38,7 @@ fn expect_result(replica: &Replica, result: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn each_wrong_row_is_found_whatever_the_order_of_the_keys() -> Result<()> {
     let source = source_with(
         "CREATE TABLE ints (id INT PRIMARY KEY, v INT);
@@ -80,7 +80,7 @@ fn each_wrong_row_is_found_whatever_the_order_of_the_keys() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn saved_ranges_survive_a_kill_but_not_a_new_column() -> Result<()> {
     let source = source_with(
         "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t SELECT seq, 0 FROM seq_1_to_999",
@@ -107,7 +107,7 @@ fn saved_ranges_survive_a_kill_but_not_a_new_column() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_killed_repair_forgets_no_wrong_row_and_needs_no_earlier_saved_table() -> Result<()> {
     let source = source_with(
         "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t SELECT seq, 0 FROM seq_1_to_999",
@@ -137,7 +137,7 @@ fn a_killed_repair_forgets_no_wrong_row_and_needs_no_earlier_saved_table() -> Re
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_table_that_rows_cannot_mend_is_copied() -> Result<()> {
     let source = source_with(
         "CREATE TABLE most (id INT PRIMARY KEY, v INT);

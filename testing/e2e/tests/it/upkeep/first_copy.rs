@@ -95,7 +95,7 @@ fn finished_tables(server: &SqlServer) -> Result<String> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_failed_copy_starts_over_and_keeps_its_finished_tables() -> Result<()> {
     let mut copy = Failed::start()?;
     ensure!(copy.source.holds_gc());
@@ -119,7 +119,7 @@ fn a_failed_copy_starts_over_and_keeps_its_finished_tables() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn starting_over_deletes_no_foreign_row_and_outlasts_a_dropped_database() -> Result<()> {
     let mut copy = Failed::start()?;
     copy.server.sql("INSERT INTO shop.words VALUES ('mine')")?;
@@ -133,7 +133,7 @@ fn starting_over_deletes_no_foreign_row_and_outlasts_a_dropped_database() -> Res
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_running_copy_claims_nothing_and_its_progress_renews_the_hold() -> Result<()> {
     let source = StandIn::start()?;
     source.sql(
@@ -164,7 +164,7 @@ fn a_running_copy_claims_nothing_and_its_progress_renews_the_hold() -> Result<()
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn ignored_rows_stay_out_and_a_drainer_says_that_it_has_never_copied() -> Result<()> {
     let source = StandIn::start()?;
     source.sql(
@@ -189,7 +189,7 @@ fn ignored_rows_stay_out_and_a_drainer_says_that_it_has_never_copied() -> Result
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_status_shows_a_copy_until_it_has_cleaned_up() -> Result<()> {
     let mut copy = Failed::start()?;
     copy.start_over_until("NEW.journal NOT LIKE '%has_tables%'")?;
@@ -200,7 +200,7 @@ fn the_status_shows_a_copy_until_it_has_cleaned_up() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_kill_at_the_end_of_a_catch_up_leaves_no_checkpoint_behind() -> Result<()> {
     let mut copy = Failed::start()?;
     copy.start_over_until(
@@ -213,7 +213,7 @@ fn a_kill_at_the_end_of_a_catch_up_leaves_no_checkpoint_behind() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_unique_value_that_sqlite_cannot_tell_from_another_is_named() -> Result<()> {
     let source = StandIn::start()?;
     source.sql(

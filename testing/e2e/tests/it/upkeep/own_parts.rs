@@ -88,13 +88,13 @@ fn displaced_rows_are_named(server: Option<SqlClient>) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn displaced_rows_are_named_in_sqlite() -> Result<()> {
     displaced_rows_are_named(None)
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn displaced_rows_are_named_in_a_server() -> Result<()> {
     SqlServer::both_if_long()?
         .into_iter()
@@ -102,7 +102,7 @@ fn displaced_rows_are_named_in_a_server() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_row_with_own_values_stays_and_the_reason_outlasts_a_comparison() -> Result<()> {
     let server = Mariadb::start()?;
     let mut site = Site::start(Some(*server), &["-repair"])?;
@@ -117,7 +117,7 @@ fn a_row_with_own_values_stays_and_the_reason_outlasts_a_comparison() -> Result<
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_new_column_that_the_destination_already_has_is_named() -> Result<()> {
     let server = Mariadb::start()?;
     let site = Site::start(Some(*server), &[])?;
@@ -130,7 +130,7 @@ fn a_new_column_that_the_destination_already_has_is_named() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn own_columns_and_constraints_in_sqlite_refuse_a_rebuild() -> Result<()> {
     let mut site = Site::start(None, &[])?;
     site.sql("ALTER TABLE d.t ADD note INT CHECK (note > 0); UPDATE d.t SET note = 7")?;
@@ -151,7 +151,7 @@ fn own_columns_and_constraints_in_sqlite_refuse_a_rebuild() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_rename_from_outside_the_filter_replaces_rows_only_on_request() -> Result<()> {
     let mut site = Site::start(None, &[])?;
     site.replicate(

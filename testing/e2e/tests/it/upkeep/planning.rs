@@ -67,7 +67,7 @@ impl Shop {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn own_rows_stay_without_repair_even_if_the_table_states_are_lost() -> Result<()> {
     let mut shop = Shop::start(&["shop.archive", "crm.users", "crm.fresh"], 2, &[])?;
     shop.server.sql(
@@ -99,7 +99,7 @@ fn own_rows_stay_without_repair_even_if_the_table_states_are_lost() -> Result<()
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_later_skip_suspends_a_copy_and_cancel_ends_one() -> Result<()> {
     let mut shop = Shop::start(&["shop.a", "shop.b"], 500, &[])?;
     shop.replica.start(&["-copy-rate=10"])?;
@@ -128,7 +128,7 @@ fn a_later_skip_suspends_a_copy_and_cancel_ends_one() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_repair_interrupts_comparisons_that_fill_all_slots() -> Result<()> {
     let large = ["shop.a", "shop.b", "shop.c", "shop.d"];
     let shop = Shop::start(&large, 2000, &["-compare-rate=40"])?;
@@ -148,7 +148,7 @@ fn a_repair_interrupts_comparisons_that_fill_all_slots() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn the_daily_limit_counts_whole_copies_and_zero_forbids_all_repairs() -> Result<()> {
     let flags = ["-repair", "-repairs-per-day=1"];
     let mut shop = Shop::start(&["shop.keyed", "shop.keyless"], 3, &flags)?;
@@ -172,7 +172,7 @@ fn the_daily_limit_counts_whole_copies_and_zero_forbids_all_repairs() -> Result<
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_new_table_is_filled_although_the_list_of_doubts_is_full() -> Result<()> {
     let mut shop = Shop::start(&["shop.t", "crm.t"], 2, &[])?;
     shop.server.sql("INSERT INTO shop.t VALUES (9, 9)")?;
@@ -199,7 +199,7 @@ fn a_new_table_is_filled_although_the_list_of_doubts_is_full() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_order_follows_its_table_and_a_stop_releases_gc() -> Result<()> {
     let mut shop = Shop::start(&["shop.a", "shop.b", "shop.c", "shop.d"], 2000, &[])?;
     shop.replica.ctl("compare", 0)?;
@@ -228,7 +228,7 @@ fn an_order_follows_its_table_and_a_stop_releases_gc() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_interrupted_copy_table_says_that_the_order_stands() -> Result<()> {
     let mut shop = Shop::start(&["shop.a", "shop.b"], 2000, &[])?;
     shop.replica.start(&["-copy-rate=10"])?;

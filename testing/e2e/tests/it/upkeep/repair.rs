@@ -15,13 +15,13 @@ fn with_shop(server: Option<SqlClient>, cases: impl Fn(&mut Shop<'_>) -> Result<
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn rows_are_repaired_in_sqlite() -> Result<()> {
     with_shop(None, cases::rows)
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn rows_are_repaired_in_mariadb() -> Result<()> {
     let server = Mariadb::start()?;
     with_shop(Some(*server), cases::rows)
@@ -51,7 +51,7 @@ fn the_search_for_refused_rows_ends_and_later_batches_are_repaired() -> Result<(
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_mostly_wrong_table_that_cannot_be_copied_is_repaired_by_rows() -> Result<()> {
     let source = StandIn::start()?;
     source.sql(

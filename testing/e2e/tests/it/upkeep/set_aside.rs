@@ -30,7 +30,7 @@ fn fail_to_recover(replica: &Replica) -> Result<String> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_refused_table_stays_aside_until_it_is_copied() -> Result<()> {
     let source = StandIn::start()?;
     let server = Mariadb::start()?;
@@ -73,7 +73,7 @@ fn a_refused_table_stays_aside_until_it_is_copied() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_table_that_is_set_aside_can_leave_the_filter_and_come_back() -> Result<()> {
     let source = StandIn::start()?;
     let server = Mariadb::start()?;

@@ -20,7 +20,7 @@ const STEPS: [(&str, Option<&str>); 11] = [
 ];
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn each_snapshot_has_the_rows_of_its_moment_and_the_binlogs_lead_there() -> Result<()> {
     let source = StandIn::start()?;
     let mut moments = Vec::new();

@@ -95,7 +95,7 @@ fn refuses_a_hidden_misfit(copies: &mut Copies<'_>, source: &StandIn) -> Result<
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_swap_keeps_all_or_refuses_in_mariadb() -> Result<()> {
     let server = Mariadb::start()?;
     with_copies(Some(*server), |copies, source| {
@@ -107,7 +107,7 @@ fn a_swap_keeps_all_or_refuses_in_mariadb() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_mysql_without_the_engine_memory_gets_a_copy_and_an_exact_comparison() -> Result<()> {
     let server = Mysql::start_with(&["--disabled-storage-engines=MyISAM,MEMORY"])?;
     let source = StandIn::start()?;
@@ -129,7 +129,7 @@ fn a_mysql_without_the_engine_memory_gets_a_copy_and_an_exact_comparison() -> Re
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_swap_keeps_all_or_refuses_in_mysql() -> Result<()> {
     let server = Mysql::start()?;
     with_copies(Some(*server), |copies, source| {
@@ -153,7 +153,7 @@ fn a_refusal_shows_no_value(copies: &mut Copies<'_>) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn an_automatic_copy_keeps_the_old_table_and_counts_its_bytes() -> Result<()> {
     with_copies(None, |copies, source| {
         copies.expect_end()?;
@@ -190,7 +190,7 @@ fn an_automatic_copy_keeps_the_old_table_and_counts_its_bytes() -> Result<()> {
 
 /// The table has no key, so a change that is applied twice would show.
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_copy_that_waits_for_a_reader_can_be_cancelled_and_survives_a_kill() -> Result<()> {
     let server = Mariadb::start()?;
     with_copies(Some(*server), |copies, source| {
@@ -221,7 +221,7 @@ fn a_copy_that_waits_for_a_reader_can_be_cancelled_and_survives_a_kill() -> Resu
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_killed_swap_keeps_what_the_table_gets_before_the_next_start() -> Result<()> {
     let server = Mariadb::start()?;
     with_copies(Some(*server), |copies, _| {
@@ -249,7 +249,7 @@ fn a_killed_swap_keeps_what_the_table_gets_before_the_next_start() -> Result<()>
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_copy_waits_for_a_slow_ddl_and_for_a_slow_destination() -> Result<()> {
     let server = Mariadb::start()?;
     with_copies(Some(*server), |copies, source| {
@@ -277,7 +277,7 @@ fn a_copy_waits_for_a_slow_ddl_and_for_a_slow_destination() -> Result<()> {
 
 /// The table has no key, so a change that is applied twice would show.
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_copy_catches_up_in_sqlite() -> Result<()> {
     with_copies(None, |copies, source| {
         source.sql("USE shop; INSERT INTO log SELECT 7, seq FROM seq_1_to_900")?;
@@ -302,7 +302,7 @@ fn a_copy_catches_up_in_sqlite() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_view_is_created_again_but_replaces_no_table() -> Result<()> {
     let source = StandIn::start()?;
     source.sql("CREATE DATABASE d; CREATE TABLE d.t (n INT); INSERT INTO d.t VALUES (1), (2)")?;

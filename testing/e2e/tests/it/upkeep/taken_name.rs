@@ -40,7 +40,7 @@ fn crash_and_destroy(source: &StandIn, replica: &mut Replica) -> Result<String> 
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_server_saves_the_rows_first_or_the_drainer_stops() -> Result<()> {
     let source = StandIn::start()?;
     let server = Mariadb::start()?;
@@ -69,7 +69,7 @@ fn a_server_saves_the_rows_first_or_the_drainer_stops() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn sqlite_saves_the_rows_first() -> Result<()> {
     let source = StandIn::start()?;
     source.sql("CREATE DATABASE d; CREATE TABLE d.other (id INT PRIMARY KEY)")?;

@@ -36,7 +36,7 @@ const ENCRYPTED: &str = "ClTx0XUnZl+6iyouCvD4W0Dxgd4ILBA=";
 const KEY: (&str, &str) = ("BINLOG_SECRET_KEY", "000102030405060708090a0b0c0d0e0f");
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn accounts_come_from_variables() {
     let server = Mariadb::start().unwrap();
     let folder = Folder::new();

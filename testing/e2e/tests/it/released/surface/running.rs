@@ -240,7 +240,7 @@ async fn freeze() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn reports_routes_and_metrics_stay() {
     let site = Site::start().await;
     assert_kept("reports", &site.reports());

@@ -56,7 +56,7 @@ async fn freeze() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 async fn routes_and_metrics_of_upkeep_stay() -> Result<()> {
     assert_kept(NAME, &observe().await?);
     Ok(())

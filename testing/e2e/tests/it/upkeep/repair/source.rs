@@ -11,7 +11,7 @@ const TABLE: &str = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)";
 const OTHER_ID: i64 = 99_999;
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn other_databases_do_not_disturb_a_table() -> Result<()> {
     let source = StandIn::start()?;
     source.sql(TABLE)?;
@@ -42,7 +42,7 @@ fn other_databases_do_not_disturb_a_table() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a server: ./dev test"]
+#[ignore = "needs a server: ./dev test --all"]
 fn a_tidb_whose_gc_has_never_run_is_named_with_advice() -> Result<()> {
     const REFUSAL: &str = "SIGNAL SQLSTATE 'HY000' \
         SET MYSQL_ERRNO = 1105, MESSAGE_TEXT = 'can not get ''tikv_gc_safe_point'''";
