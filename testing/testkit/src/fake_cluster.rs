@@ -351,8 +351,8 @@ impl FakeCluster {
         self.state.txns.lock().get(primary, start_ts)
     }
 
-    /// Adds the lock of a prewrite, which `KvScanLock` finds. Its transaction's outcome is set by
-    /// [`Self::set_txn`].
+    /// Adds the lock of a prewrite, which stops reads until a client resolves it. Its transaction's
+    /// outcome is set by [`Self::set_txn`].
     pub fn add_prewrite_lock(&self, lock: LockInfo) {
         self.state.txns.lock().prewrites.insert(lock.key.clone(), lock);
     }
@@ -397,6 +397,15 @@ impl FakeCluster {
     /// Removes all service safe points, as PD does when their time is over.
     pub fn expire_service_safe_points(&self) {
         self.state.safe_points.lock().clear();
+    }
+
+    /// Plays a GC that has outlasted all holds, up to the moment before it publishes its safe point.
+    /// By then, TiDB has set its own service safe point, and destroyed the ranges of dropped tables:
+    /// see `runGCJob` in <https://github.com/pingcap/tidb/blob/0098fae6/pkg/store/gcworker/gc_worker.go>.
+    pub fn destroy_range(&self, prefix: &[u8]) {
+        let gc_worker = ("gc_worker".to_owned(), (self.now(), i64::MAX));
+        *self.state.safe_points.lock() = BTreeMap::from([gc_worker]);
+        self.state.map.lock().destroy(prefix);
     }
 
     /// For how many seconds the safe point of a service was last set.

@@ -48,6 +48,7 @@ mod fake_pump;
 mod far_server;
 pub mod fixtures;
 mod follower;
+pub mod http;
 mod kafka_broker;
 mod metrics;
 mod original_pump;

@@ -13,7 +13,7 @@ use crate::SqlServer;
 
 const READ_ID: &str = "SELECT CONNECTION_ID();";
 const SET_SNAPSHOT: &str = "SET SESSION tidb_snapshot = ";
-const READ_PRESENT_TS: &str = "SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
+const PRESENT_TS: &str = "@@tidb_current_ts";
 /// Three bytes of length, and the sequence number.
 const HEADER_BYTES: usize = 4;
 const COM_QUERY: u8 = 3;
@@ -58,6 +58,19 @@ impl TidbSnapshots<'_> {
         self,
         translate: impl Fn(Ts, &str) -> String + Send + Sync + 'static,
     ) -> anyhow::Result<u16> {
+        let present = self.present;
+        self.serve_with_oracle(move || present, translate)
+    }
+
+    /// Like [`Self::serve_with`]. Each new transaction gets its timestamp from `oracle`.
+    ///
+    /// # Errors
+    /// As [`Self::serve`].
+    pub fn serve_with_oracle(
+        self,
+        oracle: impl Fn() -> Ts + Send + Sync + 'static,
+        translate: impl Fn(Ts, &str) -> String + Send + Sync + 'static,
+    ) -> anyhow::Result<u16> {
         ensure!(!self.moments.is_empty(), "a TiDB needs the rows of at least one moment");
         let listener = StdListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
@@ -67,6 +80,7 @@ impl TidbSnapshots<'_> {
             moments,
             present: self.present,
             safe_point: self.safe_point,
+            oracle: Box::new(oracle),
             translate,
         });
         std::thread::Builder::new().name("tidb-snapshots".to_owned()).spawn(move || {
@@ -87,6 +101,7 @@ struct Proxy<T> {
     moments: Vec<(Ts, u16)>,
     present: Ts,
     safe_point: Ts,
+    oracle: Box<dyn Fn() -> Ts + Send + Sync>,
     translate: T,
 }
 
@@ -142,8 +157,8 @@ impl<T: Fn(Ts, &str) -> String> Proxy<T> {
 
     /// Returns a statement for MariaDB that has the effect of `sql` in TiDB.
     async fn for_mariadb(&self, sql: &str, session: &mut Session) -> io::Result<String> {
-        if sql == READ_PRESENT_TS {
-            return Ok(format!("SELECT {}", self.present));
+        if sql.contains(PRESENT_TS) {
+            return Ok(sql.replace(PRESENT_TS, &(self.oracle)().to_string()));
         }
         let Some(value) = sql.strip_prefix(SET_SNAPSHOT) else {
             let translated = session.snapshot.map(|snapshot| (self.translate)(snapshot, sql));

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
-use super::http;
+use crate::http;
 use crate::process::{Process, free_port, wait_until};
 
 /// How long anything may take on a busy machine.

@@ -3,12 +3,12 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod browser;
-mod http;
 
 use std::path::Path;
 
 pub use self::browser::{Browser, LIMIT};
-pub use self::http::Reply;
+use crate::http;
+pub use crate::http::Reply;
 use crate::process::Process;
 
 /// Finds the address in the output of a console or a playground. Returns its port and its path with

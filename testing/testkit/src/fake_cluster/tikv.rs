@@ -7,7 +7,7 @@ use binlog_proto::errorpb;
 use binlog_proto::kvrpcpb::{
     CheckSecondaryLocksRequest, CheckSecondaryLocksResponse, CheckTxnStatusRequest,
     CheckTxnStatusResponse, Context, GetRequest, GetResponse, KeyError, KvPair, LockInfo,
-    MvccGetByKeyRequest, MvccGetByKeyResponse, ResolveLockRequest, ResolveLockResponse,
+    MvccGetByKeyRequest, MvccGetByKeyResponse, Op, ResolveLockRequest, ResolveLockResponse,
     ScanLockRequest, ScanLockResponse, ScanRequest, ScanResponse,
 };
 use binlog_proto::tikvpb::tikv_server::Tikv;
@@ -56,9 +56,33 @@ impl TikvService {
         (asked > now).then(|| errorpb::Error { message, ..Default::default() })
     }
 
+    /// The first key of `start..end` whose lock stops a read at `version`.
     fn locked(&self, start: &[u8], end: &[u8], version: u64) -> Option<(Bytes, KeyError)> {
-        let mut locks = self.state.locks.lock();
         let inside = |key: &[u8]| key >= start && (end.is_empty() || key < end);
+        let locks = [self.prewrite_lock(inside, version), self.passing_lock(inside, version)];
+        locks.into_iter().flatten().min_by(|left, right| left.0.cmp(&right.0))
+    }
+
+    fn prewrite_lock(
+        &self,
+        inside: impl Fn(&[u8]) -> bool,
+        version: u64,
+    ) -> Option<(Bytes, KeyError)> {
+        let txns = self.state.txns.lock();
+        let lock = txns.prewrites.values().find(|lock| {
+            let changes_value = matches!(Op::try_from(lock.lock_type), Ok(Op::Put | Op::Del));
+            changes_value && inside(&lock.key) && lock.lock_version <= version
+        })?;
+        Some((lock.key.clone(), KeyError { locked: Some(lock.clone()), ..KeyError::default() }))
+    }
+
+    /// See [`FakeCluster::lock`](crate::FakeCluster::lock).
+    fn passing_lock(
+        &self,
+        inside: impl Fn(&[u8]) -> bool,
+        version: u64,
+    ) -> Option<(Bytes, KeyError)> {
+        let mut locks = self.state.locks.lock();
         let (key, lock) =
             locks.iter_mut().find(|(key, lock)| inside(key) && lock.start_ts.raw() <= version)?;
         let error = KeyError {

@@ -19,6 +19,11 @@ impl VersionedMap {
         self.keys.entry(key).or_default().insert(at, value);
     }
 
+    /// Removes all versions of the keys that begin with `prefix`.
+    pub(super) fn destroy(&mut self, prefix: &[u8]) {
+        self.keys.retain(|key, _| !key.starts_with(prefix));
+    }
+
     /// Makes versions up to `ts` visible. Never hides any.
     pub(super) fn show_through(&mut self, ts: Ts) {
         self.visible_through = Some(self.visible_through.map_or(ts, |now| now.max(ts)));

@@ -11,6 +11,7 @@ use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Database, SchemaChange, TableRef};
 use binlog_testkit::Row;
 use binlog_types::{CommitTs, SchemaVersion, TableId, Ts};
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::connection::Connection;
@@ -127,12 +128,45 @@ impl Engine {
         })
     }
 
+    pub(super) fn commit_outside_tables_and_writes(&mut self) -> Result<()> {
+        let mut names = BTreeSet::new();
+        let all = "SELECT table_schema, table_name FROM information_schema.tables \
+                   WHERE table_type = 'BASE TABLE'";
+        for row in self.connection.texts(all)? {
+            let [database, table] = &row[..] else { bail!("{all} gives {row:?}") };
+            let name = quoted(database, table);
+            if self.databases.contains_key(database) && !self.tables.contains_key(&name) {
+                let shown = self.connection.texts(&format!("SHOW CREATE TABLE {name}"))?;
+                self.commit_ddl(&shown.concat().pop().context("no definition")?, database)?;
+                // Its rows are in no binlog yet.
+                self.tables.get_mut(&name).context("the table is not created")?.rows.clear();
+            }
+            names.extend(row);
+        }
+        self.commit_rows(&names)
+    }
+
+    /// The keys and values that TiKV would have for the present rows of a table.
+    pub(super) fn stored_rows(
+        &self,
+        database: &str,
+        table: &str,
+    ) -> Result<BTreeMap<Bytes, Bytes>> {
+        let table = self.tables.get(&quoted(database, table)).context("no such table")?;
+        table.rows.iter().map(|row| rows::stored(&table.definition.in_tidb, row)).collect()
+    }
+
     fn run_ddl(&mut self, ddl: &str, database: &str) -> Result<()> {
         self.connection.query(ddl)?;
         let notes = self.connection.texts("SHOW WARNINGS")?;
         if notes.iter().flatten().any(|value| NOTHING_DONE.contains(&value.as_str())) {
             return Ok(());
         }
+        self.commit_ddl(ddl, database)
+    }
+
+    /// Sends the binlog of a DDL that MariaDB has run.
+    fn commit_ddl(&mut self, ddl: &str, database: &str) -> Result<()> {
         let with_database = format!("USE {}; {ddl}", backtick(database));
         let changes = self.texts.apply_text(&with_database, CommitTs::ZERO);
         let Ok([change]) = changes.as_deref() else {

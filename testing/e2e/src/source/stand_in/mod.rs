@@ -24,6 +24,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result};
 use binlog_testkit::{FakeCluster, Mariadb, Replica, SqlClient, SqlServer, TidbSnapshots};
 use binlog_types::Ts;
+use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::connection::Connection;
@@ -71,9 +72,21 @@ impl StandIn {
     /// # Errors
     /// When a program does not start.
     pub fn with_pumps(program: &Path, count: usize) -> Result<Self> {
+        Self::launch(program, count, &[])
+    }
+
+    /// Like [`StandIn::start`], with `count` pumps that get these flags, too.
+    ///
+    /// # Errors
+    /// When a program does not start.
+    pub fn with_pump_flags(count: usize, flags: &[&str]) -> Result<Self> {
+        Self::launch(&program("pump"), count, flags)
+    }
+
+    fn launch(program: &Path, count: usize, flags: &[&str]) -> Result<Self> {
         let cluster = FakeCluster::start()?;
         let pd_url = cluster.url();
-        let mut pumps = (0..count).map(|_| Pump::new()).collect::<Result<Vec<_>>>()?;
+        let mut pumps = (0..count).map(|_| Pump::new(flags)).collect::<Result<Vec<_>>>()?;
         pumps.iter_mut().try_for_each(|pump| pump.start(program, &pd_url))?;
         let server = Mariadb::start_with(&OPTIONS)?;
         server.sql(&format!(
@@ -101,6 +114,24 @@ impl StandIn {
         self.pumps.lock().get_mut(i).context("no such pump")?.stop()
     }
 
+    /// Kills pump `i`, like a crash.
+    ///
+    /// # Errors
+    /// When the pump does not run.
+    pub fn kill_pump(&self, i: usize) -> Result<()> {
+        self.pumps.lock().get_mut(i).context("no such pump")?.kill9()
+    }
+
+    /// The port of pump `i`.
+    pub fn pump_port(&self, i: usize) -> u16 {
+        self.pumps.lock()[i].port
+    }
+
+    /// What pump `i` has logged since its last start.
+    pub fn pump_log(&self, i: usize) -> String {
+        self.pumps.lock()[i].log()
+    }
+
     /// Starts `program` with the data of the stopped pump `i`, and waits until it is online.
     ///
     /// # Errors
@@ -126,6 +157,29 @@ impl StandIn {
     pub fn commit_outside_writes(&self, database: &str, tables: &[&str]) -> Result<()> {
         let names = tables.iter().chain([&database]).map(|name| (*name).to_owned());
         self.engine.lock().commit_rows(&names.collect())
+    }
+
+    /// Commits the tables that other connections have created in the stand-in's databases. Then
+    /// commits all that they have written, as one transaction.
+    ///
+    /// # Errors
+    /// When the stand-in cannot follow the definition of a table.
+    pub fn commit_outside_tables_and_writes(&self) -> Result<()> {
+        self.engine.lock().commit_outside_tables_and_writes()
+    }
+
+    /// Puts the present rows of a table into TiKV, which otherwise has only the schema. Returns
+    /// their keys, in order.
+    ///
+    /// # Errors
+    /// Unless the table's primary key is one signed integer.
+    pub fn store_rows_in_tikv(&self, database: &str, table: &str) -> Result<Vec<Bytes>> {
+        let rows = self.engine.lock().stored_rows(database, table)?;
+        let commit_ts = self.last_commit();
+        for (key, value) in &rows {
+            self.cluster().put(key.clone(), commit_ts, Some(value));
+        }
+        Ok(rows.into_keys().collect())
     }
 
     /// All transactions and DDLs so far, in commit order.
@@ -215,7 +269,9 @@ fn serve_snapshots(
     let cluster = Arc::downgrade(cluster);
     let moments = &[(Ts::MAX, server)];
     let tidb = TidbSnapshots { moments, present: Ts::ZERO, safe_point: Ts::ZERO };
-    tidb.serve_with(move |snapshot, sql| {
+    let pd = cluster.clone();
+    let oracle = move || pd.upgrade().map_or(Ts::ZERO, |pd| pd.lock().now());
+    tidb.serve_with_oracle(oracle, move |snapshot, sql| {
         if cluster.upgrade().is_none_or(|cluster| snapshot < cluster.lock().gc_safe_point()) {
             return TidbSnapshots::TOO_OLD.to_owned();
         }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, update_row};
 use binlog_catalog::sql::backtick;
-use binlog_catalog::{Column, Table, Value, tp};
+use binlog_catalog::{Column, Table, Value, flag, tp};
 use binlog_testkit::Row;
+use bytes::Bytes;
 
 use super::connection::Connection;
 
@@ -61,6 +62,19 @@ pub(super) fn mutations(table: &Table, before: &[Row], after: &[Row]) -> Result<
     }
     mutations.append(&mut writes);
     Ok(mutations)
+}
+
+/// Returns the key and the value of a row in TiKV. The value has TiDB's old row format, as a deleted
+/// row in a binlog does, but lacks the primary key.
+pub(super) fn stored(table: &Table, row: &Row) -> Result<(Bytes, Bytes)> {
+    let mut values = typed(table, row)?;
+    let is_handle = |column: &Column| table.pk_is_handle && column.ty.flag & flag::PRI_KEY != 0;
+    let handle = table.columns.iter().position(is_handle).and_then(|at| values[at].take());
+    let Some(Value::Int(handle)) = handle else { bail!("{} has no integer key", table.name) };
+    let comparable = |number: i64| (number ^ i64::MIN).to_be_bytes();
+    let key = [&b"t"[..], &comparable(table.id.0), b"_r", &comparable(handle)].concat();
+    let Mutation::Delete(value) = delete_row(table, ROW_ID, &values)? else { bail!("no delete") };
+    Ok((key.into(), value))
 }
 
 /// Subtracts one sorted list from another. Equal rows count one by one.

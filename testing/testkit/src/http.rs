@@ -24,8 +24,18 @@ impl Reply {
     }
 }
 
+/// Sends a request without a body to a port of this machine. Returns the body of the answer.
+///
+/// # Errors
+/// Unless the status is 200.
+pub fn fetch(port: u16, method: &str, path: &str) -> anyhow::Result<String> {
+    let reply = request(port, &format!("{method} {path} HTTP/1.0"), &["Host: 127.0.0.1"], "")?;
+    anyhow::ensure!(reply.status == 200, "{method} {path}: {reply:?}");
+    Ok(reply.body)
+}
+
 /// Sends one request to a port of this machine. `line` is its first line.
-pub(super) fn request(port: u16, line: &str, headers: &[&str], body: &str) -> io::Result<Reply> {
+pub(crate) fn request(port: u16, line: &str, headers: &[&str], body: &str) -> io::Result<Reply> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     let length = format!("Content-Length: {}", body.len());
