@@ -67,3 +67,6 @@ mod items_storage_0_2_0;
 #[rustfmt::skip]
 #[path = "../../../testdata/released/0.2.0/library/items_types.rs"]
 mod items_types_0_2_0;
+#[rustfmt::skip]
+#[path = "../../../testdata/released/0.3.0/library/added_items.rs"]
+mod added_items_0_3_0;

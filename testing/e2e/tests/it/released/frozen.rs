@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use binlog_e2e::program;
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{Mariadb, SqlServer, unzstd, zstd};
+use binlog_testkit::{Mariadb, SqlClient, SqlServer, unzstd, zstd};
 use tempfile::TempDir;
 
 use crate::support::output_of;
@@ -105,7 +105,7 @@ impl Folder {
     }
 
     /// Saves all databases of a server as SQL, including those of our programs.
-    pub(super) fn save_databases(&self, name: &str, server: &SqlServer) {
+    pub(super) fn save_databases(&self, name: &str, server: &SqlClient) {
         let mut dump = Command::new("mariadb-dump");
         dump.args([
             "--no-defaults",

@@ -11,6 +11,7 @@ mod frozen;
 pub(crate) mod mysql_binlog;
 mod repairs;
 mod reparo;
+mod rescue;
 mod selected_tables;
 mod shared_cluster;
 mod stores;

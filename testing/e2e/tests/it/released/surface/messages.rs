@@ -9,11 +9,13 @@ use super::{Facts, assert_kept, freeze_facts};
 
 /// The other files describe PD and TiKV.
 const OURS: [&str; 5] = ["binlog", "cistern", "pb_binlog", "pump", "store"];
+/// The pump's further services. Their facts have a file of their own.
+const FURTHER: [&str; 2] = ["saved", "tables"];
 
 /// Each declaration, with the names of the blocks around it.
-fn declarations() -> Facts {
+fn declarations(files: &[&str]) -> Facts {
     let mut facts = Facts::new();
-    for name in OURS {
+    for name in files {
         let text =
             fs::read_to_string(testdata_dir().join(format!("../crates/proto/proto/{name}.proto")))
                 .unwrap();
@@ -41,10 +43,12 @@ fn declarations() -> Facts {
 #[test]
 #[ignore = "./dev freeze"]
 fn freeze() {
-    freeze_facts("grpc", &declarations());
+    freeze_facts("grpc", &declarations(&OURS));
+    freeze_facts("further-grpc", &declarations(&FURTHER));
 }
 
 #[test]
 fn methods_and_fields_stay() {
-    assert_kept("grpc", &declarations());
+    assert_kept("grpc", &declarations(&OURS));
+    assert_kept("further-grpc", &declarations(&FURTHER));
 }

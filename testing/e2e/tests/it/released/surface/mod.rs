@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::frozen::{PATIENCE, of_all_releases, save};
 
-type Facts = BTreeSet<String>;
+pub(super) type Facts = BTreeSet<String>;
 
 fn frozen(name: &str) -> Facts {
     let texts = of_all_releases(&format!("surface/{name}.txt"))
@@ -28,7 +28,7 @@ fn frozen(name: &str) -> Facts {
     texts.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
 }
 
-fn freeze_facts(name: &str, facts: &Facts) {
+pub(super) fn freeze_facts(name: &str, facts: &Facts) {
     assert!(!facts.is_empty(), "no facts about {name}");
     save(
         &format!("surface/{name}.txt"),
@@ -37,7 +37,7 @@ fn freeze_facts(name: &str, facts: &Facts) {
 }
 
 #[track_caller]
-fn assert_kept(name: &str, facts: &Facts) {
+pub(super) fn assert_kept(name: &str, facts: &Facts) {
     let lost: Vec<String> = frozen(name).difference(facts).cloned().collect();
     assert!(lost.is_empty(), "a release had these {name}, and they are gone:\n{}", lost.join("\n"));
 }
@@ -56,7 +56,7 @@ fn assert_kept_soon(name: &str, observe: impl Fn() -> Facts) {
 
 /// The path and the type of each field in lines of JSON, or in one document. Each fact begins with
 /// `origin`.
-fn json_fields(origin: &str, text: &str) -> Facts {
+pub(super) fn json_fields(origin: &str, text: &str) -> Facts {
     fn add(path: &str, value: &Value, facts: &mut Facts) {
         let kind = match value {
             Value::Object(fields) => {
