@@ -1,9 +1,8 @@
 //! `tools playground`: runs a demo cluster on one machine, with an accident and a restore.
 //!
 //! 1. Two pumps store the binlogs of a made-up bank. A drainer replicates them to SQLite.
-//! 2. Somebody deletes all accounts and drops the database. The drainer replicates that, too.
-//! 3. `reparo` rescues the accounts, and restores the state before the accident. Row checksums
-//!    verify both.
+//! 2. Somebody deletes all accounts, and `reparo` rescues them.
+//! 3. Somebody drops the database, and `reparo` restores it. Row checksums verify each step.
 //! 4. With `-keep`, a second accident happens, and the console starts, so that the user can take it
 //!    back.
 //!

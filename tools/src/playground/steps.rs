@@ -35,35 +35,83 @@ pub(crate) async fn run(
     options: &PlaygroundOptions,
     nodes: &mut Nodes,
 ) -> anyhow::Result<()> {
-    say("This demo replicates a database, destroys it, and gets it back. It needs no TiDB: it \
-         writes")?;
-    say("the binlogs itself, as TiDB does. It runs the commands that start with a $ in this \
-         directory:")?;
-    say(&format!("   {}", paths.dir.display()))?;
+    say(
+        "A bank loses its accounts, and gets them back. The demo writes the binlogs in place of TiDB.",
+    )?;
+    say(&format!("It runs the commands that start with a $ in {}", paths.dir.display()))?;
 
-    say("\n1. Start two pumps and a drainer")?;
-    say("   The pumps store the binlogs of every transaction. The drainer applies them to a \
-         replica,")?;
-    say("   here a SQLite file.")?;
+    say("\n1. Write: two pumps store each transaction")?;
     start_pumps(paths, nodes).await?;
-    start_drainer(paths, nodes)?;
-
-    say(&format!(
-        "\n2. Write transactions\n   {} clients move money between the accounts of a bank for {}.",
-        options.sessions,
-        length_text(options)
-    ))?;
     let cluster = EmbeddedCluster::open(&paths.cluster())?;
     let settings =
         Options { seed: options.seed, database: DATABASE.to_owned(), ..Options::default() };
     let mut bank = Workload::connect(&cluster, settings).await?;
     bank.create_schema().await?;
-    let started = Instant::now();
-    let done = run_workload(&mut bank, options).await?;
-    let before = bank.snapshot().await?;
-    let rate = done.committed as f64 / started.elapsed().as_secs_f64();
+    let opening = bank.snapshot().await?.ts;
+    let before = move_money(&mut bank, options).await?;
+
+    say("\n2. See the records: they lie in RocksDB, in the order of their commit_ts")?;
+    let dump =
+        format!("dump-range -from cluster -table {DATABASE}.accounts -start {opening} -limit 1");
+    show_output(&run_command(paths, &dump).await?.stdout)?;
+
+    say("\n3. Replicate: a drainer applies them to a SQLite file")?;
+    start_drainer(paths, nodes)?;
+    let replica = paths.replica();
+    wait_for_rows(nodes, &replica, &before, "the replica to be complete", Comparison::is_equal)
+        .await?;
+    say(&format!("   The replica has the same {} rows as the bank.", before.rows()))?;
+
+    say("\n4. Delete: somebody forgets a WHERE")?;
+    let mistake = bank.delete_all("accounts").await?;
+    say(&format!("   DELETE FROM {DATABASE}.accounts;    -- {} rows", mistake.rows))?;
+    let after = bank.snapshot().await?;
+    wait_for_rows(nodes, &replica, &after, "the replica to lose the rows", Comparison::is_equal)
+        .await?;
+    say("   A replica is no backup. It has lost the rows, too.")?;
+
+    say(
+        "\n5. Rescue: reparo finds the mistake, and takes it back. The SQLite file stands in for TiDB",
+    )?;
+    rescue(paths, &mistake.commit_ts.to_string()).await?;
+    let rescued = compare(&replica, &before).await?;
+    if !rescued.is_equal() {
+        bail!("after the rescue, the rows differ from those that were written:\n{rescued}");
+    }
+
+    say(
+        "\n6. Drop and restore: reparo rebuilds the bank from the pumps, as it was before the DELETE",
+    )?;
+    bank.drop_database().await?;
+    say(&format!("   DROP DATABASE {DATABASE};"))?;
+    wait_for_rows(nodes, &replica, &before, "the replica to lose the tables", Comparison::is_gone)
+        .await?;
+    let restore = format!(
+        "reparo -from-pump -cluster-dir cluster -before {} -into sqlite:restored.sqlite",
+        mistake.commit_ts
+    );
+    show_output(&run_command(paths, &restore).await?.stderr)?;
+
+    say("\n7. The proof: a checksum over all values of each table")?;
+    let restored = compare(&paths.file("restored.sqlite"), &before).await?;
+    say(&restored.to_string())?;
+    nodes.ensure_running()?;
+    if !restored.is_equal() {
+        bail!("the rows of a restored table differ from those that were written");
+    }
+    say("\nDone. The restored database has exactly the rows that were written before the accident.")
+}
+
+/// Lets the clients write. Returns the rows that they leave.
+async fn move_money(bank: &mut Workload, options: &PlaygroundOptions) -> anyhow::Result<Snapshot> {
     say(&format!(
-        "   They committed {} transactions ({rate:.0} per second) and changed {} rows.",
+        "   {} clients move money between accounts for {}.",
+        options.sessions,
+        length_text(options)
+    ))?;
+    let done = run_workload(bank, options).await?;
+    say(&format!(
+        "   They committed {} transactions, and changed {} rows.",
         done.committed, done.rows
     ))?;
     if bank.total_cents() != bank.expected_cents() {
@@ -73,74 +121,21 @@ pub(crate) async fn run(
             bank.expected_cents()
         );
     }
-    let replica = paths.replica();
-    let equal =
-        wait_for_rows(nodes, &replica, &before, "the replica to be complete", Comparison::is_equal)
-            .await?;
-    say(&format!("   The replica has the same rows:\n{equal}"))?;
-
-    say("\n3. The accident: somebody forgets a WHERE")?;
-    let mistake = bank.delete_all("accounts").await?;
-    say(&format!("   DELETE FROM {DATABASE}.accounts;    -- {} rows", mistake.rows))?;
-    let after = bank.snapshot().await?;
-    wait_for_rows(nodes, &replica, &after, "the replica to lose the rows", Comparison::is_equal)
-        .await?;
-    say("   A replica is no backup. It has lost the rows, too.")?;
-
-    say("\n4. Keep everything that is left")?;
-    run_command(paths, &["binlogctl", "hold", "-from", "cluster", "-for", "24h"]).await?;
-
-    say("\n5. Find the moment")?;
-    run_command(paths, &["reparo", "activity", "-from", "cluster", "-top", "1"]).await?;
-    let mistake_ts = mistake.commit_ts.to_string();
-    let diff = ["reparo", "diff", "-from", "cluster", "-start", &mistake_ts, "-out", "diff.txt"];
-    run_command(paths, &diff).await?;
-
-    say("\n6. Undo the mistake, and keep everything else")?;
-    rescue(paths, &mistake_ts).await?;
-    let rescued = compare(&replica, &before).await?;
-    if !rescued.is_equal() {
-        bail!("after the rescue, the rows differ from those that were written:\n{rescued}");
-    }
-    say("   The accounts are back, with all their values. The same undo as a script:")?;
-    run_command(
-        paths,
-        &["reparo", "undo", "-from", "cluster", "-txn", &mistake_ts, "-out", "undo.sql"],
-    )
-    .await?;
-
-    say("\n7. Restore to the moment before")?;
-    say("   A restore brings the rows back even after a DROP:")?;
-    bank.drop_database().await?;
-    say(&format!("   DROP DATABASE {DATABASE};"))?;
-    wait_for_rows(nodes, &replica, &before, "the replica to lose the tables", Comparison::is_gone)
-        .await?;
-    let into = ["-into", "sqlite:restored.sqlite"];
-    run_command(
-        paths,
-        &[&["reparo", "restore", "-from", "cluster", "-before", &mistake_ts], &into[..]].concat(),
-    )
-    .await?;
-    let restored = compare(&paths.file("restored.sqlite"), &before).await?;
-    say(&restored.to_string())?;
-
-    say("\n8. End the hold")?;
-    run_command(paths, &["binlogctl", "release", "-from", "cluster"]).await?;
-    nodes.ensure_running()?;
-    if !restored.is_equal() {
-        bail!("the rows of a restored table differ from those that were written");
-    }
-    say("\nDone. The restored database has exactly the rows that were written before the accident.")
+    Ok(bank.snapshot().await?)
 }
 
 /// Lists the incidents, and runs the command that reparo prints for the mistake.
 async fn rescue(paths: &PlaygroundPaths, mistake_ts: &str) -> anyhow::Result<()> {
-    say("   Here the SQLite file stands in for TiDB.")?;
-    let args = ["reparo", "rescue", "-from", "cluster", "-live", "sqlite:replica.sqlite"];
-    let list = run_command(paths, &args).await?;
-    let command = list.lines().find(|line| line.contains(&format!("-incident {mistake_ts}")));
-    let words = command.context("reparo has not found the mistake")?.split_whitespace();
-    run_command(paths, &Vec::from_iter(words.chain(["-yes"]))).await.map(drop)
+    let list =
+        run_command(paths, "reparo rescue -from cluster -live sqlite:replica.sqlite").await?.stdout;
+    let flag = format!("-incident {mistake_ts}");
+    let entry = list.split("\n\n").find(|entry| entry.contains(&flag));
+    let lines = Vec::from_iter(entry.unwrap_or_default().lines());
+    let [title, damage, .., command] = lines[..] else {
+        bail!("reparo has not found the mistake:\n{list}");
+    };
+    show_output(&format!("{title}\n{damage}\n  …"))?;
+    show_output(&run_command(paths, &format!("{command} -yes")).await?.stdout)
 }
 
 /// Causes a second accident in a new database, for the user to undo. Starts the console, and
@@ -150,7 +145,7 @@ pub(crate) async fn open_console(
     options: &PlaygroundOptions,
     nodes: &mut Nodes,
 ) -> anyhow::Result<String> {
-    say("\n9. Your turn")?;
+    say("\n8. Your turn")?;
     say(&format!(
         "   A branch of the bank opens. After {}, somebody makes a mistake there.",
         length_text(options)
@@ -244,11 +239,22 @@ fn show_command(args: &[&str]) -> anyhow::Result<()> {
     say(&format!("   $ tools {}", args.join(" ")))
 }
 
-/// Runs a command to its end, and shows its output. Returns its standard output.
-async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<String> {
-    show_command(args)?;
+fn show_output(output: &str) -> anyhow::Result<()> {
+    output.lines().try_for_each(|line| say(&format!("     {line}")))
+}
+
+/// What a command has printed.
+struct Printed {
+    stdout: String,
+    stderr: String,
+}
+
+/// Shows a command, and runs it to its end.
+async fn run_command(paths: &PlaygroundPaths, words: &str) -> anyhow::Result<Printed> {
+    let args = Vec::from_iter(words.split_whitespace());
+    show_command(&args)?;
     let command = Command::new(&paths.executable)
-        .args(args)
+        .args(&args)
         .current_dir(&paths.dir)
         // Hide reparo's info logs. A rescue has no log by default.
         .envs((!args.contains(&"rescue")).then_some(("Reparo_L", "warn")))
@@ -256,15 +262,12 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<S
         .kill_on_drop(true)
         .output();
     let output = command.await.context("start a program")?;
-    for text in [&output.stdout, &output.stderr] {
-        for line in String::from_utf8_lossy(text).lines() {
-            say(&format!("     {line}"))?;
-        }
-    }
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     if !output.status.success() {
-        bail!("tools {} ended with {}", args.join(" "), output.status);
+        bail!("tools {} ended with {}:\n{stdout}{stderr}", args.join(" "), output.status);
     }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(Printed { stdout, stderr })
 }
 
 /// Says how long the clients write.
@@ -336,7 +339,7 @@ async fn wait_for_rows(
     }
 }
 
-/// Prints where the files are, and commands to try next. `running`: the ids of the processes that
+/// Prints where the files are, and a command to try next. `running`: the ids of the processes that
 /// `--keep` left running.
 pub(crate) fn print_next_steps(
     paths: &PlaygroundPaths,
@@ -347,25 +350,18 @@ pub(crate) fn print_next_steps(
         Some(_) => "-from cluster",
         None => "-from pump-1,pump-2",
     };
-    say("\nLook around:")?;
-    say(&format!("  cd {}", paths.dir.display()))?;
-    say(&format!("  alias tools={tools}"))?;
     say(&format!(
-        "  tools dump-range {source} -table {DATABASE}.transfers -limit 5    # binlogs, decoded"
+        "\nLook around: cd {} && {tools} dump-range {source} -limit 20",
+        paths.dir.display()
     ))?;
-    say(&format!("  tools reparo activity {source}    # what changed when"))?;
-    say(&format!(
-        "  tools reparo look {source} -table {DATABASE}.accounts -key 1    # the history of a row"
-    ))?;
-    say(&format!("  sqlite3 restored.sqlite 'SELECT * FROM \"{DATABASE}.accounts\" LIMIT 5'"))?;
     if let Some(ids) = running {
         let ids: Vec<String> = ids.iter().map(u32::to_string).collect();
         say(&format!(
-            "\nThe pumps, the drainer and the console still run. To stop them: kill {}",
+            "The pumps, the drainer and the console still run. To stop them: kill {}",
             ids.join(" ")
         ))?;
     }
-    say(&format!("\nTo delete all files of the demo: rm -r {}", paths.dir.display()))
+    say(&format!("To delete all files of the demo: rm -r {}", paths.dir.display()))
 }
 
 /// Invites the user to the console at `address`.

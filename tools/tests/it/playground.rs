@@ -14,9 +14,20 @@ fn the_accident_is_undone_and_the_stores_can_be_read() {
             .arg(&dir),
     );
     let told = text(&told.stdout);
-    assert!(told.contains("The restored database has exactly the rows"), "{told}");
+    let story = [
+        "$ tools dump-range",
+        "bank.accounts  id = ",
+        "The replica has the same",
+        "DELETE FROM bank.accounts",
+        "The incident is undone: 500 rows came back",
+        "DROP DATABASE bank",
+        "$ tools reparo -from-pump",
+        "The restored database has exactly the rows",
+    ];
+    let places = story.map(|part| told.find(part));
+    assert!(places[0].is_some() && places.is_sorted(), "{places:?}\n{told}");
+    assert!(told.lines().count() <= 55, "{told}");
 
-    assert!(told.contains("The incident is undone: 500 rows came back"), "{told}");
     let dump = |args: &[&str]| {
         let mut command = tools();
         command
