@@ -30,7 +30,6 @@ jobs:
         - /usr/share/dotnet:/unused/dotnet
     env:
       XDG_CACHE_HOME: /cache
-      CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -48,7 +47,7 @@ jobs:
           key: test-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml', 'storage/rocksdb/build', 'testing/testkit/conda/*', 'testing/testkit/kafka/jars', '.github/workflows/test.yml') }}
 
       - run: ./dev lint
-      - run: ./dev test
+      - run: ./dev test --all
 
       # Only main saves a cache, because every branch can read that one. A new checkout compiles our own crates again anyway.
       - name: Leave our own crates out of the cache

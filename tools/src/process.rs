@@ -14,7 +14,6 @@ fn entry_point(name: &str) -> Option<fn(Vec<OsString>) -> ExitCode> {
     match name {
         "pump" => Some(binlog_server::main),
         "drainer" => Some(binlog_drainer::main),
-        #[cfg(feature = "arbiter")]
         "arbiter" => Some(binlog_arbiter::main),
         "reparo" => Some(binlog_reparo::main),
         "binlogctl" => Some(binlogctl),

@@ -14,8 +14,6 @@
 //! **Invariant:** every message at or below a saved checkpoint was applied, or skipped because an
 //! operator says so.
 
-#![cfg(feature = "kafka")]
-
 mod apply;
 mod bookmark;
 mod config;

@@ -18,7 +18,7 @@ use crate::{BucketUrl, Error, ObjectReader, ObjectWriter, WriterLock, request};
 
 #[cfg(not(feature = "s3"))]
 fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
-    Err(url.invalid("this program was built for the demo, without S3. Use `./dev build`"))
+    Err(url.invalid("this program was built without S3. Use `./dev build`"))
 }
 
 /// The objects under one prefix. Their names are relative to it. Cheap to clone.

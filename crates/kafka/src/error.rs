@@ -9,7 +9,7 @@ pub enum Error {
     /// librdkafka does not know a property, or cannot use its value.
     #[error("invalid Kafka setting: {0}")]
     Setting(String),
-    /// The build lacks librdkafka, as the demo's build does.
+    /// The build lacks librdkafka.
     #[error("this program was built without Kafka; build it with `./dev build`")]
     NotBuilt,
     /// The brokers do not answer at the start, refuse the client, or do not have the topic.

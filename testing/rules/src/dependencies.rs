@@ -140,3 +140,14 @@ fn the_tests_of_one_crate_need_no_other_build_of_a_dependency() {
         "the workspace has other features of these; add their user to testing/all: {others:?}"
     );
 }
+
+#[test]
+fn the_tests_use_all_that_the_demo_has_compiled() {
+    let of_tests = packages_with_features(&["--workspace"]);
+    let of_demo = packages_with_features(&["--workspace", "--edges=no-dev"]);
+    let others: Vec<&String> = of_demo.difference(&of_tests).collect();
+    assert!(
+        others.is_empty(),
+        "the tests add features to these; add them to testing/all: {others:?}"
+    );
+}

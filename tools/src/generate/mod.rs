@@ -34,7 +34,6 @@ fn all_programs() -> Vec<ProgramWithCommands> {
     vec![
         with_commands(&binlog_server::PROGRAM, Vec::new()),
         with_commands(&binlog_drainer::PROGRAM, Vec::new()),
-        #[cfg(feature = "arbiter")]
         with_commands(&binlog_arbiter::PROGRAM, Vec::new()),
         with_commands(&binlog_reparo::PROGRAM, binlog_reparo::shown_programs()),
         with_commands(&ctl::PROGRAM, Vec::new()),

@@ -31,8 +31,9 @@ fn shipped(name: &str) -> PathBuf {
 
 /// Returns the standard output of a command that must succeed.
 fn succeed(command: &mut Command) -> String {
-    let output =
-        command.output().unwrap_or_else(|error| panic!("{command:?}: {error}; run ./dev test"));
+    let output = command
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}; run ./dev setup test"));
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     assert!(output.status.success(), "{command:?}:\n{out}{err}");
     out

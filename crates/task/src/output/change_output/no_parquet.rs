@@ -15,7 +15,7 @@ pub(super) fn open(
     _: &Path,
     _: &Masks,
 ) -> Result<Box<dyn ChangeWriter>, Error> {
-    let text = "this reparo cannot write Parquet: it was built without the feature parquet, as the \
-                demo is. Use a full build";
+    let text = "this reparo cannot write Parquet: it was built without the feature parquet. \
+                Use a full build";
     Err(Error::Config(text.to_owned()))
 }
