@@ -74,7 +74,7 @@ fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()>
                 .nth(1)
                 .and_then(|rest| rest.split_whitespace().next())
                 .unwrap();
-            manual.replace("COMMIT_TS", txn);
+            manual.replace("471415459787309060", txn);
             manual.run("capture", "reparo undo", "")?;
             assert!(std::fs::read_to_string(manual.path("undo.sql"))?.contains("INSERT INTO"));
         }

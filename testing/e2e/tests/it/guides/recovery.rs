@@ -20,7 +20,7 @@ const TABLES: &str = "CREATE DATABASE shop; USE shop;
 
 #[test]
 #[ignore = "needs a server: ./dev test --all"]
-fn the_undo_of_the_readme_needs_no_pump() -> Result<()> {
+fn the_undo_from_tikv_needs_no_pump() -> Result<()> {
     let recording = "recorded/undo-keeps-later-changes";
     let cluster = FakeCluster::for_change_feed(recording)?;
     cluster.wait_for_nobody();
@@ -29,8 +29,8 @@ fn the_undo_of_the_readme_needs_no_pump() -> Result<()> {
     manual.alias("10.0.0.1:2379", cluster.url().replace("http://", ""));
     std::thread::scope(|scope| {
         let reader = scope.spawn(|| {
-            manual.follow("README", "reparo activity")?;
-            manual.follow("README", "reparo undo")
+            manual.follow("capture", "reparo activity")?;
+            manual.follow("capture", "reparo undo")
         });
         // The playing has stopped before all regions were resolved up to the present.
         while !reader.is_finished() {
@@ -39,10 +39,31 @@ fn the_undo_of_the_readme_needs_no_pump() -> Result<()> {
         }
         reader.join().unwrap()
     })?;
-    manual.expect_done(&["README"])?;
     let script = std::fs::read_to_string(manual.path("undo.sql"))?;
     assert!(script.contains("INSERT INTO `shop`.`orders`"), "{script}");
     Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn the_examples_of_the_readme_print_what_it_shows() -> Result<()> {
+    let tidb = StandIn::start()?;
+    let mut manual = Manual::read()?;
+    // The stand-in does not name its PD.
+    let pd = tidb.pd_url().replace("http://", "pd://");
+    manual.replace("mysql://root@tidb:4000", format!("{} -from {pd}", tidb.url()));
+    manual.alias("pump:8250", format!("127.0.0.1:{}", tidb.pump_port(0)));
+    tidb.sql(TABLES)?;
+    tidb.sql("UPDATE shop.orders SET total = 24.90 WHERE id = 4711")?;
+    manual.alias("470641418018488337", tidb.last_commit());
+    tidb.sql("DELETE FROM shop.orders WHERE state = 'open'")?;
+    manual.alias("470641433747128323", tidb.last_commit());
+    manual.alias("470641465204408321", tidb.now());
+    for command in ["reparo rescue", "-incident", "--from-pump", "dump-range"] {
+        manual.follow("README", command)?;
+    }
+    assert_eq!(tidb.client().sql(COUNT)?, "5000\n");
+    manual.expect_done(&["README"])
 }
 
 /// A shop whose clock the test sets, so that the rows of each minute are the same in every run.
@@ -79,8 +100,7 @@ impl Shop {
         Ok(())
     }
 
-    /// Backs up the rows of the opening. They come from another server, because the stand-in does
-    /// not tell a backup its snapshot.
+    /// Backs up the rows of the opening. They come from another server, which has only these.
     fn back_up(&self, manual: &mut Manual) -> Result<()> {
         let server = Mariadb::start_with(&[TidbSnapshots::VERSION])?;
         server.sql(TABLES)?;
