@@ -49,7 +49,7 @@ pub(crate) struct Writer {
     /// When the flusher last began a cycle.
     last_flush_at: Duration,
     group_wait: GroupCommitWait,
-    /// Set while the copy of a backlog pauses for deferred writes.
+    /// Set if the last step has left a backlog.
     backlog_pause: Option<BacklogPause>,
 }
 
@@ -156,10 +156,7 @@ impl Writer {
                     }
                     WriterCommand::Flush(reply) => {
                         self.commit_batch(&mut entries);
-                        if self.backlog_pause.is_none() {
-                            // The last advance may have returned before it saw all small writes.
-                            self.poison_on_error(Self::advance);
-                        }
+                        self.advance_between_commands();
                         if self.backlog_pause.is_some() && shared.health.check().is_ok() {
                             // After a flush, the caller expects to see the whole backlog.
                             self.committer.defer(WriterCommand::Flush(reply));
@@ -170,10 +167,10 @@ impl Writer {
                     }
                 }
             }
-            let batch_advances = !entries.is_empty() && self.backlog_pause.is_none();
-            self.commit_batch(&mut entries);
-            if !batch_advances {
-                self.poison_on_error(Self::advance);
+            let has_stored = self.store_batch(&mut entries);
+            self.poison_on_error(Self::advance);
+            if has_stored {
+                self.poison_on_error(Self::flush_if_due);
             }
         }
         if let Err(error) = self.flush_all() {
@@ -202,14 +199,26 @@ impl Writer {
         }
     }
 
-    /// Commits a batch, if it has entries, and advances the watermark unless a backlog pauses.
+    /// Commits a batch while further commands wait, and advances the watermark.
     fn commit_batch(&mut self, entries: &mut Vec<BatchEntry>) {
-        if !entries.is_empty() && self.committer.commit_batch(entries).is_ok() {
-            self.group_wait.last_sync_duration = self.committer.last_sync_duration;
-            if self.backlog_pause.is_none() {
-                self.poison_on_error(Self::advance);
-            }
+        if self.store_batch(entries) {
+            self.advance_between_commands();
             self.poison_on_error(Self::flush_if_due);
+        }
+    }
+
+    /// Syncs and acknowledges a batch. Returns false if it is empty, or has failed.
+    fn store_batch(&mut self, entries: &mut Vec<BatchEntry>) -> bool {
+        let has_stored = !entries.is_empty() && self.committer.commit_batch(entries).is_ok();
+        self.group_wait.last_sync_duration = self.committer.last_sync_duration;
+        has_stored
+    }
+
+    /// Copies only the first step of a backlog. The rest waits for the commands that the writer has
+    /// already taken from the queue.
+    fn advance_between_commands(&mut self) {
+        if self.backlog_pause.is_none() {
+            self.poison_on_error(|writer| writer.advance_one_step().map(drop));
         }
     }
 
@@ -226,46 +235,49 @@ impl Writer {
     /// Advances the watermark as far as possible, but returns after a step if a write is deferred.
     /// All writes so far must be synced.
     pub(crate) fn advance(&mut self) -> Result<(), Error> {
-        loop {
-            let pause = self.backlog_pause.take().unwrap_or_default();
-            let step_bytes = self.shared.tuning.log_file_bytes.saturating_add(pause.prewrite_bytes);
-            let advance = self.shared.pairing.lock().advance(step_bytes as u64);
-            let Some(advance) = advance else { return Ok(()) };
-            let has_no_records = advance.records.is_empty();
-            let mut records = Vec::with_capacity(advance.records.len());
-            for record in advance.records {
-                // A commit without a prewrite does not always mean lost data. The flusher deletes a
-                // prewrite before its commit marker. So after a restart, there can be a marker
-                // whose record is in `log`.
-                if record.kind == RecordKind::MissingPrewrite
-                    && self.log_writer.skip_if_in_log(&record)?
-                {
-                    self.shared.pairing.lock().found_in_log(record.id());
-                } else {
-                    records.push(record);
-                }
-            }
-            let committer = &mut self.committer;
-            let stats = self
-                .log_writer
-                .write_records(&records, &mut || committer.commit_small_writes(None))?;
-            self.shared.counters.settled_records.add(stats.records);
-            self.shared.counters.missing_prewrites.add(stats.missing_prewrites);
-            self.shared.counters.settled_bytes.add(stats.bytes);
-            self.shared.counters.read_back_records.add(stats.read_back_records);
-            self.shared.publish_watermark(advance.watermark);
-            if has_no_records {
-                // The next batch may come much later. Store the watermark now, for programs that
-                // open the directory for reading.
-                self.committer.store_watermark(Durability::Logged)?;
-            }
-            self.flush_if_due()?;
-            if self.committer.has_deferred_writes() {
-                let has_backlog = self.shared.pairing.lock().has_backlog();
-                self.backlog_pause = has_backlog.then(BacklogPause::default);
-                return Ok(());
+        while self.advance_one_step()? && !self.committer.has_deferred_writes() {}
+        Ok(())
+    }
+
+    /// Copies up to about one file of records into `log`, and shows them to readers. Returns false
+    /// if the watermark cannot move.
+    fn advance_one_step(&mut self) -> Result<bool, Error> {
+        let pause = self.backlog_pause.take().unwrap_or_default();
+        let step_bytes = self.shared.tuning.log_file_bytes.saturating_add(pause.prewrite_bytes);
+        let mut pairing = self.shared.pairing.lock();
+        let Some(advance) = pairing.advance(step_bytes as u64) else { return Ok(false) };
+        self.backlog_pause = pairing.has_backlog().then(BacklogPause::default);
+        drop(pairing);
+
+        let has_no_records = advance.records.is_empty();
+        let mut records = Vec::with_capacity(advance.records.len());
+        for record in advance.records {
+            // A commit without a prewrite does not always mean lost data. The flusher deletes a
+            // prewrite before its commit marker. So after a restart, there can be a marker
+            // whose record is in `log`.
+            if record.kind == RecordKind::MissingPrewrite
+                && self.log_writer.skip_if_in_log(&record)?
+            {
+                self.shared.pairing.lock().found_in_log(record.id());
+            } else {
+                records.push(record);
             }
         }
+        let committer = &mut self.committer;
+        let stats =
+            self.log_writer.write_records(&records, &mut || committer.commit_small_writes(None))?;
+        self.shared.counters.settled_records.add(stats.records);
+        self.shared.counters.missing_prewrites.add(stats.missing_prewrites);
+        self.shared.counters.settled_bytes.add(stats.bytes);
+        self.shared.counters.read_back_records.add(stats.read_back_records);
+        self.shared.publish_watermark(advance.watermark);
+        if has_no_records {
+            // The next batch may come much later. Store the watermark now, for programs that
+            // open the directory for reading.
+            self.committer.store_watermark(Durability::Logged)?;
+        }
+        self.flush_if_due()?;
+        Ok(true)
     }
 
     /// Writes captured records into `log`, and advances the watermark to `complete_through`.

@@ -57,6 +57,13 @@ struct CatchingUp {
 
 impl CatchingUp {
     fn before_first_step() -> Self {
+        let catching_up = Self::stalled();
+        catching_up.store.write(rollback(STALLING)).unwrap();
+        catching_up.step_begins.recv_timeout(PATIENCE).unwrap();
+        catching_up
+    }
+
+    fn stalled() -> Self {
         let (permits, permit) = channel::<Option<String>>();
         let (announce_step, step_begins) = channel();
         let permit = Mutex::new(permit);
@@ -82,8 +89,6 @@ impl CatchingUp {
             store.write(commit(row.start, row.commit)).unwrap();
         }
         assert_eq!(rows(&store).len(), 0, "the watermark stalls");
-        store.write(rollback(STALLING)).unwrap();
-        step_begins.recv_timeout(PATIENCE).unwrap();
         CatchingUp { permits, step_begins, store, dir }
     }
 
@@ -127,6 +132,20 @@ fn all_large_prewrites_pass_after_one_step_and_survive_a_crash() {
 }
 
 #[test]
+fn writes_that_arrive_with_the_end_of_the_stall_pass_after_one_step() {
+    // Together, these small prewrites fill more than one batch.
+    let small = Vec::from_iter((1000..1009).map(|start| record(start, RECORD_BYTES)));
+    for records in [large_records(2), small] {
+        let catching_up = CatchingUp::stalled();
+        let writes = [rollback(STALLING)].into_iter().chain(prewrites(&records));
+        let answers = catching_up.submit(writes.collect());
+        catching_up.step_begins.recv_timeout(PATIENCE).unwrap();
+        catching_up.step_with(Vec::new());
+        assert_eq!(Vec::from_iter(answers.try_iter()), vec![Ok(()); 1 + records.len()]);
+    }
+}
+
+#[test]
 fn the_backlog_shrinks_however_many_large_prewrites_arrive() {
     let catching_up = CatchingUp::before_first_step();
     assert_eq!(catching_up.step_with(prewrites(&large_records(8))), vec![Ok(()); 8]);
@@ -140,7 +159,12 @@ fn a_flush_waits_for_the_backlog_and_holds_up_no_prewrite() {
     for failure in [None, Some("the disk has failed".to_owned())] {
         let catching_up = CatchingUp::before_first_step();
         let store = catching_up.store.clone();
-        let flush = std::thread::spawn(move || store.flush().map(|()| rows(&store).len()));
+        let (announce_flush, flush_begins) = channel();
+        let flush = std::thread::spawn(move || {
+            announce_flush.send(()).unwrap();
+            store.flush().map(|()| rows(&store).len())
+        });
+        flush_begins.recv().unwrap();
         for large in large_records(4).chunks(1) {
             assert_eq!(catching_up.step_with(prewrites(large)), [Ok(())]);
         }
