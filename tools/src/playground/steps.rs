@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use binlog_cli::shell_word;
 use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState};
 use binlog_workload::{Limit, Options, Progress, Snapshot, Workload};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -235,8 +236,10 @@ fn start_drainer(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Result<(
     nodes.start("drainer", &paths.executable, &args, &paths.dir).map(drop)
 }
 
+/// Shows a command with the name of the program as a package installs it.
 fn show_command(args: &[&str]) -> anyhow::Result<()> {
-    say(&format!("   $ tools {}", args.join(" ")))
+    let tools = if args.starts_with(&["dump-range"]) { "binlog-tools " } else { "" };
+    say(&format!("   $ {tools}{}", args.join(" ")))
 }
 
 fn show_output(output: &str) -> anyhow::Result<()> {
@@ -265,7 +268,7 @@ async fn run_command(paths: &PlaygroundPaths, words: &str) -> anyhow::Result<Pri
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     if !output.status.success() {
-        bail!("tools {} ended with {}:\n{stdout}{stderr}", args.join(" "), output.status);
+        bail!("{} ended with {}:\n{stdout}{stderr}", args.join(" "), output.status);
     }
     Ok(Printed { stdout, stderr })
 }
@@ -345,15 +348,13 @@ pub(crate) fn print_next_steps(
     paths: &PlaygroundPaths,
     running: Option<&[u32]>,
 ) -> anyhow::Result<()> {
-    let tools = paths.executable.display();
+    let tools = shell_word(&paths.executable.to_string_lossy());
+    let dir = shell_word(&paths.dir.to_string_lossy());
     let source = match running {
         Some(_) => "-from cluster",
         None => "-from pump-1,pump-2",
     };
-    say(&format!(
-        "\nLook around: cd {} && {tools} dump-range {source} -limit 20",
-        paths.dir.display()
-    ))?;
+    say(&format!("\nLook around: cd {dir} && {tools} dump-range {source} -limit 20"))?;
     if let Some(ids) = running {
         let ids: Vec<String> = ids.iter().map(u32::to_string).collect();
         say(&format!(
@@ -361,7 +362,7 @@ pub(crate) fn print_next_steps(
             ids.join(" ")
         ))?;
     }
-    say(&format!("To delete all files of the demo: rm -r {}", paths.dir.display()))
+    say(&format!("To delete all files of the demo: rm -r {dir}"))
 }
 
 /// Invites the user to the console at `address`.

@@ -7,7 +7,7 @@ use crate::{sibling, succeed, text, tools};
 #[test]
 fn the_accident_is_undone_and_the_stores_can_be_read() {
     let parent = tempfile::tempdir().unwrap();
-    let dir = parent.path().join("playground");
+    let dir = parent.path().join("my playground");
     let told = succeed(
         tools()
             .args(["playground", "--seconds", "3", "--sessions", "4", "--seed", "7", "--dir"])
@@ -15,18 +15,19 @@ fn the_accident_is_undone_and_the_stores_can_be_read() {
     );
     let told = text(&told.stdout);
     let story = [
-        "$ tools dump-range",
+        "$ binlog-tools dump-range",
         "bank.accounts  id = ",
         "The replica has the same",
         "DELETE FROM bank.accounts",
         "The incident is undone: 500 rows came back",
         "DROP DATABASE bank",
-        "$ tools reparo -from-pump",
+        "$ reparo -from-pump",
         "The restored database has exactly the rows",
     ];
     let places = story.map(|part| told.find(part));
     assert!(places[0].is_some() && places.is_sorted(), "{places:?}\n{told}");
     assert!(told.lines().count() <= 55, "{told}");
+    assert!(told.contains("rm -r '") && told.ends_with("/my playground'\n"), "{told}");
 
     let dump = |args: &[&str]| {
         let mut command = tools();
