@@ -33,7 +33,7 @@ pub(crate) fn options() -> Options {
 /// A directory for tests that write many files. It is in memory if possible, because these tests do
 /// not depend on the disk.
 pub(crate) fn quick_dir() -> TempDir {
-    tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
+    tempfile::tempdir_in(binlog_testdisk::fastest_dir()).unwrap()
 }
 
 /// Options for tests with many writes. Without a power failure, syncs make no difference.

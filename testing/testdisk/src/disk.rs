@@ -18,13 +18,20 @@ pub struct Disk {
     _folder: TempDir,
 }
 
+/// A directory in memory, or else that for temporary files. A container's `/dev/shm` has only 64 MB
+/// by default, which is less than RocksDB reserves for one write-ahead log.
+pub fn fastest_dir() -> PathBuf {
+    const IN_MEMORY: &str = "/dev/shm";
+    const NEEDED_BYTES: u64 = 3 << 30;
+    match rustix::fs::statvfs(IN_MEMORY) {
+        Ok(space) if space.f_bavail * space.f_frsize >= NEEDED_BYTES => IN_MEMORY.into(),
+        _ => std::env::temp_dir(),
+    }
+}
+
 impl Default for Disk {
     fn default() -> Self {
-        Disk::new_in(
-            &Some(PathBuf::from("/dev/shm"))
-                .filter(|dir| dir.is_dir())
-                .unwrap_or_else(std::env::temp_dir),
-        )
+        Disk::new_in(&fastest_dir())
     }
 }
 

@@ -14,7 +14,7 @@ mod small_disk;
 use std::fs;
 use std::path::Path;
 
-pub use disk::Disk;
+pub use disk::{Disk, fastest_dir};
 pub use small_disk::SmallDisk;
 
 /// Prints and returns the seed of a random test. `BINLOG_SEED` sets it.
