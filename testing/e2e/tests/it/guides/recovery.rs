@@ -47,12 +47,13 @@ fn the_undo_from_tikv_needs_no_pump() -> Result<()> {
 #[test]
 #[ignore = "needs a server: ./dev test --all"]
 fn the_examples_of_the_readme_print_what_it_shows() -> Result<()> {
-    let tidb = StandIn::start()?;
+    let tidb = StandIn::with_pump_flags(2, &[])?;
     let mut manual = Manual::read()?;
     // The stand-in does not name its PD.
     let pd = tidb.pd_url().replace("http://", "pd://");
     manual.replace("mysql://root@tidb:4000", format!("{} -from {pd}", tidb.url()));
-    manual.alias("pump:8250", format!("127.0.0.1:{}", tidb.pump_port(0)));
+    manual.alias("pump1:8250", format!("127.0.0.1:{}", tidb.pump_port(0)));
+    manual.alias("pump2:8250", format!("127.0.0.1:{}", tidb.pump_port(1)));
     tidb.sql(TABLES)?;
     tidb.sql("UPDATE shop.orders SET total = 24.90 WHERE id = 4711")?;
     manual.alias("470641418018488337", tidb.last_commit());
