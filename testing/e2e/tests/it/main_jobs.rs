@@ -101,13 +101,14 @@ fn a_replica_gets_each_change_once_across_kill_9() -> Result<()> {
     replica.start(&["-initial-commit-ts=0"])?;
     for pump in 0..2 {
         sell(&tidb, 1..10)?;
-        let applied = rows(&tidb.client())?;
-        let has_rows = || rows(&server).is_ok_and(|rows| rows == applied);
-        ensure!(wait_until(PATIENCE, has_rows), "{}", replica.log());
         tidb.kill_pump(pump)?;
         tidb.sql(&format!("ALTER TABLE shop.orders ADD COLUMN note_{pump} INT DEFAULT 7"))?;
         tidb.start_pump(pump, &program("pump"))?;
         sell(&tidb, 5..15)?;
+        // The checkpoint follows the rows, so the next drainer usually reads some of them again.
+        let written = rows(&tidb.client())?;
+        let has_rows = || rows(&server).is_ok_and(|rows| rows == written);
+        ensure!(wait_until(PATIENCE, has_rows), "{}", replica.log());
         replica.kill9();
         sell(&tidb, 10..20)?;
         replica.start(&["-initial-commit-ts=0"])?;

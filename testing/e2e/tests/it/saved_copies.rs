@@ -13,8 +13,8 @@ use bytes::Bytes;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const ROWS: u64 = 1000;
-/// A copy takes about six pages, and a second for each. So a fault can hit it halfway.
-const SETTINGS: &str = "save-dropped = '10MiB'\nsave-dropped-rate = '8KiB'\nrollback-after = '1s'\n\
+/// The rate is also the size of a page, so that a copy has about four.
+const SETTINGS: &str = "save-dropped = '10MiB'\nsave-dropped-rate = '16KiB'\nrollback-after = '1s'\n\
     [storage]\nstop-write-at-available-space = '1MiB'\n";
 /// A key begins with `t` and the table's id.
 const TABLE_PREFIX_BYTES: usize = 9;
@@ -89,8 +89,21 @@ impl Site {
         Ok(())
     }
 
-    fn wait_for_first_page(&self, ddl: Ddl) -> Result<()> {
-        self.wait_for(ddl, |state| state.ends_with("so far") && !state.contains("has 0 rows"))
+    /// Runs a DDL, and waits for the first page of its copy. A lock keeps the copy from its last
+    /// rows, so that no fault comes too late.
+    fn run_and_hold_up(&self, ddl: &str, table: &Table) -> Result<Ddl> {
+        self.lock_late_row(table, None);
+        let ddl = self.run(ddl)?;
+        self.wait_for(ddl, |state| state.ends_with("so far") && !state.contains("has 0 rows"))?;
+        Ok(ddl)
+    }
+
+    fn let_go_on(&self, table: &Table) {
+        self.lock_late_row(table, Some(1));
+    }
+
+    fn lock_late_row(&self, table: &Table, reads: Option<u32>) {
+        self.tidb.cluster().lock(table.keys_in_tikv[700].clone(), Ts::new(1).into(), reads);
     }
 
     /// Waits until the copy is no longer running, and checks how it has ended.
@@ -143,14 +156,14 @@ impl Site {
 fn a_killed_pump_holds_gc_and_goes_on_after_its_last_page() -> Result<()> {
     let site = Site::start(1, &[])?;
     let orders = site.create("orders")?;
-    let ddl = site.run("DROP TABLE shop.orders")?;
-    site.wait_for_first_page(ddl)?;
+    let ddl = site.run_and_hold_up("DROP TABLE shop.orders", &orders)?;
     site.tidb.kill_pump(0)?;
     let holds = site.holds();
     assert!(matches!(holds[..], [held] if held < ddl.commit_ts), "{holds:?}");
 
     // A copy that began again would never get past this row.
     site.tidb.cluster().lock(orders.keys_in_tikv[0].clone(), Ts::new(1).into(), None);
+    site.let_go_on(&orders);
     site.tidb.start_pump(0, &program("pump"))?;
     site.undo_from_copy(ddl, &orders)?;
     assert!(site.tidb.pump_log(0).contains("a copy is complete"), "the kill came too late");
@@ -162,12 +175,11 @@ fn a_killed_pump_holds_gc_and_goes_on_after_its_last_page() -> Result<()> {
 fn regions_split_and_move_during_the_copy_of_a_column() -> Result<()> {
     let site = Site::start(1, &[])?;
     let orders = site.create("orders")?;
-    let ddl = site.run("ALTER TABLE shop.orders DROP COLUMN note")?;
-    site.wait_for_first_page(ddl)?;
+    let ddl = site.run_and_hold_up("ALTER TABLE shop.orders DROP COLUMN note", &orders)?;
     let cuts = Vec::from_iter(orders.keys_in_tikv.iter().step_by(97).map(|key| &key[..]));
     site.tidb.cluster().cut_regions(&cuts);
     site.tidb.cluster().move_leaders();
-    assert!(site.state(ddl).ends_with("so far"), "the split came too late");
+    site.let_go_on(&orders);
     site.undo_from_copy(ddl, &orders)
 }
 
@@ -206,9 +218,9 @@ fn abandoned_locks_get_their_true_outcome() -> Result<()> {
 fn a_range_that_gc_destroys_during_the_scan_gives_no_copy() -> Result<()> {
     let site = Site::start(1, &[])?;
     let orders = site.create("orders")?;
-    let ddl = site.run("DROP TABLE shop.orders")?;
-    site.wait_for_first_page(ddl)?;
+    let ddl = site.run_and_hold_up("DROP TABLE shop.orders", &orders)?;
     site.destroy_in_tikv(&orders);
+    site.let_go_on(&orders);
     site.expect_end(ddl, "TiKV's GC has passed the DDL, and may have deleted the data")?;
     // Here the binlogs reach back to the CREATE TABLE.
     let report = site.undo_after_gc(ddl, &orders)?;
@@ -221,9 +233,12 @@ fn a_range_that_gc_destroys_during_the_scan_gives_no_copy() -> Result<()> {
 fn two_pumps_save_at_once_and_the_undo_finds_each_copy() -> Result<()> {
     let site = Site::start(2, &[])?;
     let [orders, items] = [site.create("orders")?, site.create("items")?];
-    let [first, second] = [site.run("DROP TABLE shop.orders")?, site.run("TRUNCATE shop.items")?];
+    let first = site.run_and_hold_up("DROP TABLE shop.orders", &orders)?;
+    let second = site.run_and_hold_up("TRUNCATE shop.items", &items)?;
     assert_ne!(first.pump, second.pump);
-    assert!(wait_until(PATIENCE, || site.holds().len() == 2), "the copies do not overlap");
+    assert_eq!(site.holds().len(), 2);
+    site.let_go_on(&orders);
+    site.let_go_on(&items);
     site.expect_complete(first)?;
     site.undo_from_copy(second, &items)?;
     site.undo_from_copy(first, &orders)?;
@@ -242,10 +257,7 @@ fn a_short_disk_ends_the_running_copy_and_spares_binlogs_and_complete_copies() -
     let saved = site.run("DROP TABLE shop.orders")?;
     site.expect_complete(saved)?;
 
-    // The lock keeps the copy running while the disk fills.
-    site.tidb.cluster().lock(items.keys_in_tikv[900].clone(), Ts::new(1).into(), None);
-    let unsaved = site.run("DROP TABLE shop.items")?;
-    site.wait_for_first_page(unsaved)?;
+    let unsaved = site.run_and_hold_up("DROP TABLE shop.items", &items)?;
     let space = rustix::fs::statvfs(disk.path())?;
     disk.take(space.f_bavail * space.f_frsize - GIB * 9 / 10);
     site.expect_end(unsaved, "the binlogs need the rest of the disk")?;
