@@ -64,7 +64,7 @@ fn a_killed_pump_serves_all_acknowledged_binlogs_in_commit_order() -> Result<()>
 #[test]
 #[ignore = "needs a server: ./dev test"]
 fn gc_deletes_only_what_the_drainer_has_read() -> Result<()> {
-    let tidb = open_shop(1, &["-gc=1s"])?;
+    let tidb = open_shop(1, &["-gc=1s", "-gc-hard-cap=0"])?;
     let read = tidb.last_commit();
     let server = Mariadb::start()?;
     let mut replica = tidb.replica(Some(*server))?;
