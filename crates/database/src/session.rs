@@ -1,6 +1,7 @@
 //! A connection to a destination for queries and for statements that do not come from the stream.
 
 mod fenced;
+mod foreign_keys;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -335,7 +336,12 @@ impl Session {
 
     /// Runs a query of [`definitions`].
     pub async fn read<T>(&mut self, query: Query<T>) -> Result<T, Error> {
-        let rows = self.fetch_texts(query.sql()).await?;
+        let mut rows = self.fetch_texts(query.sql()).await?;
+        if let Some(wanted) = &query.keys
+            && self.is_tidb()
+        {
+            rows = Box::pin(self.correct_keys(&rows, wanted)).await?;
+        }
         Ok(query.parse(rows))
     }
 

@@ -52,6 +52,19 @@ impl Part {
         tokens(&self.text).nth(2).and_then(|word| self.text.get(word.start..)).unwrap_or_default()
     }
 
+    /// Whether this is a foreign key that TiDB does not enforce, such as one from before 6.6:
+    /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
+    pub fn is_unenforced_key(&self) -> bool {
+        self.kind == Kind::ForeignKey && self.text.ends_with("/* FOREIGN KEY INVALID */")
+    }
+
+    /// The database that a foreign key refers to, if it names one.
+    pub(crate) fn parent_database(&self) -> Option<String> {
+        let mut words = tokens(&self.text).skip_while(|word| !word.is_word("references"));
+        let name = words.nth(1)?.name()?;
+        words.next()?.is_symbol('.').then_some(name)
+    }
+
     /// Whether the text has this keyword.
     pub fn has_word(&self, word: &str) -> bool {
         tokens(&self.text).any(|token| token.is_word(word))

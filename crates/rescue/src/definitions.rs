@@ -68,7 +68,13 @@ pub(crate) async fn add_lost_parts(
     // Otherwise TiDB adds a foreign key without looking at the rows.
     cluster.session.execute("SET SESSION foreign_key_checks = 1").await?;
     for (harmful, part) in lost {
-        if let Some(why) = add_part(cluster, harmful, part).await? {
+        if part.is_unenforced_key() {
+            verdict.notes.push(format!(
+                "NOTE: the foreign key {} of {} does not return, because TiDB did not enforce it",
+                part.name,
+                QualifiedName::of(&part.table)
+            ));
+        } else if let Some(why) = add_part(cluster, harmful, part).await? {
             verdict.differences.push(format!(
                 "{} lacks {}: {why}",
                 QualifiedName::of(&part.table),

@@ -53,17 +53,13 @@ pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
 /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
 pub fn remove_dead_foreign_keys(create_table: &mut String) -> Vec<String> {
     let Some(shown) = ShownTable::parse(create_table) else { return Vec::new() };
-    let dead_keys = shown.parts.iter().filter(|part| is_dead_foreign_key(part));
+    let dead_keys = shown.parts.iter().filter(|part| part.is_unenforced_key());
     let names: Vec<String> = dead_keys.map(|key| key.name.clone()).collect();
     if !names.is_empty() {
         let (_, options) = shown.split_at_options();
-        *create_table = shown.head_without(is_dead_foreign_key) + options;
+        *create_table = shown.head_without(Part::is_unenforced_key) + options;
     }
     names
-}
-
-fn is_dead_foreign_key(part: &Part) -> bool {
-    part.kind == Kind::ForeignKey && part.text.ends_with("/* FOREIGN KEY INVALID */")
 }
 
 /// Tells the user of a key that [`remove_dead_foreign_keys`] has removed.

@@ -22,10 +22,11 @@ impl Definition {
         Ok(&column.text)
     }
 
-    /// Returns the indexes and constraints.
+    /// Returns the indexes and constraints. Leaves out the foreign keys that TiDB does not enforce,
+    /// because adding them would turn them on.
     pub(super) fn indexes(&self) -> Vec<&str> {
         let parts = self.0.parts.iter().filter(|part| part.kind != Kind::Column);
-        parts.map(|part| part.text.as_str()).collect()
+        parts.filter(|part| !part.is_unenforced_key()).map(|part| part.text.as_str()).collect()
     }
 
     pub(super) fn partition(&self, name: &str) -> Result<&str, Error> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use binlog_catalog::{Table, TableRef};
-use binlog_database::definitions::{self, Query};
+use binlog_database::definitions::{self, ForeignKey, Query};
 use binlog_database::names::mysql_table;
 use binlog_database::{Destination, MAX_IDLE_SECONDS, MySqlDestination, Session, StatementOutcome};
 use binlog_range::ClusterAccess;
@@ -122,6 +122,15 @@ impl Server {
         let query = query(&table.schema, &table.table.name);
         let rows = self.fetch(query.sql()).await?;
         Ok(query.parse(rows))
+    }
+
+    /// Reads the foreign keys from or to `table`. No transaction may be open.
+    pub(super) async fn keys(
+        &mut self,
+        query: fn(&str, &str) -> Query<Vec<ForeignKey>>,
+        table: &TableRef,
+    ) -> Result<Vec<ForeignKey>, Error> {
+        Box::pin(self.session.read(query(&table.schema, &table.table.name))).await.map_err(failed)
     }
 
     /// Runs a query with one column. Leaves out NULL.

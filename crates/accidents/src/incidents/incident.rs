@@ -8,6 +8,7 @@ use binlog_types::{CommitTs, Range, RecordId};
 
 use super::outline::Effect;
 use crate::accident::Undone;
+use crate::damage::json_of;
 
 /// Similar transactions that follow each other closely.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +48,21 @@ pub struct LostPart {
     pub kind: PartKind,
     /// Its name.
     pub name: String,
+}
+
+impl LostPart {
+    /// Whether this is a foreign key of version 0, which TiDB never enforces:
+    /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
+    pub fn is_unenforced_key(&self) -> bool {
+        if self.kind != PartKind::ForeignKey {
+            return false;
+        }
+        let json = json_of(&self.table.table);
+        let mut keys = json["fk_info"].as_array().into_iter().flatten();
+        keys.any(|key| {
+            key["fk_name"]["O"] == self.name && key["version"].as_u64().unwrap_or(0) == 0
+        })
+    }
 }
 
 /// A DDL of an incident.

@@ -108,13 +108,22 @@ impl Migrations {
     pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {
         self.ended.iter().chain([&self.open.harmful]).filter_map(|all| {
             let ddls: Vec<HarmfulDdl> = all.iter().filter(|one| does_harm(one)).cloned().collect();
-            (!ddls.is_empty()).then(|| Incident { run: Run::default(), ddls, undone: Undone::No })
+            ddls.iter().any(needs_rescue).then(|| Incident {
+                run: Run::default(),
+                ddls,
+                undone: Undone::No,
+            })
         })
     }
 }
 
 fn does_harm(ddl: &HarmfulDdl) -> bool {
     ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.is_empty()
+}
+
+/// A foreign key that was never enforced is only worth a note beside other harm.
+fn needs_rescue(ddl: &HarmfulDdl) -> bool {
+    ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.iter().all(LostPart::is_unenforced_key)
 }
 
 impl Migration {

@@ -169,6 +169,19 @@ fn an_index_that_the_migration_adds_again_is_not_lost() {
 }
 
 #[test]
+fn only_the_loss_of_an_enforced_foreign_key_is_an_incident() {
+    for version in [0, 1] {
+        let mut before = table("items");
+        let child = Arc::make_mut(&mut before.table);
+        child.foreign_keys.push("f".into());
+        let key = serde_json::json!({"fk_name": {"O": "f"}, "version": version});
+        child.json = serde_json::json!({"fk_info": [key]}).to_string().into();
+        let drop = ddl(10, SchemaChange::AlterTable { before, after: table("items") });
+        assert_eq!(sizes(&[drop], &[]).len(), version);
+    }
+}
+
+#[test]
 fn a_small_transaction_near_a_loop_is_no_member_but_may_be_its_end() {
     let batches =
         (0..6).map(|batch| delete(HOUR / 2 + batch * 1000, &[("orders", 100), ("items", 9)]));

@@ -1,8 +1,10 @@
-//! The foreign keys of the tables that the account can see.
+//! The foreign keys of the tables that the account can see. Run these queries with
+//! [`Session::read`](crate::Session::read), which corrects what TiDB lists.
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 
 use super::query::{Query, Row, is_table};
+use super::shown_keys::WantedKeys;
 use crate::{DbKind, literal};
 
 /// The result has one row for each column of a key.
@@ -31,8 +33,8 @@ pub struct Reference {
     pub parent: String,
 }
 
-/// A foreign key with its actions, such as `CASCADE`.
-#[derive(Debug)]
+/// A foreign key with its actions, such as `CASCADE`. Those that the account cannot see are empty.
+#[derive(Clone, Debug)]
 pub struct ForeignKeyActions {
     /// The key.
     pub key: ForeignKey,
@@ -44,41 +46,53 @@ pub struct ForeignKeyActions {
 
 /// All foreign keys, sorted by child and name.
 pub fn all_foreign_keys() -> Query<Vec<ForeignKey>> {
-    keys_where("TRUE")
+    keys_where("TRUE", WantedKeys::All)
 }
 
 /// The foreign keys that a table has.
 pub fn foreign_keys_from(schema: &str, table: &str) -> Query<Vec<ForeignKey>> {
-    keys_where(&is_table(schema, table))
+    keys_where(&is_table(schema, table), WantedKeys::All)
 }
 
 /// The foreign keys that refer to a table, in any letter case. This is slow in a server with many
 /// tables.
 pub fn foreign_keys_to(schema: &str, table: &str) -> Query<Vec<ForeignKey>> {
-    keys_where(&format!(
-        "LOWER(referenced_table_schema) = {} AND LOWER(referenced_table_name) = {}",
+    let condition = format!(
+        "(LOWER(referenced_table_schema) = {} /*T! OR TRUE */) AND \
+         LOWER(referenced_table_name) = {}",
         literal::text(&schema.folded()),
         literal::text(&table.folded())
-    ))
+    );
+    keys_where(&condition, WantedKeys::ToDatabase(schema.to_owned()))
 }
 
-fn keys_where(condition: &str) -> Query<Vec<ForeignKey>> {
+fn keys_where(condition: &str, wanted: WantedKeys) -> Query<Vec<ForeignKey>> {
     let sql = format!(
         "SELECT {FIELDS} FROM information_schema.key_column_usage k WHERE referenced_table_name IS \
          NOT NULL AND {condition} ORDER BY 1, 2, 3, ordinal_position"
     );
-    Query::new(sql, |rows| rows.chunk_by(is_same_key).filter_map(parse_key).collect())
+    Query::of_keys(sql, wanted, |rows| rows.chunk_by(is_same_key).filter_map(parse_key).collect())
 }
 
 /// Like [`all_foreign_keys`], with their actions.
 pub fn foreign_key_actions() -> Query<Vec<ForeignKeyActions>> {
+    keys_with_actions("JOIN", WantedKeys::All)
+}
+
+pub(crate) fn enforced_foreign_keys() -> Query<Vec<ForeignKeyActions>> {
+    keys_with_actions("LEFT JOIN", WantedKeys::Enforced)
+}
+
+fn keys_with_actions(join: &str, wanted: WantedKeys) -> Query<Vec<ForeignKeyActions>> {
     let sql = format!(
         "SELECT {FIELDS}, r.delete_rule, r.update_rule FROM information_schema.key_column_usage k \
-         JOIN information_schema.referential_constraints r ON (r.constraint_schema, r.table_name, \
-         r.constraint_name) = (k.table_schema, k.table_name, k.constraint_name) WHERE \
-         k.referenced_table_name IS NOT NULL ORDER BY 1, 2, 3, k.ordinal_position"
+         {join} information_schema.referential_constraints r ON (r.constraint_schema, \
+         r.table_name, r.constraint_name) = (k.table_schema, k.table_name, k.constraint_name) \
+         WHERE k.referenced_table_name IS NOT NULL ORDER BY 1, 2, 3, k.ordinal_position"
     );
-    Query::new(sql, |rows| rows.chunk_by(is_same_key).filter_map(parse_actions).collect())
+    Query::of_keys(sql, wanted, |rows| {
+        rows.chunk_by(is_same_key).filter_map(parse_actions).collect()
+    })
 }
 
 fn is_same_key(a: &Row, b: &Row) -> bool {

@@ -3,7 +3,8 @@
 //!
 //! Each function returns a [`Query`]: the SQL, and how its rows become a typed result. The caller
 //! runs it in its own connection, for example with [`Session::read`](crate::Session::read), because
-//! the snapshot, the transaction and the retries are the caller's.
+//! the snapshot, the transaction and the retries are the caller's. Foreign keys need that very
+//! function, because on TiDB they take more than one statement.
 
 mod columns;
 mod foreign_keys;
@@ -11,10 +12,12 @@ mod indexes;
 mod partitions;
 mod query;
 mod server;
+mod shown_keys;
 pub mod sqlite;
 mod tables;
 
 pub use columns::{ColumnAttributes, ColumnInfo, HIDDEN_KEY, column_attributes, columns};
+pub(crate) use foreign_keys::enforced_foreign_keys;
 pub use foreign_keys::{
     ForeignKey, ForeignKeyActions, Reference, all_foreign_keys, foreign_key_actions,
     foreign_keys_from, foreign_keys_to, innodb_foreign_key_count,
@@ -23,6 +26,7 @@ pub use indexes::{IndexPartInfo, index_parts};
 pub use partitions::{PartitionInfo, partitions, storage_ids};
 pub use query::Query;
 pub use server::{collations, databases, mariadb_collations, pd_addresses};
+pub(crate) use shown_keys::{WantedKeys, child_of};
 pub use tables::{
     TableStatistics, TableType, all_tables, create_table, has_transactions, spellings, statistics,
     table_comment, table_id, table_ids, table_statistics, tables_in, tables_of_type,

@@ -6,6 +6,7 @@ use binlog_catalog::internals::QualifiedName;
 use sqlx::Row as _;
 use sqlx::mysql::MySqlRow;
 
+use super::shown_keys::WantedKeys;
 use crate::literal;
 
 /// A query whose result is a `T`.
@@ -14,11 +15,17 @@ use crate::literal;
 pub struct Query<T> {
     sql: String,
     parse: fn(&[Row]) -> T,
+    /// Set if the rows are foreign keys, which need a correction on TiDB.
+    pub(crate) keys: Option<WantedKeys>,
 }
 
 impl<T> Query<T> {
     pub(super) fn new(sql: impl Into<String>, parse: fn(&[Row]) -> T) -> Self {
-        Query { sql: sql.into(), parse }
+        Query { sql: sql.into(), parse, keys: None }
+    }
+
+    pub(super) fn of_keys(sql: String, wanted: WantedKeys, parse: fn(&[Row]) -> T) -> Self {
+        Query { sql, parse, keys: Some(wanted) }
     }
 
     /// The statement to run.

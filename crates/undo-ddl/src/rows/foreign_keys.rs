@@ -59,7 +59,7 @@ pub(crate) async fn check_foreign_keys(
     table: &mut TableUndo,
 ) -> Result<(), Error> {
     for namesake in &table.lineage.renamed_namesakes {
-        let keys = run.server.read(definitions::foreign_keys_to, namesake).await?;
+        let keys = run.server.keys(definitions::foreign_keys_to, namesake).await?;
         for ForeignKey { name, child, parent, .. } in
             keys.iter().filter(|key| key.child != key.parent)
         {
@@ -75,7 +75,7 @@ pub(crate) async fn check_foreign_keys(
     let live = &table.lineage.table;
     // A rescue looks for orphans after its last step.
     if table.entry.returned_rows > 0 && run.context.rescue.is_none() {
-        for key in run.server.read(definitions::foreign_keys_from, live).await? {
+        for key in run.server.keys(definitions::foreign_keys_from, live).await? {
             report(&key, run, &is_orphan(&key), "rows that do not exist").await;
         }
     }
@@ -84,7 +84,7 @@ pub(crate) async fn check_foreign_keys(
     }
 
     let target = format!("ids that both an old and a new row of {} have", table.name());
-    for key in run.server.read(definitions::foreign_keys_to, live).await? {
+    for key in run.server.keys(definitions::foreign_keys_to, live).await? {
         if let Some(condition) = has_reused_id(&key, table) {
             report(&key, run, &condition, &target).await;
         }

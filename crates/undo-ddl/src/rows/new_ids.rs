@@ -86,7 +86,7 @@ async fn may_move(
             index.columns.iter().map(|part| is_equal(part.offset)).collect();
         conditions.extend(parts.map(|parts| format!("NOT {}", has_row(parts.join(" AND ")))));
     }
-    for key in run.server.read(definitions::foreign_keys_to, name).await? {
+    for key in run.server.keys(definitions::foreign_keys_to, name).await? {
         let child = mysql_table(&key.child.database, &key.child.table);
         for column in key.columns.iter().filter(|column| column.parent.is_same_name(&id.live.name))
         {

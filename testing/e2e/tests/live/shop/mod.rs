@@ -6,6 +6,7 @@ mod application;
 mod case;
 mod cases;
 mod clean_ups;
+mod findings;
 mod ledger;
 mod repeats;
 pub(crate) mod upgrade;
@@ -35,7 +36,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 35] = [
+pub(crate) const TESTS: [(&str, Test); 37] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
@@ -70,6 +71,8 @@ pub(crate) const TESTS: [(&str, Test); 35] = [
     ("rescue_keeps_its_formats", cases::formats),
     ("rescue_of_special_definitions", cases::special_definitions),
     ("rescue_after_a_swap", cases::swap),
+    ("rescue_sees_a_child_in_another_database", findings::child_in_another_database),
+    ("rescue_only_notes_an_unenforced_key", findings::unenforced_key),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
 
