@@ -1,4 +1,5 @@
-//! Says what a DDL has removed from each table. A pump saves that, and an undo brings it back.
+//! Says what a DDL has removed from each table. The list of incidents, the alert, the saver and the
+//! undo all ask [`damaged_tables`].
 
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::meta::job_type;
@@ -18,7 +19,7 @@ pub enum Damage {
     DroppedPartitions(Vec<String>),
     /// The rows of these partitions.
     TruncatedPartitions(Vec<String>),
-    /// Dropped columns, or else narrowed ones.
+    /// The dropped columns, and then the narrowed ones.
     Columns(Vec<Column>),
 }
 
@@ -117,9 +118,7 @@ pub fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTable> {
             }
             SchemaChange::AlterTable { before, after } if before.table.id == after.table.id => {
                 let mut columns = dropped_columns(&before.table, &after.table, ddl);
-                if columns.is_empty() {
-                    columns = narrowed_columns(&before.table, &after.table, ddl);
-                }
+                columns.extend(narrowed_columns(&before.table, &after.table, ddl));
                 if !columns.is_empty() {
                     add(before, Damage::Columns(columns));
                 }
@@ -130,7 +129,7 @@ pub fn damaged_tables(ddl: &Ddl, selected: &TableFilter) -> Vec<DamagedTable> {
     damaged
 }
 
-pub(crate) fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
+fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
     let new_ids = new_column_ids(before, after, Some(ddl));
     let is_kept = |old: &Column| {
         new_ids.contains_key(&old.id)

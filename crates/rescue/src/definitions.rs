@@ -9,7 +9,7 @@ use binlog_accidents::narrows;
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_database::definitions;
-use binlog_database::names::mysql_table;
+use binlog_database::names::{backtick, mysql_table};
 use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_types::server_message_without_values;
 use binlog_undo_ddl::parts;
@@ -89,7 +89,24 @@ pub(crate) async fn add_lost_parts(
         }
     }
     cluster.session.execute("SET SESSION foreign_key_checks = 0").await?;
+    verdict.notes.extend(ddls.iter().flat_map(exchange_notes));
     Ok(())
+}
+
+/// A rescue does not run these statements, because they take the newer rows out of the partition.
+fn exchange_notes(harmful: &HarmfulDdl) -> impl Iterator<Item = String> {
+    harmful.exchanges.iter().filter_map(|exchange| {
+        let plain = harmful.tables.iter().find(|one| one.table.id == exchange.plain)?;
+        let plain = QualifiedName::of(plain);
+        Some(format!(
+            "NOTE: the rows of {plain} came from a partition. This puts them back, and moves the \
+             rows that the partition has now into {plain}: ALTER TABLE {} EXCHANGE PARTITION {} \
+             WITH TABLE {}",
+            mysql_table(&exchange.partitioned.database, &exchange.partitioned.table),
+            backtick(&exchange.partition),
+            mysql_table(&plain.database, &plain.table)
+        ))
+    })
 }
 
 /// Returns why the table still lacks the part.

@@ -132,14 +132,21 @@ impl DdlRecord {
         let Some(first) = tables.first().filter(|_| undone_job(&ddl).is_none()) else {
             return Ok(Finding::Harmless);
         };
-        let name = QualifiedName::of(&first.before);
-        let columns = Vec::from_iter(first.damage.columns().iter().map(|column| &*column.name));
-        let subject = match job.job_type {
-            job_type::DROP_SCHEMA => format!("{}.*", name.database),
-            _ if columns.is_empty() => name.to_string(),
-            _ => format!("{name} ({})", columns.join(", ")),
-        };
+        let subject = subject_of(job.job_type, first);
         Ok(Finding::Loss(Loss { subject, database: job.schema_id, tables }))
+    }
+}
+
+/// Names what a job of this kind has removed, by the first of its tables.
+pub(crate) fn subject_of(kind: u8, first: &DamagedTable) -> String {
+    let name = QualifiedName::of(&first.before);
+    let columns = Vec::from_iter(first.damage.columns().iter().map(|column| &*column.name));
+    let partitions = first.damage.partitions();
+    match kind {
+        job_type::DROP_SCHEMA => format!("{}.*", name.database),
+        _ if !partitions.is_empty() => format!("{name} (PARTITION {})", partitions.join(", ")),
+        _ if !columns.is_empty() => format!("{name} ({})", columns.join(", ")),
+        _ => name.to_string(),
     }
 }
 

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use binlog_accidents::damage::{Damage, DamagedTable};
 use binlog_catalog::internals::StoredRows;
-use binlog_catalog::{ColumnType, TableBuilder, Value};
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{ColumnType, TableBuilder, TableRef, Value};
 use binlog_proto::saved::StoredRow;
 use binlog_types::{CommitTs, SchemaVersion, TableId, Ts};
 use prost::Message as _;
@@ -154,4 +156,19 @@ fn a_nightly_truncate_goes_first_and_each_table_keeps_its_largest_copy() {
         copies.push(header(job, subject, 1, State::Copying));
         assert_eq!(room::unfinished_copy(&copies).unwrap().job_id, given_up);
     }
+}
+
+#[test]
+fn only_the_same_partition_is_a_repeat() {
+    let copies = [(1, "p0"), (2, "p1"), (3, "p1")].map(|(job, name)| {
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).build().into();
+        let lost = DamagedTable {
+            before: TableRef { schema: "d".into(), table },
+            damage: Damage::DroppedPartitions(vec![name.into()]),
+        };
+        let subject = ddls::subject_of(job_type::DROP_TABLE_PARTITION, &lost);
+        header(job, &subject, job as u64, State::Complete)
+    });
+    assert_eq!(room::repeated_copy(&copies[..2]), None);
+    assert_eq!(room::repeated_copy(&copies), Some(&copies[1]));
 }

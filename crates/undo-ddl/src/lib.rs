@@ -26,6 +26,8 @@ mod search;
 mod server;
 mod side_table;
 mod steps;
+#[cfg(test)]
+mod tests;
 mod verdict;
 mod zone;
 

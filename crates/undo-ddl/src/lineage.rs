@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_accidents::damage::{Damage, lost_partitions};
+use binlog_accidents::narrowed_columns;
 use binlog_catalog::internals::{QualifiedName, SqlName as _, new_column_ids, undone_job};
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, Table, TableRef};
@@ -70,8 +71,8 @@ pub(super) struct Lineage {
     pub(super) is_adopted: bool,
     /// The dropped table and its columns, while another one is adopted in its place.
     before_adoption: Option<(TableRef, Vec<ColumnLineage>)>,
-    /// Whether the DDL has only narrowed the damaged columns.
-    pub(super) is_narrowed: bool,
+    /// The damaged columns that the DDL has not dropped.
+    pub(super) narrowed: Vec<Column>,
     /// Whether this undo has altered the table.
     pub(super) has_own_alter: bool,
     /// The partitions that later DDLs have dropped.
@@ -80,7 +81,7 @@ pub(super) struct Lineage {
 
 impl Lineage {
     /// Begins with the table `before` the DDL to undo, and applies that DDL.
-    pub(super) fn new(before: &TableRef, ddl: &Ddl, dropped_columns: &[Column]) -> Self {
+    pub(super) fn new(before: &TableRef, ddl: &Ddl, damaged: &[Column]) -> Self {
         let table = &before.table;
         let begin = |old: &Column| ColumnLineage {
             old: old.clone(),
@@ -89,7 +90,13 @@ impl Lineage {
             dropped_by: None,
         };
         let columns: Vec<_> = table.columns.iter().filter(|c| c.is_visible()).map(begin).collect();
-        let key = Damage::kept_key(dropped_columns, table);
+        let narrowed = Vec::from_iter(ddl.changes.iter().flat_map(|change| match change {
+            SchemaChange::AlterTable { after, .. } => narrowed_columns(table, &after.table, ddl),
+            _ => Vec::new(),
+        }));
+        // Dropped values need a key to find their rows, even a narrowed one.
+        let dropped = Vec::from_iter(damaged.iter().filter(|old| !narrowed.contains(old)).cloned());
+        let key = Damage::kept_key(if dropped.is_empty() { damaged } else { &dropped }, table);
         let position = |at| columns.iter().position(|column| column.offset_in(table) == Some(at));
         let mut lineage = Lineage {
             job: ddl.job_id,
@@ -109,13 +116,11 @@ impl Lineage {
             adopts: false,
             is_adopted: false,
             before_adoption: None,
-            is_narrowed: false,
+            narrowed,
             dropped_partitions: Vec::new(),
         };
         lineage.apply(ddl);
         lineage.dropped_partitions.clear();
-        let first = dropped_columns.first().and_then(|old| lineage.column(&old.name));
-        lineage.is_narrowed = first.is_some_and(|column| column.dropped_by.is_none());
         lineage
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_accidents::damage::{Damage, DamagedTable, damaged_tables};
+use binlog_accidents::narrows;
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::internals::{QualifiedName, marker};
 use binlog_catalog::meta::job_type;
@@ -46,6 +47,45 @@ pub(crate) struct TableUndo {
 }
 
 impl TableUndo {
+    pub(super) fn new(
+        DamagedTable { before, damage }: DamagedTable,
+        ddl: &Ddl,
+        entry: Entry,
+    ) -> Self {
+        let lineage = Lineage::new(&before, ddl, damage.columns());
+        let key = Vec::from_iter(lineage.key_columns().iter().map(|column| column.old.id));
+        let mut table =
+            TableUndo { before, damage, lineage, entry, problems: Vec::new(), is_blocked: false };
+        table.leave_narrow(|old| key.contains(&old.id));
+        table
+    }
+
+    pub(super) fn is_narrowed(&self, old: &Column) -> bool {
+        self.lineage.narrowed.contains(old)
+    }
+
+    /// Whether this undo brings a narrowed column back.
+    pub(super) fn widens(&self) -> bool {
+        self.damage.columns().iter().any(|old| self.is_narrowed(old))
+    }
+
+    pub(super) fn dropped_columns(&self) -> Vec<&Column> {
+        self.damage.columns().iter().filter(|old| !self.is_narrowed(old)).collect()
+    }
+
+    /// A narrowed column that cannot return must not keep the dropped ones of its ALTER away.
+    pub(super) fn can_do_without(&self, old: &Column) -> bool {
+        self.is_narrowed(old) && !self.dropped_columns().is_empty()
+    }
+
+    /// Takes such columns out of the undo. The verdict names them.
+    pub(super) fn leave_narrow(&mut self, cannot_return: impl Fn(&Column) -> bool) {
+        if let Damage::Columns(all) = &self.damage {
+            let kept = all.iter().filter(|old| !(self.can_do_without(old) && cannot_return(old)));
+            self.damage = Damage::Columns(kept.cloned().collect());
+        }
+    }
+
     /// Returns the present name, for people.
     pub(super) fn name(&self) -> String {
         full_name(&self.lineage.table.schema, &self.lineage.table.table.name)
@@ -108,13 +148,12 @@ impl<'a> Run<'a> {
         }
         self.note_other_tables();
         let mut tables = Vec::new();
-        for DamagedTable { before, damage } in damaged {
-            let side = SideTable::beside(&before, self.ddl.commit_ts);
-            let entry = Entry::open(&mut self.server, &self.ddl, before.table.id, side).await?;
-            let mut lineage = Lineage::new(&before, &self.ddl, damage.columns());
-            lineage.adopts = self.context.rescue.is_some();
-            let problems = Vec::new();
-            tables.push(TableUndo { before, damage, lineage, entry, problems, is_blocked: false });
+        for one in damaged {
+            let side = SideTable::beside(&one.before, self.ddl.commit_ts);
+            let entry = Entry::open(&mut self.server, &self.ddl, one.before.table.id, side).await?;
+            let mut table = TableUndo::new(one, &self.ddl, entry);
+            table.lineage.adopts = self.context.rescue.is_some();
+            tables.push(table);
         }
         for table in tables.extract_if(.., |table| table.entry.stage == Stage::Complete) {
             let name = table.name();
@@ -134,6 +173,26 @@ impl<'a> Run<'a> {
             self.place_side_table(table).await?;
         }
         Ok(tables)
+    }
+
+    /// An earlier run may have copied only the dropped columns, as 0.3.0 always does.
+    async fn leave_uncopied_columns(&mut self, table: &mut TableUndo) -> Result<(), Error> {
+        if !table.widens() {
+            return Ok(());
+        }
+        if table.entry.stage < Stage::Copied {
+            // Only the binlogs tell which values are newer.
+            table.leave_narrow(|_| self.binlogs_end.is_some());
+            return Ok(());
+        }
+        let side = table.entry.side.describe(&mut self.server).await?;
+        let lineage = table.lineage.clone();
+        table.leave_narrow(|old| {
+            let is_wide = lineage.column(&old.name).is_some_and(|c| !narrows(&old.ty, &c.now.ty));
+            let is_back = side.columns.is_empty() && is_wide;
+            !is_back && side.column(&old.name).is_none()
+        });
+        Ok(())
     }
 
     async fn place_side_table(&mut self, table: &mut TableUndo) -> Result<(), Error> {
@@ -160,8 +219,8 @@ impl<'a> Run<'a> {
             self.report.say(format!("-table leaves out {others} tables of this DDL"));
         }
         if self.ddl.job_type == job_type::MULTI_SCHEMA_CHANGE {
-            let text = "only the dropped columns and their indexes return: other parts of this \
-                        ALTER stay in effect";
+            let text = "only the dropped and narrowed columns and their indexes return: other \
+                        parts of this ALTER stay in effect";
             self.report.say(text.to_owned());
         }
         let effects = Statement::parse(&self.ddl.query).effects();
@@ -198,6 +257,7 @@ impl<'a> Run<'a> {
         }
         for table in tables {
             table.lineage.position = table.lineage.position.max(binlogs.checked.range.through);
+            Box::pin(self.leave_uncopied_columns(table)).await?;
             let lineage = &mut table.lineage;
             let is_live =
                 |old: &Column| lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());

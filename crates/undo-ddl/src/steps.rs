@@ -1,6 +1,7 @@
 //! The order of the steps, and their description for `-dry-run`.
 
 use binlog_accidents::damage::Damage;
+use binlog_catalog::Column;
 use binlog_catalog::internals::DDL_UNDO_FINISHED;
 use binlog_database::Grants;
 use binlog_snapshot::SCHEMA;
@@ -55,8 +56,10 @@ pub(super) async fn show_plan(
         let obstacle = obstacle(run, table).await?;
         match obstacle.or_else(|| columns::why_values_stay(table)) {
             Some(why) => run.report.problem(format!("{name}: {why}")),
-            None if has_its_columns(table) => run.report.say(filling_plan(table)),
-            None if table.lineage.is_adopted && table.damage.columns().is_empty() => {
+            None if !table.damage.columns().is_empty() => {
+                column_plan(table).into_iter().for_each(|line| run.report.say(line))
+            }
+            None if table.lineage.is_adopted => {
                 run.report.say(format!("{name}: would {}", Damage::Truncated.remedy()))
             }
             None => run.report.say(format!("{name}: would {}", table.damage.remedy())),
@@ -65,16 +68,25 @@ pub(super) async fn show_plan(
     Ok(())
 }
 
-/// Whether the harmed columns were only narrowed, or are there again.
-fn has_its_columns(table: &TableUndo) -> bool {
-    let harmed = table.damage.columns();
-    let mut followed = harmed.iter().map(|old| table.lineage.column(&old.name));
-    !harmed.is_empty() && followed.all(|column| column.is_some_and(|one| one.dropped_by.is_none()))
+/// Has a line for the missing columns, and one for those that are narrowed, or are there again.
+pub(super) fn column_plan(table: &TableUndo) -> Vec<String> {
+    let exists =
+        |old: &Column| table.lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());
+    let (present, missing): (Vec<_>, Vec<_>) =
+        table.damage.columns().iter().cloned().partition(exists);
+    let mut lines = Vec::new();
+    if !missing.is_empty() {
+        lines.push(format!("{}: would {}", table.name(), Damage::Columns(missing).remedy()));
+    }
+    if !present.is_empty() {
+        lines.push(filling_plan(table, &present));
+    }
+    lines
 }
 
-fn filling_plan(table: &TableUndo) -> String {
-    let columns = Vec::from_iter(table.damage.columns().iter().map(|old| old.name.as_str()));
-    let width = if table.lineage.is_narrowed { "the old type and " } else { "" };
+fn filling_plan(table: &TableUndo, columns: &[Column]) -> String {
+    let columns = Vec::from_iter(columns.iter().map(|old| old.name.as_str()));
+    let width = if table.widens() { "the old type and " } else { "" };
     format!(
         "{}: would give {} {width}the old values. A row that was deleted since stays \
          deleted, and a value that was written since stays",

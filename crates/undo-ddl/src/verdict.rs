@@ -1,11 +1,10 @@
 //! Counts what is still in a side table, and accounts for each row that was copied into it.
 
 use binlog_accidents::damage::Damage;
-use binlog_accidents::narrowed_columns;
-use binlog_catalog::SchemaChange;
 use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
+use super::columns::is_only_wider;
 use super::described;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
@@ -17,7 +16,7 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     if table.lineage.is_adopted && table.has_side_table() && !table.is_blocked {
         compare_definitions(run, table).await?;
     }
-    name_narrowed_columns(run, table);
+    name_narrowed_columns(table);
     let name = table.name();
     for problem in &table.problems {
         run.report.problem(format!("{name}: {problem}"));
@@ -55,17 +54,24 @@ async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result
         if live.find(part.kind, &part.name).map_or_else(is_missing, |now| now.text != part.text)
             && !described::has_part(&table.lineage.table, &part.text)
         {
-            table.problems.push(format!("its definition differs. It had {}", part.text));
+            let column = table.lineage.column(&part.name).filter(|_| part.kind == Kind::Column);
+            if column
+                .is_some_and(|one| one.dropped_by.is_none() && is_only_wider(&one.now, &one.old))
+            {
+                let name = table.name();
+                run.report.warn(format!("NOTE: {name} keeps a wider column. It had {}", part.text));
+            } else {
+                table.problems.push(format!("its definition differs. It had {}", part.text));
+            }
         }
     }
     Ok(())
 }
 
-/// Of an ALTER that also drops columns, only these return.
-fn name_narrowed_columns(run: &Run<'_>, table: &mut TableUndo) {
-    for change in run.ddl.changes.iter().filter(|_| !table.lineage.is_narrowed) {
-        let SchemaChange::AlterTable { before, after } = change else { continue };
-        for column in narrowed_columns(&before.table, &after.table, &run.ddl) {
+/// See [`TableUndo::leave_narrow`].
+fn name_narrowed_columns(table: &mut TableUndo) {
+    for column in &table.lineage.narrowed {
+        if !table.damage.columns().contains(column) {
             table.problems.push(format!(
                 "the same ALTER has narrowed {}. `reparo restore -live` copies the table with \
                  its old values",

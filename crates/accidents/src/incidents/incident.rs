@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, RowChange, TableRef};
-use binlog_types::{CommitTs, Range, RecordId};
+use binlog_types::{CommitTs, Range, RecordId, TableId};
 
 use super::outline::Effect;
 use crate::accident::Undone;
@@ -80,6 +80,21 @@ pub struct HarmfulDdl {
     pub lost_parts: Vec<LostPart>,
     /// The rows that were loaded in the place of the lost ones.
     pub load: Run,
+    /// The partitions whose rows its tables had got.
+    pub exchanges: Vec<Exchange>,
+}
+
+/// An EXCHANGE PARTITION that has moved the rows of a partition into a plain table.
+#[derive(Clone, Debug)]
+pub struct Exchange {
+    /// When it committed.
+    pub commit_ts: CommitTs,
+    /// The table with the partition.
+    pub partitioned: QualifiedName,
+    /// The name of the partition.
+    pub partition: String,
+    /// The id that the plain table has since.
+    pub plain: TableId,
 }
 
 /// All that one action of a person has done: a run, or some DDLs.

@@ -4,15 +4,15 @@ use std::collections::{HashMap, HashSet};
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _, TtlRule, has_ttl, undone_job};
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{Ddl, Index, SchemaChange, Table, TableRef};
-use binlog_types::CommitTs;
+use binlog_catalog::sql::tokens;
+use binlog_catalog::{Ddl, Index, SchemaChange, Table, TableFilter, TableRef};
+use binlog_types::{CommitTs, TableId};
 
-use super::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
+use super::incident::{Exchange, HarmfulDdl, Incident, LostPart, PartKind, Run};
 use super::outline::{Outline, Verb, is_scratch};
 use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS};
 use crate::accident::Undone;
-use crate::damage::dropped_columns;
-use crate::narrowing::narrowed_columns;
+use crate::damage::{Damage, DamagedTable, damaged_tables};
 
 /// The INSERTs of a load follow each other within this time.
 const LOAD_PAUSE_MILLIS: u64 = 10_000;
@@ -23,6 +23,8 @@ const SMALL_LOAD_MILLIS: u64 = 500;
 pub(super) struct Migrations {
     ended: Vec<Vec<HarmfulDdl>>,
     open: Migration,
+    /// By their plain tables, which a later migration may drop.
+    exchanges: HashMap<TableId, Exchange>,
 }
 
 #[derive(Debug, Default)]
@@ -63,7 +65,8 @@ impl Migrations {
         self.open.first_millis.get_or_insert(now);
         self.open.last_millis = now;
 
-        self.open.add_ddl(ddl);
+        self.exchanges.extend(exchange_of(ddl).map(|one| (one.plain, one)));
+        self.open.add_ddl(ddl, &self.exchanges);
     }
 
     fn end_migration(&mut self) {
@@ -102,6 +105,7 @@ impl Migrations {
         if self.open.first_millis.is_some_and(|first| first < oldest.ts().physical()) {
             self.end_migration();
         }
+        self.exchanges.retain(|_, exchange| exchange.commit_ts > oldest);
         self.ended.retain(|ddls| ddls.last().is_some_and(|last| last.ddl.commit_ts > oldest));
     }
 
@@ -117,6 +121,21 @@ impl Migrations {
     }
 }
 
+fn exchange_of(ddl: &Ddl) -> Option<Exchange> {
+    let [SchemaChange::ExchangePartition { partitioned, plain }] = &ddl.changes[..] else {
+        return None;
+    };
+    let words = Vec::from_iter(tokens(&ddl.query));
+    let clause =
+        words.windows(3).find(|at| at[0].is_word("exchange") && at[1].is_word("partition"))?;
+    Some(Exchange {
+        commit_ts: ddl.commit_ts,
+        partitioned: QualifiedName::of(partitioned),
+        partition: clause[2].name()?,
+        plain: plain.table.id,
+    })
+}
+
 fn does_harm(ddl: &HarmfulDdl) -> bool {
     ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.is_empty()
 }
@@ -127,7 +146,7 @@ fn needs_rescue(ddl: &HarmfulDdl) -> bool {
 }
 
 impl Migration {
-    fn add_ddl(&mut self, ddl: &Ddl) {
+    fn add_ddl(&mut self, ddl: &Ddl, exchanges: &HashMap<TableId, Exchange>) {
         let mut harmful = HarmfulDdl {
             ddl: ddl.clone(),
             tables: Vec::new(),
@@ -135,20 +154,33 @@ impl Migration {
             sets_ttl: false,
             lost_parts: Vec::new(),
             load: Run::default(),
+            exchanges: Vec::new(),
         };
+        for DamagedTable { before, damage } in damaged_tables(ddl, &TableFilter::default()) {
+            match damage {
+                Damage::Columns(_) => {
+                    harmful.loses_data |= self.has_old_columns(&before);
+                    continue;
+                }
+                Damage::Dropped => self.add_drop(&mut harmful, &before),
+                _ => {}
+            }
+            if self.matters(&before) {
+                harmful.loses_data = true;
+                harmful.exchanges.extend(exchanges.get(&before.table.id).cloned());
+                harmful.tables.push(before);
+            }
+        }
         for change in &ddl.changes {
             match change {
                 SchemaChange::CreateTable(table) => self.add_creation(table),
-                SchemaChange::DropTable(table) => self.add_drop(&mut harmful, table),
-                SchemaChange::DropDatabase { tables, .. } => {
-                    tables.iter().for_each(|table| self.add_drop(&mut harmful, table))
-                }
-                SchemaChange::TruncateTable { before, .. }
-                | SchemaChange::DropPartitions { before, .. }
-                    if self.matters(before) =>
-                {
-                    harmful.loses_data = true;
-                    harmful.tables.push(before.clone());
+                // These bring rows under a name without a transaction.
+                SchemaChange::ExchangePartition { .. }
+                | SchemaChange::RenameTable { .. }
+                | SchemaChange::RecoverTable(_) => {
+                    for table in change.tables() {
+                        self.empty.remove(&QualifiedName::of(table));
+                    }
                 }
                 SchemaChange::AlterTable { before, after } => {
                     self.forget_parts_of(after);
@@ -167,6 +199,11 @@ impl Migration {
         !is_scratch(&name) && !self.empty.contains(&name)
     }
 
+    /// Replayed migrations build a table that was made again step by step.
+    fn has_old_columns(&self, table: &TableRef) -> bool {
+        self.matters(table) && !self.emptied.contains_key(&QualifiedName::of(table))
+    }
+
     fn add_creation(&mut self, table: &TableRef) {
         let name = QualifiedName::of(table);
         if let Some(emptied) = self.emptied.get_mut(&name) {
@@ -183,8 +220,6 @@ impl Migration {
                 self.harmful.get(emptied.position).is_none_or(|one| one.load.records.is_empty());
         }
         if self.matters(table) {
-            harmful.loses_data = true;
-            harmful.tables.push(table.clone());
             harmful.lost_parts.extend(parts_of(table));
             self.emptied.insert(
                 QualifiedName::of(table),
@@ -194,13 +229,10 @@ impl Migration {
     }
 
     fn add_alter(&self, harmful: &mut HarmfulDdl, before: &TableRef, after: &TableRef) {
-        // Replayed migrations build a table that was made again step by step.
-        if !self.matters(before) || self.emptied.contains_key(&QualifiedName::of(before)) {
+        if !self.has_old_columns(before) {
             return;
         }
         let ddl = &harmful.ddl;
-        harmful.loses_data |= !dropped_columns(&before.table, &after.table, ddl).is_empty()
-            || !narrowed_columns(&before.table, &after.table, ddl).is_empty();
         harmful.sets_ttl |= ddl.job_type == job_type::ALTER_TTL_INFO
             && may_expire_more(&before.table, &after.table);
         harmful.lost_parts.extend(parts_of(before).filter(|part| !has_part(&after.table, part)));

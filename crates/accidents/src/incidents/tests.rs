@@ -182,6 +182,24 @@ fn only_the_loss_of_an_enforced_foreign_key_is_an_incident() {
 }
 
 #[test]
+fn a_new_table_is_not_empty_after_an_exchange_or_a_rename() {
+    let create = ddl(1, SchemaChange::CreateTable(table("x")));
+    let drop = |millis| ddl(millis, SchemaChange::DropTable(table("x")));
+    assert_eq!(sizes(&[create.clone(), drop(2)], &[]), [0; 0]);
+    let rename = ddl(3, SchemaChange::RenameTable { before: table("log"), after: table("x") });
+    assert_eq!(sizes(&[create.clone(), drop(2), rename, drop(4)], &[]), [1]);
+
+    let change = SchemaChange::ExchangePartition { partitioned: table("log"), plain: table("x") };
+    let Event::Ddl(mut exchange) = ddl(2, change) else { panic!("no DDL") };
+    exchange.query = "ALTER TABLE log EXCHANGE PARTITION `p 0` WITH TABLE x".into();
+    for millis in [3, HOUR / 2] {
+        let events = [create.clone(), Event::Ddl(exchange.clone()), drop(millis)];
+        let incidents = finder(&events, &[]).incidents(range());
+        assert_eq!(incidents[0].ddls[0].exchanges[0].partition, "p 0");
+    }
+}
+
+#[test]
 fn a_small_transaction_near_a_loop_is_no_member_but_may_be_its_end() {
     let batches =
         (0..6).map(|batch| delete(HOUR / 2 + batch * 1000, &[("orders", 100), ("items", 9)]));

@@ -14,6 +14,7 @@ use binlog_catalog::{Column, Table};
 use binlog_task::Error;
 
 use self::reshaping::definition_of;
+pub(crate) use self::reshaping::is_only_wider;
 use super::definition::{Definition, uses_column, with_column_names};
 use super::described;
 use super::journal::Stage;
@@ -34,7 +35,7 @@ pub(super) async fn obstacle(
         };
         let has_returned = lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());
         let is_name_taken = !has_returned && lineage.table.table.column(name).is_some();
-        let continues = has_returned && (lineage.adopts || lineage.is_narrowed);
+        let continues = has_returned && (lineage.adopts || table.is_narrowed(old));
         let is_ours = continues || table.entry.stage == Stage::Returning && !is_name_taken;
         if live.column(name).is_some() && !is_ours {
             return Ok(Some(format!(
@@ -47,9 +48,11 @@ pub(super) async fn obstacle(
 
 /// Warns of the columns whose return stops an application that no longer writes them.
 pub(super) fn warnings(table: &TableUndo) -> impl Iterator<Item = String> {
-    let returns_unchanged = !table.lineage.adopts && !table.lineage.is_narrowed;
-    let required =
-        table.damage.columns().iter().filter(move |old| returns_unchanged && is_required(old));
+    let returns_unchanged = !table.lineage.adopts;
+    let required = table
+        .dropped_columns()
+        .into_iter()
+        .filter(move |old| returns_unchanged && is_required(old));
     required.map(|old| {
         format!(
             "{} returns to {} as NOT NULL without a default, so inserts that leave it out will \
@@ -106,7 +109,7 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
 /// ADD COLUMN refuses a default such as `UUID()`, but MODIFY COLUMN takes it: see `CreateNewColumn`
 /// in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/add_column.go>.
 async fn add_default(run: &mut Run<'_>, table: &mut TableUndo, old: &Column) -> Result<(), Error> {
-    if !gets_default_later(run, old) || table.lineage.is_narrowed || table.entry.returned_rows > 0 {
+    if !gets_default_later(run, old) || table.is_narrowed(old) || table.entry.returned_rows > 0 {
         return Ok(());
     }
     let Some(text) = definition_of(table, old)? else { return Ok(()) };
@@ -160,7 +163,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
             table.block(why);
         }
     }
-    if table.lineage.is_narrowed {
+    if table.dropped_columns().is_empty() {
         return Ok(());
     }
     Box::pin(reshaping::require_values(run, table)).await?;
@@ -174,7 +177,7 @@ async fn add_indexes(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Err
     let present = live.indexes();
     let old = table.entry.definition.clone();
     for index in Definition::parse(&old)?.indexes() {
-        if !table.damage.columns().iter().any(|column| uses_column(index, &column.name)) {
+        if !table.dropped_columns().iter().any(|column| uses_column(index, &column.name)) {
             continue;
         }
         let refusal = match with_column_names(index, |name| table.lineage.present_name(name)) {

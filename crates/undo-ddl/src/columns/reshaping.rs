@@ -2,7 +2,8 @@
 
 use binlog_accidents::narrows;
 use binlog_catalog::sql::{backtick, tokens};
-use binlog_catalog::{Column, ColumnType, Table};
+use binlog_catalog::{Column, ColumnType, Table, tp};
+use binlog_sink::tidb_column_definition;
 use binlog_task::Error;
 
 use crate::definition::{Definition, split_after_type, with_column_names};
@@ -35,11 +36,30 @@ fn with_collation(column: &str, ty: &ColumnType) -> String {
     format!("{name_and_type} COLLATE {}{attributes}", ty.collate)
 }
 
-/// Returns the clause that gives the live column `name` the definition of `old`.
+/// Returns the clause that gives the live column `name` the definition of `old`. A wider type
+/// stays, because newer values may need it.
 fn modify_clause(table: &TableUndo, old: &Column, name: &str) -> Result<String, Error> {
     let text = definition_of(table, old)?.unwrap_or_default();
+    if let Some(now) = table.lineage.column(&old.name).map(|column| &column.now)
+        && is_wider(&now.ty, &old.ty)
+    {
+        let present = tidb_column_definition(now);
+        let (name_and_type, _) = split_after_type(&present);
+        return Ok(format!("MODIFY COLUMN {name_and_type}{}", split_after_type(&text).1));
+    }
     let after_name = tokens(&text).next().map_or("", |old_name| &text[old_name.end()..]);
     Ok(format!("MODIFY COLUMN {}{after_name}", backtick(name)))
+}
+
+/// Whether `now` has more values than `old`, and compares them alike.
+fn is_wider(now: &ColumnType, old: &ColumnType) -> bool {
+    now.collate == old.collate && narrows(now, old) && !narrows(old, now)
+}
+
+/// Whether a wider type is all that tells `now` from `old`.
+pub(crate) fn is_only_wider(now: &Column, old: &Column) -> bool {
+    let [present, earlier] = [now, old].map(tidb_column_definition);
+    is_wider(&now.ty, &old.ty) && split_after_type(&present).1 == split_after_type(&earlier).1
 }
 
 /// Blocks the table if that would change a newer value.
@@ -66,13 +86,19 @@ pub(super) async fn widen(
     }
     if let Some(refusal) = run.alter(table, &modify_clause(table, old, &present.name)?).await? {
         table.block(format!("the column {} keeps its narrow type: {refusal}", present.name));
+    } else if present.ty.tp == tp::TIMESTAMP && old.ty.tp != tp::TIMESTAMP {
+        run.report.warn(format!(
+            "NOTE: the times that {}.{} got since the DDL are now in UTC",
+            table.name(),
+            present.name
+        ));
     }
     Ok(())
 }
 
 /// The release that no longer writes the column may be running.
 pub(super) fn returns_as_nullable(table: &TableUndo, old: &Column) -> bool {
-    table.lineage.adopts && is_required(old)
+    table.lineage.adopts && is_required(old) && !table.is_narrowed(old)
 }
 
 /// Adds the NOT NULL of a column, unless the application has inserted rows without it.

@@ -178,11 +178,12 @@ impl BackfillPass {
         table: &TableUndo,
         rows: &[u64],
     ) -> Result<Vec<u64>, Error> {
-        if !table.lineage.is_narrowed && !table.lineage.is_adopted {
-            return Ok(Vec::new());
-        }
         let mut unconfirmed = BTreeSet::new();
         for column in &self.columns {
+            let is_narrowed = table.lineage.narrowed.iter().any(|old| old.id == column.id);
+            if !is_narrowed && !table.lineage.is_adopted {
+                continue;
+            }
             // The flag takes the names from before the DDL.
             let name = format!("{}.{}", QualifiedName::of(&table.before), column.pair.side.name);
             let mut kept = run.context.rescue.iter().flat_map(|rules| &rules.keep_newer);

@@ -174,7 +174,7 @@ impl BackupSource {
             if table.entry.definition.is_empty() && self.defaults.is_some() {
                 table.entry.definition = describe(&table.before, 0).statement;
             }
-            fill::finish(run, table, last_writes.range.through).await?;
+            fill::finish(run, table, last_writes.moment_of(table)).await?;
         }
         reader.close().await;
         Ok(())

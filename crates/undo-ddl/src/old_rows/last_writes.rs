@@ -61,7 +61,9 @@ impl LastWrites {
         };
         match tables {
             // Later transactions have written the narrow column, so their values stay.
-            [table] if table.lineage.is_narrowed => writes.range.through = after,
+            [table] if table.widens() && table.dropped_columns().is_empty() => {
+                writes.range.through = after
+            }
             [table] if table.has_side_table() && writes.steps.outlast_record(&table.damage) => {
                 Box::pin(writes.read_past_record(run, table)).await?;
             }
@@ -177,6 +179,11 @@ impl LastWrites {
         table.has_side_table() && self.written_tables.contains(&table.before.table.id)
     }
 
+    /// The moment whose rows the side table has after [`LastWrites::apply`].
+    pub(super) fn moment_of(&self, table: &TableUndo) -> CommitTs {
+        if table.widens() { self.range.after } else { self.range.through }
+    }
+
     /// Repeats the changes in the side table, which has the rows from the start of the range.
     pub(super) async fn apply(
         &mut self,
@@ -211,7 +218,12 @@ impl LastWrites {
                 continue;
             }
             for change in changes_of(txn, replay.table) {
-                if effect == Effect::Certain || replay.keeps_dropped_values(change) {
+                if replay.table.widens() {
+                    // These images may lack the wide values, so they must not replace a row.
+                    if replay.writes_dropped_values(txn, change) {
+                        replay.keep_both(change, &may_be_lost).await?;
+                    }
+                } else if effect == Effect::Certain || replay.keeps_dropped_values(change) {
                     replay.repeat(txn, change).await?;
                 } else {
                     replay.keep_both(change, &may_be_lost).await?;

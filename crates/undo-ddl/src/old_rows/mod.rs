@@ -163,7 +163,7 @@ impl TikvSource {
             let is_written = self.last_writes.concern(table);
             Box::pin(fill::fill(run, table, &mut self.reader, &schema, is_written)).await?;
             Box::pin(self.last_writes.apply(run, table)).await?;
-            fill::finish(run, table, self.last_writes.range.through).await?;
+            fill::finish(run, table, self.last_writes.moment_of(table)).await?;
         }
         self.reader.close().await;
         Ok(())

@@ -105,6 +105,22 @@ impl<'a> Replay<'a> {
         !dropped.is_empty() && dropped.iter().all(is_kept)
     }
 
+    /// Whether a transaction that still saw the dropped columns gives one of them a value.
+    pub(super) fn writes_dropped_values(&self, txn: &Transaction, change: &RowChange) -> bool {
+        self.table.dropped_columns().into_iter().any(|column| {
+            let value = |row| value_of(change, row, column);
+            match &change.kind {
+                ChangeKind::Update { before, after } => {
+                    value(after).is_some() && value(after) != value(before)
+                }
+                ChangeKind::Insert(row) => value(row).is_some_and(|value| {
+                    *value != Value::Null || txn.start_ts.ts() <= self.moment.ts()
+                }),
+                ChangeKind::Delete(_) => false,
+            }
+        })
+    }
+
     /// Returns the assignment that lets a new row keep the defaults of the columns that it never
     /// saw. TiDB fills a hidden column with NULL: see `AddRecord` in
     /// <https://github.com/pingcap/tidb/blob/v7.1.0/table/tables/tables.go>.

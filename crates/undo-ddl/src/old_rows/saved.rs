@@ -82,8 +82,7 @@ impl SavedSource {
     pub(super) fn lacks<'a>(&self, tables: &[&'a TableUndo]) -> Option<&'a TableUndo> {
         let has = |table: &TableUndo| {
             let Some(saved) = self.tables.get(&table.before.table.id) else { return false };
-            let ids = &saved.copy.header.columns;
-            ids.is_empty() || table.saved_columns().iter().all(|column| ids.contains(&column.id))
+            table.saved_columns().iter().all(|old| saved.has(old) || table.can_do_without(old))
         };
         tables.iter().copied().find(|table| table.has_side_table() && !has(table))
     }
@@ -108,6 +107,14 @@ impl SavedSource {
             }
             let mut moment = run.ddl.commit_ts;
             if let Some(saved) = saved {
+                table.leave_narrow(|old| !saved.has(old));
+                if table.widens() && !table.dropped_columns().is_empty() {
+                    run.report.warn(format!(
+                        "ASSUMED: no transaction on {} was open during the DDL. The copy lacks \
+                         what such a transaction wrote into the dropped columns",
+                        table.name()
+                    ));
+                }
                 moment = CommitTs::new(saved.copy.header.snapshot_ts);
                 Box::pin(saved.fill(run, table)).await?;
                 let hidden =
@@ -155,6 +162,11 @@ async fn tables_in(copy: &FoundCopy) -> anyhow::Result<HashMap<TableId, SavedTab
 }
 
 impl SavedTable {
+    fn has(&self, column: &Column) -> bool {
+        let ids = &self.copy.header.columns;
+        ids.is_empty() || ids.contains(&column.id)
+    }
+
     async fn fill(&self, run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
         let columns: Vec<Column> = table.saved_columns().into_iter().cloned().collect();
         fill::create_side_table(run, table, &columns, false).await?;

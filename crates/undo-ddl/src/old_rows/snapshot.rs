@@ -133,13 +133,13 @@ async fn look(reader: &mut SnapshotReader, table: &TableUndo, ts: u64) -> Result
         let definition = Definition::parse(&statement)?;
         is_intact = dropped.iter().all(|column| definition.column(&column.name).is_ok());
     }
-    if is_intact && table.lineage.is_narrowed {
+    if is_intact && table.widens() {
         let shown = reader.describe(&before.schema, &before.table.name).await?;
         let is_wide = |old: &Column| {
             let column = shown.as_ref().and_then(|shown| shown.table.column(&old.name));
             column.is_some_and(|column| !narrows(&old.ty, &column.ty))
         };
-        is_intact = dropped.iter().all(is_wide);
+        is_intact = table.lineage.narrowed.iter().all(is_wide);
     }
     Ok(if is_intact { Snapshot::Intact } else { Snapshot::Damaged })
 }

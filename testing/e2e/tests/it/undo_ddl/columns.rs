@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{Column, ColumnType};
+use binlog_catalog::{Column, ColumnType, tp};
 
 use super::shop::Shop;
 
@@ -76,4 +76,24 @@ async fn newer_values_and_times_of_updates_stay() {
     shop.undo(ddl, &[]).ends(1, "299 rows came back, 1 are left");
     let differing = "SELECT id, c FROM t WHERE NOT c <=> id OR at <> '2020-01-01'";
     assert_eq!(shop.sql(differing), "1 0,300 0");
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_dropped_and_a_narrowed_column_return_together() {
+    let mut shop = Shop::open().await;
+    let definition = "(id INT PRIMARY KEY, a INT, v INT, KEY k (a))";
+    shop.create_with_backup("t", definition, "(1,10,1000),(2,20,2000)").await;
+    let before = shop.sql("SHOW CREATE TABLE t");
+    let sql = "ALTER IGNORE TABLE t DROP a, MODIFY v TINYINT";
+    let altering = shop.ddl(job_type::MULTI_SCHEMA_CHANGE, "t", sql, |table| {
+        table.columns.remove(1);
+        table.columns[1].id = 4;
+        table.columns[1].ty.tp = tp::TINY;
+    });
+    let ddl = altering.await;
+    shop.write("t", "2,127>2,5").await;
+    shop.undo(ddl, &[]).ends(1, "1 rows came back, 1 are left");
+    assert_eq!(shop.sql("SELECT * FROM t ORDER BY id"), "1 10 1000,2 20 5");
+    assert_eq!(shop.sql("SHOW CREATE TABLE t"), before);
 }

@@ -335,7 +335,7 @@ pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, accident)?;
     let commands = case.user.list("")?;
     case.run(&commands[0], 1, "would give city the old values")?;
-    case.run(&format!("{} -yes", commands[0]), 1, "It had `city` varchar(9)")?;
+    case.run(&format!("{} -yes", commands[0]), 0, "It had `city` varchar(9)")?;
     ensure!(!case.user.transcript.contains("is narrower"), case.user.transcript);
     case.run(&format!("{} -yes", commands[1]), 1, "99 rows came back in this run, and 1 are")?;
     case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "99 99 1")

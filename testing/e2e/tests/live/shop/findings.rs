@@ -33,3 +33,49 @@ pub(super) fn unenforced_key(site: &mut Site) -> Result<()> {
     ensure!(case.user.list("")?.is_empty(), case.user.transcript);
     case.expect("SELECT COUNT(*) FROM c", "100")
 }
+
+pub(super) fn drop_and_narrowing(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, a INT, v DECIMAL(8, 2));
+        INSERT t $ROWS i, i, i + 0.25 FROM n";
+    let accident = "ALTER TABLE t DROP a, MODIFY v DECIMAL(8, 0)";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "The incident is undone: 100 rows")?;
+    case.expect("SELECT SUM(a = id), SUM(v = id + 0.25) FROM t", "100 100")
+}
+
+pub(super) fn smaller_range(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, v DECIMAL(10, 0));
+        INSERT t $ROWS i, 9999999000 + i FROM n";
+    let accident = "SET sql_mode = ''; ALTER TABLE t MODIFY v INT";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "The incident is undone: 100 rows")?;
+    case.expect("SELECT SUM(v = 9999999000 + id) FROM t", "100")
+}
+
+pub(super) fn wider_column(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20));
+        INSERT t $ROWS i, i FROM n";
+    let accident = "ALTER TABLE t DROP v; ALTER TABLE t ADD v VARCHAR(90)";
+    let mut case = Case::new(site, tables, accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "keeps a wider column")?;
+    case.expect("SELECT SUM(v = id) FROM t", "100")
+}
+
+pub(super) fn exchanged_partition(site: &mut Site) -> Result<()> {
+    const EXCHANGE: &str = "ALTER TABLE `shop`.`t` EXCHANGE PARTITION `p0` WITH TABLE `shop`.`x`";
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY) PARTITION BY RANGE (id)
+            (PARTITION p0 VALUES LESS THAN (61), PARTITION p1 VALUES LESS THAN (200));
+        INSERT t $ROWS i FROM n";
+    let accident = format!("CREATE TABLE x (id INT PRIMARY KEY); {EXCHANGE}; DROP TABLE x");
+    let mut case = Case::new(site, tables, &accident)?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, EXCHANGE)?;
+    case.expect(&format!("SELECT COUNT(*) FROM x; {EXCHANGE}; SELECT COUNT(*) FROM t"), "60 100")
+}

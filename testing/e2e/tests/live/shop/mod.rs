@@ -36,7 +36,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 37] = [
+pub(crate) const TESTS: [(&str, Test); 41] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
@@ -73,6 +73,10 @@ pub(crate) const TESTS: [(&str, Test); 37] = [
     ("rescue_after_a_swap", cases::swap),
     ("rescue_sees_a_child_in_another_database", findings::child_in_another_database),
     ("rescue_only_notes_an_unenforced_key", findings::unenforced_key),
+    ("rescue_of_a_drop_and_a_narrowing_in_one_alter", findings::drop_and_narrowing),
+    ("rescue_of_a_smaller_range_with_as_many_digits", findings::smaller_range),
+    ("rescue_only_notes_a_wider_column", findings::wider_column),
+    ("rescue_of_an_exchanged_partition", findings::exchanged_partition),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
 
