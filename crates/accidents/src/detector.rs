@@ -49,6 +49,19 @@ impl Ranking {
         self.usual_in_period().max(self.usual_before)
     }
 
+    /// If `later` has restored rows of some updates, but has also updated other rows, it has undone
+    /// none of them. Returns whether that is so.
+    fn reject_as_undo(&mut self, later: &Candidate) -> bool {
+        let samples = self.largest.iter().map(|earlier| &earlier.sample);
+        let restored = samples.filter(|sample| sample.has_row_restored_by(later.record));
+        let restored = Vec::from_iter(restored.map(|sample| &sample.updated));
+        let is_coincidence = !restored.is_empty() && later.sample.updated.exceed(&restored);
+        if is_coincidence {
+            self.largest.iter_mut().for_each(|one| one.sample.take_as_coincidence(later.record));
+        }
+        is_coincidence
+    }
+
     /// How many transactions at the start of `largest` are accidents.
     fn accident_count(&self) -> usize {
         self.largest
@@ -63,7 +76,7 @@ struct OpenTransaction {
     candidates: HashMap<(TableId, AccidentKind), Candidate>,
     is_from_reparo: bool,
     /// The sum of [`Detector::follow`] over the chunks. If it is positive, the transaction counts
-    /// as an undo.
+    /// as an undo, unless it has also updated other rows.
     restored_rows: i64,
 }
 
@@ -254,8 +267,13 @@ impl Detector {
     pub fn end_transaction(&mut self) {
         let OpenTransaction { record, candidates, is_from_reparo, restored_rows } =
             std::mem::take(&mut self.open);
+        let mut is_coincidence = false;
+        for (key, candidate) in candidates.iter().filter(|_| !is_from_reparo) {
+            is_coincidence |=
+                self.rankings.get_mut(key).is_some_and(|ranking| ranking.reject_as_undo(candidate));
+        }
         // An undo is as large as its accident, and must not be reported as another accident.
-        if is_from_reparo || restored_rows > 0 {
+        if is_from_reparo || restored_rows > 0 && !is_coincidence {
             self.last_undo = Some(record);
             return;
         }
@@ -274,6 +292,7 @@ impl Detector {
     /// Checks whether a transaction restores sampled rows of earlier accidents, without ranking it.
     /// Returns the number of restored rows, minus the number of sampled rows that got other values.
     pub fn follow(&mut self, txn: &Transaction) -> i64 {
+        let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
         let mut restored = 0;
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
             for kind in [AccidentKind::Delete, AccidentKind::Update] {
@@ -282,11 +301,12 @@ impl Detector {
                     continue;
                 };
                 let count = ranking.accident_count();
-                for earlier in ranking.largest[..count]
-                    .iter_mut()
-                    .filter(|earlier| earlier.record.commit_ts < txn.commit_ts)
-                {
-                    restored += earlier.sample.follow(changes);
+                // An undo may take smaller transactions back together with an accident.
+                for (rank, earlier) in ranking.largest.iter_mut().enumerate() {
+                    if count > 0 && earlier.record.commit_ts < txn.commit_ts {
+                        let rows = earlier.sample.follow(record, changes);
+                        restored += if rank < count { rows } else { 0 };
+                    }
                 }
             }
         }

@@ -19,6 +19,7 @@ mod sample;
 mod statements;
 #[cfg(test)]
 mod tests;
+mod updated_keys;
 
 pub use accident::{Accident, AccidentKind, Undone};
 pub use narrowing::{narrowed_columns, narrows};

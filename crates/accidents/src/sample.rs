@@ -1,9 +1,13 @@
 //! Tracks a few rows of an accident, to detect whether somebody undoes it.
 
+use std::collections::BTreeSet;
+
 use binlog_catalog::{ChangeKind, Row, RowChange, TableRef, Value};
+use binlog_types::RecordId;
 use bytes::Bytes;
 
 use super::accident::Undone;
+use super::updated_keys::UpdatedKeys;
 
 const MAX_ROWS: usize = 16;
 /// Values longer than this are left out of a sample.
@@ -18,13 +22,17 @@ pub(super) struct Sample {
     rows: Vec<SampledRow>,
     /// One in this many changes is sampled.
     distance: u64,
+    pub(super) updated: UpdatedKeys,
+    /// The transactions that have restored sampled rows, but are no undos. A caller may show one
+    /// again without its other rows.
+    coincidences: BTreeSet<RecordId>,
 }
 
 #[derive(Debug)]
 struct SampledRow {
     /// The key and the lost values. Other columns are `None`.
     values: Row,
-    is_restored: bool,
+    restored_by: Option<RecordId>,
 }
 
 impl Sample {
@@ -34,12 +42,17 @@ impl Sample {
             key: table.table.key_columns().unwrap_or_default(),
             rows: Vec::new(),
             distance: 1,
+            updated: UpdatedKeys::default(),
+            coincidences: BTreeSet::new(),
         }
     }
 
     /// Samples a change if its `number` in the transaction is a multiple of `distance`. A full
     /// sample drops every second row, and doubles the distance.
     pub(super) fn add(&mut self, number: u64, change: &ChangeKind) {
+        if let ChangeKind::Update { before, after } = change {
+            self.updated.add(&self.table.table, &self.key, before, after);
+        }
         if !number.is_multiple_of(self.distance) {
             return;
         }
@@ -61,7 +74,7 @@ impl Sample {
             }
         }
         if can_detect_undo && row.iter().any(Option::is_some) {
-            self.rows.push(SampledRow { values: row, is_restored: false });
+            self.rows.push(SampledRow { values: row, restored_by: None });
         }
         if self.rows.len() > MAX_ROWS {
             self.rows = std::mem::take(&mut self.rows).into_iter().step_by(2).collect();
@@ -71,9 +84,9 @@ impl Sample {
 
     /// Marks the sampled rows that later `changes` restore. Returns their number, minus the number
     /// of sampled rows that got other values.
-    pub(super) fn follow(&mut self, changes: &[RowChange]) -> i64 {
+    pub(super) fn follow(&mut self, record: RecordId, changes: &[RowChange]) -> i64 {
         let Some(first) = changes.first() else { return 0 };
-        if self.undone() == Undone::Yes {
+        if self.undone() == Undone::Yes || self.coincidences.contains(&record) {
             return 0;
         }
         // A DDL may have moved the columns, so find their current offsets by id.
@@ -90,15 +103,24 @@ impl Sample {
             else {
                 continue;
             };
-            for sampled in self.rows.iter_mut().filter(|row| !row.is_restored) {
+            for sampled in self.rows.iter_mut().filter(|row| row.restored_by.is_none()) {
                 let row = &sampled.values;
-                let has_value = |offset: usize| {
+                let has_value = |image: &Row, offset: usize| {
                     row[offset].is_none()
-                        || current_offsets[offset].is_some_and(|at| now.get(at) == row.get(offset))
+                        || current_offsets[offset]
+                            .is_some_and(|at| image.get(at) == row.get(offset))
                 };
-                if self.key.iter().copied().all(has_value) {
-                    sampled.is_restored = (0..row.len()).all(has_value);
-                    if sampled.is_restored {
+                let has_all = |image: &Row| (0..row.len()).all(|offset| has_value(image, offset));
+                if self.key.iter().all(|offset| has_value(now, *offset)) {
+                    // To keep the values of a coincidence restores nothing.
+                    if let ChangeKind::Update { before, .. } = &change.kind
+                        && !self.coincidences.is_empty()
+                        && has_all(before)
+                    {
+                        continue;
+                    }
+                    if has_all(now) {
+                        sampled.restored_by = Some(record);
                         restored += 1;
                     } else if !self.key.is_empty() {
                         restored -= 1;
@@ -109,12 +131,23 @@ impl Sample {
         restored
     }
 
+    pub(super) fn has_row_restored_by(&self, record: RecordId) -> bool {
+        self.rows.iter().any(|row| row.restored_by == Some(record))
+    }
+
+    /// Counts the rows that a transaction has restored as lost again.
+    pub(super) fn take_as_coincidence(&mut self, record: RecordId) {
+        for row in &mut self.rows {
+            self.coincidences.extend(row.restored_by.take_if(|by| *by == record));
+        }
+    }
+
     pub(super) fn lost_rows(&self) -> Vec<&Row> {
-        self.rows.iter().filter(|row| !row.is_restored).map(|row| &row.values).collect()
+        self.rows.iter().filter(|row| row.restored_by.is_none()).map(|row| &row.values).collect()
     }
 
     pub(super) fn undone(&self) -> Undone {
-        match self.rows.iter().filter(|row| row.is_restored).count() {
+        match self.rows.iter().filter(|row| row.restored_by.is_some()).count() {
             0 => Undone::No,
             count if count == self.rows.len() => Undone::Yes,
             _ => Undone::Partly,

@@ -77,6 +77,34 @@ fn an_undo_is_no_accident_but_a_second_mistake_is() {
 }
 
 #[test]
+fn an_update_that_also_changes_other_rows_is_no_undo() {
+    for (first, second) in
+        [(50..200, 0..200), (50..200, 49..150), (1..9000, 0..9000), (500..9000, 0..8000)]
+    {
+        let mut detector = Detector::default();
+        change(&mut detector, 1, first.clone(), Some(0), Some(1));
+        change(&mut detector, 2, second.clone(), Some(1), Some(0));
+        assert_eq!(detector.last_undo, None);
+        // A search for the sampled rows shows the second one again. A later write keeps a price.
+        change(&mut detector, 2, first.start..first.start + 1, Some(1), Some(0));
+        change(&mut detector, 3, first.start..first.start + 1, Some(0), Some(0));
+        let open =
+            [first, second].map(|ids| (AccidentKind::Update, ids.count() as u64, Undone::No));
+        assert_eq!(found(&detector), open);
+    }
+}
+
+#[test]
+fn one_transaction_may_undo_several_updates() {
+    let mut detector = Detector::default();
+    for (ts, ids) in (1..).zip([0..5000, 5000..5100, 5100..5120]) {
+        change(&mut detector, ts, ids, Some(0), Some(1));
+    }
+    change(&mut detector, 4, 0..5120, Some(1), Some(0));
+    assert_eq!(found(&detector), [5000, 100].map(|rows| (AccidentKind::Update, rows, Undone::Yes)));
+}
+
+#[test]
 fn only_statements_that_delete_data_are_accidents() {
     for (query, expected) in [
         ("DROP TABLE IF EXISTS t, e.u", "drop d.t, drop e.u"),

@@ -79,3 +79,14 @@ pub(super) fn exchanged_partition(site: &mut Site) -> Result<()> {
     case.run(&command, 0, EXCHANGE)?;
     case.expect(&format!("SELECT COUNT(*) FROM x; {EXCHANGE}; SELECT COUNT(*) FROM t"), "60 100")
 }
+
+pub(super) fn wider_update(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT t $ROWS i, i <= 25 FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET v = 1; DO SLEEP(35); UPDATE t SET v = 0")?;
+    let commands = case.user.list("")?;
+    ensure!(commands.len() == 2, case.user.transcript);
+    for command in commands {
+        case.run(&format!("{command} -yes"), 0, "The incident is undone")?;
+    }
+    case.expect("SELECT SUM(v), SUM(v = (id <= 25)) FROM t", "25 100")
+}

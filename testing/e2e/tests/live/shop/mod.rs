@@ -36,7 +36,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 41] = [
+pub(crate) const TESTS: [(&str, Test); 42] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
@@ -77,6 +77,7 @@ pub(crate) const TESTS: [(&str, Test); 41] = [
     ("rescue_of_a_smaller_range_with_as_many_digits", findings::smaller_range),
     ("rescue_only_notes_a_wider_column", findings::wider_column),
     ("rescue_of_an_exchanged_partition", findings::exchanged_partition),
+    ("rescue_takes_no_wider_update_for_an_undo", findings::wider_update),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
 
