@@ -30,7 +30,7 @@ const REQUIRED_MODES: &str = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,STRICT_A
 
 /// Settings that some servers do not have, or allow only to some accounts. The server may refuse
 /// them.
-const OPTIONAL_SETTINGS: [&str; 17] = [
+const OPTIONAL_SETTINGS: [&str; 18] = [
     // Restore the usual defaults, in case the server's configuration overrides them.
     "SET SESSION sql_safe_updates = 0",
     "SET SESSION sql_select_limit = 18446744073709551615",
@@ -57,6 +57,9 @@ const OPTIONAL_SETTINGS: [&str; 17] = [
     // In pessimistic transactions, report duplicate keys at each statement instead of at COMMIT.
     "SET SESSION tidb_constraint_check_in_place_pessimistic = 1",
     "SET SESSION tidb_placement_mode = 'ignore'",
+    // TiFlash has only the newest schema, so it cannot read a snapshot from before a DDL:
+    // <https://docs.pingcap.com/tidb/stable/stale-read#restrictions>.
+    "SET SESSION tidb_isolation_read_engines = 'tikv,tidb'",
 ];
 
 /// A server that refuses this setting knows none of the later ones.
@@ -157,4 +160,15 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
             .await?;
     }
     Ok(connection)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_session_of_tidb_reads_from_tiflash() {
+        let mut of_tidb = OPTIONAL_SETTINGS.iter().skip_while(|one| **one != FIRST_OF_TIDB);
+        assert!(of_tidb.any(|one| one.ends_with("tidb_isolation_read_engines = 'tikv,tidb'")));
+    }
 }

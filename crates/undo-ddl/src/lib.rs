@@ -19,6 +19,7 @@ mod join;
 mod journal;
 mod lineage;
 mod old_rows;
+mod placement;
 mod report;
 mod rows;
 mod run;
@@ -88,7 +89,8 @@ async fn check_and_undo(
         tables.retain(rows::hands_out_old_ids);
     }
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));
-    for warning in of_ttls.chain(tables.iter().flat_map(columns::warnings)) {
+    let of_policies = tables.iter().filter_map(placement::warning);
+    for warning in of_ttls.chain(of_policies).chain(tables.iter().flat_map(columns::warnings)) {
         tracing::warn!("{warning}");
         run.report.warn(format!("NOTE: {warning}"));
     }

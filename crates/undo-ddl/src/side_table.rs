@@ -139,8 +139,14 @@ impl SideTable {
         Ok(has_column && !self.find(server, &is_set, 1).await?.is_empty())
     }
 
-    /// Creates the table with the columns and indexes `parts`, besides its own columns.
-    pub(super) async fn create(&self, server: &mut Server, parts: &[String]) -> Result<(), Error> {
+    /// Creates the table with the columns and indexes `parts`, besides its own columns. If the
+    /// server refuses the placement `policy`, the table gets none, and this returns the reason.
+    pub(super) async fn create(
+        &self,
+        server: &mut Server,
+        parts: &[String],
+        policy: Option<&String>,
+    ) -> Result<Option<String>, Error> {
         let sql = format!(
             "CREATE TABLE {} ({ROW} BIGINT NOT NULL, {STATE} VARCHAR(9) NOT NULL DEFAULT \
              'waiting', {WRITTEN} TEXT, {}, PRIMARY KEY ({ROW}) /*T![clustered_index] CLUSTERED \
@@ -148,7 +154,16 @@ impl SideTable {
             self.quoted(),
             parts.join(", ")
         );
-        server.execute(&sql).await.map(drop)
+        let mut refusal = None;
+        if let Some(policy) = policy.filter(|_| server.is_source) {
+            let placed = format!("{sql} /*T![placement] PLACEMENT POLICY={} */", backtick(policy));
+            refusal = server.try_ddl(&self.schema, &placed).await?;
+            if refusal.is_none() {
+                return Ok(None);
+            }
+        }
+        server.execute(&sql).await?;
+        Ok(refusal)
     }
 
     pub(super) async fn remove(&self, server: &mut Server) -> Result<(), Error> {

@@ -14,6 +14,7 @@ use binlog_types::CommitTs;
 
 use crate::definition::{Definition, split_after_type};
 use crate::journal::Stage;
+use crate::placement;
 use crate::run::{Run, TableUndo};
 use crate::side_table::ROW;
 
@@ -63,7 +64,12 @@ pub(super) async fn create_side_table(
     table.entry.copied_rows = 0;
     table.entry.save(&mut run.server).await?;
     table.entry.side.remove(&mut run.server).await?;
-    table.entry.side.create(&mut run.server, &parts).await
+    let policies = placement::policies(table);
+    let side = &table.entry.side;
+    if let Some(refusal) = side.create(&mut run.server, &parts, policies.first()).await? {
+        run.report.warn(format!("NOTE: {side} lacks the placement policy of its rows: {refusal}"));
+    }
+    Ok(())
 }
 
 /// Checks the number of rows, and records that the side table has those of `moment`.

@@ -127,7 +127,12 @@ impl OldRows {
             all.iter_mut().filter(|table| table.entry.stage < Stage::Copied).collect();
         match self {
             OldRows::Copied => {}
-            OldRows::Tikv(source) => Box::pin(source.copy(run, tables)).await?,
+            OldRows::Tikv(source) => match Box::pin(source.copy(run, tables)).await {
+                Err(error @ Error::LiveDatabase { .. }) => {
+                    Box::pin(copy_saved(run, all, error)).await?
+                }
+                result => result?,
+            },
             OldRows::Saved(source) => Box::pin(source.copy(run, tables)).await?,
             OldRows::Backup(source) => Box::pin(source.copy(run, tables)).await?,
         }
@@ -135,6 +140,21 @@ impl OldRows {
             Box::pin(last_writes::name_missing(run, table)).await?;
         }
         backup::drop_scratch_databases(run).await
+    }
+}
+
+/// Takes the remaining tables from saved copies, after TiDB has failed to read its snapshot.
+/// Returns that `failure` if there are none.
+async fn copy_saved(run: &mut Run<'_>, all: &mut [TableUndo], failure: Error) -> Result<(), Error> {
+    let rest = Vec::from_iter(all.iter_mut().filter(|table| table.entry.stage < Stage::Copied));
+    let tables = Vec::from_iter(rest.iter().map(|table| &**table));
+    match Box::pin(SavedSource::open(run, &tables)).await {
+        Ok(saved) if !saved.is_empty() && saved.lacks(&tables).is_none() => {
+            let why = anyhow::Error::from(failure);
+            run.report.warn(format!("NOTE: the old rows come from a saved copy instead: {why:#}"));
+            Box::pin(saved.copy(run, rest)).await
+        }
+        _ => Err(failure),
     }
 }
 

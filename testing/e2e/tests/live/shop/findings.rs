@@ -90,3 +90,30 @@ pub(super) fn wider_update(site: &mut Site) -> Result<()> {
     }
     case.expect("SELECT SUM(v), SUM(v = (id <= 25)) FROM t", "25 100")
 }
+
+pub(super) fn sessions_that_prefer_tiflash(site: &mut Site) -> Result<()> {
+    // `init_connect` spares an account with SUPER.
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT t $ROWS i, i FROM n;
+        DROP USER IF EXISTS analyst; CREATE USER analyst;
+        GRANT PROCESS, SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX, REFERENCES,
+            SHOW VIEW, CREATE VIEW ON *.* TO analyst";
+    let mut case = Case::new(site, tables, "ALTER TABLE t DROP v")?;
+    let command = case.newest("")?.replace("root@", "analyst@") + " -yes";
+    case.sql("SET GLOBAL init_connect = 'SET tidb_isolation_read_engines = ''tiflash,tidb'';'")?;
+    let result = case.run(&command, 0, "The incident is undone: 100 rows");
+    case.sql("SET GLOBAL init_connect = ''")?;
+    result
+}
+
+pub(super) fn placed_side_table(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE PLACEMENT POLICY IF NOT EXISTS near FOLLOWERS = 1;
+        CREATE TABLE t (id INT PRIMARY KEY, v INT) PLACEMENT POLICY = near;
+        INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "TRUNCATE t; INSERT t VALUES (1, 0)")?;
+    let undo = case.undo_command(site)?;
+    case.run(&format!("{undo} -with-ddl"), 1, "99 rows came back")?;
+    let policies = "SELECT tidb_placement_policy_name FROM information_schema.tables";
+    case.expect(&format!("{policies} WHERE table_schema = 'shop'"), "near near")
+}
