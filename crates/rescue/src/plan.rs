@@ -213,7 +213,9 @@ impl Plan {
             );
             grants.require(&["SELECT"], "mysql", Some("tidb_ddl_job"));
         }
-        if self.incident.ddls.iter().any(|harmful| harmful.sets_ttl) {
+        if self.incident.ddls.iter().any(|harmful| harmful.sets_ttl)
+            && crate::ttl::has_job_history(cluster).await
+        {
             grants.require(&["SELECT"], "mysql", Some("tidb_ttl_job_history"));
         }
         let missing = grants.missing();

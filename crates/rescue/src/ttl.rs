@@ -2,6 +2,10 @@
 //!
 //! Nothing in a transaction says that a TTL job has sent it. But TiDB records when each job ran,
 //! and how many rows it deleted: <https://docs.pingcap.com/tidb/stable/time-to-live/#observability>.
+//!
+//! A job that was cancelled or has timed out records no rows:
+//! <https://github.com/pingcap/tidb/issues/61509>. TiDB 6.5 records no jobs at all. In both cases,
+//! the TTL may have deleted any number of expired rows until it was turned off.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +13,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_accidents::incidents::{Effect, HarmfulDdl, Run, TTL_PREFIX, Verb};
 use binlog_catalog::internals::{QualifiedName, TtlRule};
-use binlog_catalog::{ChangeKind, Event, RowChange};
+use binlog_catalog::{ChangeKind, Event, RowChange, TableFilter};
+use binlog_database::error_class::{MISSING_OBJECT, server_code};
 use binlog_range::{CheckedRange, RangeFeed, Source};
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
@@ -18,7 +23,6 @@ use binlog_types::{Range, RecordId, Ts};
 
 use crate::cluster::Cluster;
 use crate::definitions::{Present, alter, present};
-use crate::plan::filter_of;
 use crate::verdict::Verdict;
 
 /// TiDB notices the end of a job within about a minute.
@@ -29,6 +33,33 @@ struct Job {
     /// It has deleted no later time, in any zone.
     newest_expired: String,
     deleted_rows: u64,
+    /// Otherwise, `deleted_rows` is only a lower bound.
+    is_counted: bool,
+}
+
+/// A transaction that has deleted only expired rows.
+#[derive(Clone, Copy, Default)]
+struct Deletes {
+    rows: u64,
+    /// Whether all jobs that may have sent it are counted.
+    is_counted: bool,
+}
+
+/// Whether TiDB has `mysql.tidb_ttl_job_history`, even if the account may not read it. It came with
+/// 6.6: <https://github.com/pingcap/docs/pull/12417>.
+pub(crate) async fn has_job_history(cluster: &mut Cluster) -> bool {
+    let session = &mut cluster.session;
+    let Err(error) = session.has_rows("mysql", "tidb_ttl_job_history").await else { return true };
+    let version = session.fetch_texts("SELECT TIDB_VERSION()").await.unwrap_or_default();
+    let version = String::from_iter(version.into_iter().flatten().flatten());
+    !lacks_job_history(server_code(error.cause()), &version)
+}
+
+/// TiDB tells only an account with a privilege for a table that it is missing: see `tableByName` in
+/// <https://github.com/pingcap/tidb/blob/ad01574a71b3/planner/core/preprocess.go>.
+fn lacks_job_history(error: Option<u32>, version: &str) -> bool {
+    error.is_some_and(|code| MISSING_OBJECT.contains(&code))
+        || version.contains("Release Version: v6.5.")
 }
 
 fn mark_id(harmful: &HarmfulDdl) -> String {
@@ -135,57 +166,94 @@ pub(crate) async fn find_deletes(
         after: first.period.after.max(harmful.ddl.commit_ts),
         through: cluster.now().await?,
     };
-    let source =
-        Box::pin(CheckedRange::open(&cluster.range(range, filter_of([table.clone()])?))).await?;
+    let tables = TableFilter::new(&[], &table.lists().do_tables, &[], &[])?;
+    let source = Box::pin(CheckedRange::open(&cluster.range(range, tables))).await?;
     let mut reader = source.open_reader().await?;
     // `None`: a chunk of the transaction does something else.
-    let mut candidates: BTreeMap<RecordId, Option<u64>> = BTreeMap::new();
+    let mut candidates: BTreeMap<RecordId, Option<Deletes>> = BTreeMap::new();
     read_events(range, &mut reader, "looking for the TTL's deletes", context, |event| {
         if let Event::Transaction(txn) = event
-            && let Some(job) = jobs.iter().rfind(|job| job.period.contains(txn.commit_ts))
+            && jobs.iter().any(|job| job.period.contains(txn.commit_ts))
             && !txn.changes.is_empty()
         {
             let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
-            let fits = txn.changes.iter().all(|change| job.may_have_made(change, column));
-            let rows = candidates.entry(record).or_insert(Some(0));
-            *rows = rows.filter(|_| fits).map(|rows| rows + txn.changes.len() as u64);
+            let senders = Vec::from_iter(jobs.iter().filter(|job| {
+                job.period.contains(txn.commit_ts)
+                    && txn.changes.iter().all(|change| job.may_have_made(change, column))
+            }));
+            let deletes = candidates.entry(record).or_insert(Some(Deletes::default()));
+            *deletes = deletes.filter(|_| !senders.is_empty()).map(|earlier| Deletes {
+                rows: earlier.rows + txn.changes.len() as u64,
+                is_counted: senders.iter().all(|job| job.is_counted),
+            });
         }
         Ok(true)
     })
     .await?;
     candidates.retain(|_, rows| rows.is_some());
-    let found: u64 = candidates.values().flatten().sum();
-    let counted: u64 = jobs.iter().map(|job| job.deleted_rows).sum();
+    let deletes = Vec::from_iter(candidates.values().flatten().copied());
+    let found = compare_counts(&jobs, &deletes, &table, verdict)?;
+    let rows = [(Effect::without_columns(Verb::Delete, table), found)].into();
+    Ok(Run { records: candidates.into_keys().collect(), rows, ..Run::default() })
+}
+
+/// Returns the number of found rows.
+fn compare_counts(
+    jobs: &[Job],
+    deletes: &[Deletes],
+    table: &QualifiedName,
+    verdict: &mut Verdict,
+) -> Result<u64> {
+    let found: u64 = deletes.iter().filter(|one| one.is_counted).map(|one| one.rows).sum();
+    let counted: u64 = jobs.iter().filter(|job| job.is_counted).map(|job| job.deleted_rows).sum();
     ensure!(
         found <= counted,
         "TiDB has counted {counted}, but {found} expired rows were deleted meanwhile"
     );
+    let found: u64 = deletes.iter().map(|one| one.rows).sum();
+    let counted: u64 = jobs.iter().map(|job| job.deleted_rows).sum();
     if found < counted {
         verdict.differences.push(format!(
             "TiDB has counted {counted} deletes of the TTL in {table}, but only {found} were found"
         ));
     }
-    let rows = [(Effect::without_columns(Verb::Delete, table), found)].into();
-    Ok(Run { records: candidates.into_keys().collect(), rows, ..Run::default() })
+    if found > counted {
+        verdict.notes.push(format!(
+            "ASSUMED: the TTL, and not your application, has deleted {found} expired rows of \
+             {table}. TiDB has no full count of its deletes"
+        ));
+    }
+    Ok(found)
 }
 
-/// Waits for the jobs that began between the DDL and [`stop`]. Returns those that deleted rows.
+/// Waits for the jobs that began between the DDL and [`stop`]. Returns those that may have deleted
+/// rows. Without a history, one job stands for that whole time.
 async fn ended_jobs(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<Vec<Job>> {
-    let sql = format!(
-        "SELECT UNIX_TIMESTAMP(create_time), UNIX_TIMESTAMP(finish_time), ttl_expire + INTERVAL \
-         14 HOUR, deleted_rows FROM mysql.tidb_ttl_job_history WHERE parent_table_id = {} AND \
-         create_time BETWEEN FROM_UNIXTIME({}) AND (SELECT started_utc FROM {} WHERE id = '{}') \
-         ORDER BY 1",
-        harmful.tables[0].table.id.0,
-        harmful.ddl.commit_ts.ts().physical() / 1000,
-        UNDO.quoted(&cluster.session),
-        mark_id(harmful)
-    );
+    let start = harmful.ddl.commit_ts.ts().physical() / 1000;
+    let marks = UNDO.quoted(&cluster.session);
+    let stop = format!("(SELECT started_utc FROM {marks} WHERE id = '{}')", mark_id(harmful));
+    let stop_seconds = format!("FLOOR(UNIX_TIMESTAMP({stop}))");
+    let sql = if has_job_history(cluster).await {
+        format!(
+            "SELECT UNIX_TIMESTAMP(create_time), UNIX_TIMESTAMP(finish_time), ttl_expire + \
+             INTERVAL 14 HOUR, deleted_rows, summary_text, {stop_seconds} FROM \
+             mysql.tidb_ttl_job_history WHERE parent_table_id = {} AND create_time BETWEEN \
+             FROM_UNIXTIME({start}) AND {stop} ORDER BY 1",
+            harmful.tables[0].table.id.0
+        )
+    } else {
+        let rule = ttl_set_by(harmful).shown();
+        let (_, interval) = rule.rsplit_once("` + ").context("the TTL has no interval")?;
+        format!(
+            "SELECT {start}, {start}, {stop} - {interval} + INTERVAL 14 HOUR, 0, NULL, \
+             {stop_seconds}"
+        )
+    };
     for _ in 0..JOB_WAIT_SECONDS {
         let rows = cluster.session.fetch_texts(&sql).await?;
         if let Some(mut jobs) = rows.iter().map(|row| Job::of_row(row)).collect::<Option<Vec<_>>>()
         {
-            jobs.retain(|job| job.deleted_rows > 0);
+            jobs.retain(|job| job.deleted_rows > 0 || !job.is_counted);
             return Ok(jobs);
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -198,8 +266,12 @@ impl Job {
     fn of_row(row: &[Option<String>]) -> Option<Self> {
         let number = |position: usize| row.get(position)?.as_ref()?.parse::<u64>().ok();
         let moment = |seconds: u64| Ts::compose(seconds * 1000, 0).into();
+        let is_counted = row.get(4)?.as_ref().is_some_and(|text| !text.contains("scan_task_err"));
+        // The workers of a cancelled job go on after its recorded end.
+        let end = if is_counted { number(1)? } else { number(1)?.max(number(5)?) };
         Some(Job {
-            period: Range { after: moment(number(0)?), through: moment(number(1)? + 1) },
+            is_counted,
+            period: Range { after: moment(number(0)?), through: moment(end + 1) },
             newest_expired: row.get(2)?.clone()?,
             deleted_rows: number(3)?,
         })
@@ -211,5 +283,44 @@ impl Job {
         let time = column.and_then(|column| row.get(column.offset)?.as_ref()?.to_text(column));
         // A row may lack the value of a virtual column.
         time.is_none_or(|time| *time <= *self.newest_expired.as_bytes())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// It has run from second 10 to 20, and the TTL was turned off at 90.
+    fn job(rows: &str, summary: Option<&str>) -> Job {
+        let row = [Some("10"), Some("20"), Some("2020-01-01"), Some(rows), summary, Some("90")];
+        Job::of_row(&row.map(|text| text.map(str::to_owned))).unwrap()
+    }
+
+    #[test]
+    fn a_job_without_a_count_lasts_until_the_ttl_is_off() {
+        let cancelled = r#"{"success_rows":0,"scan_task_err":"ttl job is disabled"}"#;
+        let ends = [Some("{}"), Some(cancelled), None]
+            .map(|summary| job("0", summary).period.through.ts().physical());
+        assert_eq!(ends, [21_000, 91_000, 91_000]);
+    }
+
+    #[test]
+    fn only_a_full_count_limits_the_deletes() {
+        let jobs = [job("5", Some("{}")), job("0", None)];
+        let remarks = |rows, is_counted| {
+            let mut verdict = Verdict::default();
+            let table = QualifiedName::new("d", "t");
+            compare_counts(&jobs, &[Deletes { rows, is_counted }], &table, &mut verdict).ok()?;
+            Some((verdict.notes.len(), verdict.differences.len()))
+        };
+        assert_eq!([4, 5, 6].map(|rows| remarks(rows, true)), [Some((0, 1)), Some((0, 0)), None]);
+        assert_eq!(remarks(1200, false), Some((1, 0)));
+    }
+
+    #[test]
+    fn the_version_tells_a_missing_history_from_a_forbidden_one() {
+        assert!(lacks_job_history(Some(1146), "Release Version: v7.5.0"));
+        assert!(lacks_job_history(Some(1142), "Release Version: v6.5.12"));
+        assert!(!lacks_job_history(Some(1142), "Release Version: v7.5.0"));
     }
 }

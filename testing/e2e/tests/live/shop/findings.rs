@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 
+use super::accidents::run_ttl_job;
 use super::case::Case;
 use crate::site::Site;
 
@@ -116,4 +117,39 @@ pub(super) fn placed_side_table(site: &mut Site) -> Result<()> {
     case.run(&format!("{undo} -with-ddl"), 1, "99 rows came back")?;
     let policies = "SELECT tidb_placement_policy_name FROM information_schema.tables";
     case.expect(&format!("{policies} WHERE table_schema = 'shop'"), "near near")
+}
+
+/// A wrong TTL has deleted 40 rows, and the application one that has not expired.
+fn after_a_ttl_job(site: &Site) -> Result<Case> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY, at DATE);
+        INSERT t $ROWS i, IF(i > 40, '2100-01-01', '2020-01-01') FROM n";
+    let case = Case::new(site, tables, "ALTER TABLE t TTL = at + INTERVAL 90 DAY")?;
+    run_ttl_job(&case.client, "t")?;
+    case.expect("DELETE FROM t WHERE id = 100; SELECT COUNT(*) FROM t", "59")?;
+    Ok(case)
+}
+
+pub(super) fn cancelled_ttl_job(site: &mut Site) -> Result<()> {
+    let mut case = after_a_ttl_job(site)?;
+    // What `summarizeErr` records, with an end before the deletes:
+    // <https://github.com/pingcap/tidb/blob/ad01574a71b3/ttl/ttlworker/job_manager.go>.
+    case.sql(
+        "UPDATE mysql.tidb_ttl_job_history SET deleted_rows = 0,
+            finish_time = create_time - INTERVAL 1 SECOND,
+            summary_text = JSON_OBJECT('scan_task_err', 'ttl job is disabled')",
+    )?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "has deleted 40 expired rows")?;
+    case.expect("SELECT COUNT(*), MAX(id) FROM t", "99 99")
+}
+
+pub(super) fn ttl_without_a_history(site: &mut Site) -> Result<()> {
+    let mut case = after_a_ttl_job(site)?;
+    let command = case.newest("")? + " -yes";
+    case.sql("RENAME TABLE mysql.tidb_ttl_job_history TO mysql.hidden_history")?;
+    let result = case.run(&command, 0, "has deleted 40 expired rows");
+    case.sql("RENAME TABLE mysql.hidden_history TO mysql.tidb_ttl_job_history")?;
+    result?;
+    case.expect("SELECT COUNT(*), MAX(id) FROM t", "99 99")
 }

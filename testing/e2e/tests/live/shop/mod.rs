@@ -36,7 +36,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 44] = [
+pub(crate) const TESTS: [(&str, Test); 46] = [
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
@@ -80,6 +80,8 @@ pub(crate) const TESTS: [(&str, Test); 44] = [
     ("rescue_takes_no_wider_update_for_an_undo", findings::wider_update),
     ("rescue_does_not_read_from_tiflash", findings::sessions_that_prefer_tiflash),
     ("rescue_keeps_waiting_rows_in_their_place", findings::placed_side_table),
+    ("rescue_of_a_cancelled_ttl_job", findings::cancelled_ttl_job),
+    ("rescue_of_a_ttl_without_a_history", findings::ttl_without_a_history),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
 
