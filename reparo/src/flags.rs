@@ -60,8 +60,11 @@ binlog_cli::settings! {
             allow_gaps: bool = switch(),
         }
         INCIDENT => {
-            /// Show the plan for this incident, and ask whether to run it.
-            incident: String = text("ID"),
+            /// Show the plan for these incidents, and ask whether to run it.
+            incident: String = text("ID,…"),
+            /// Take back the rows of the rescue of these incidents, after asking. This drops no
+            /// table or column.
+            revert: String = text("ID,…"),
             /// Run the plan without asking.
             yes: bool = switch(),
             /// Your application only adds to these columns. If they have changed since the

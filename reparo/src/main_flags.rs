@@ -13,7 +13,8 @@ pub(crate) const RESCUE: &[Entry] = &[
     ("-table DB.TABLE", "Only this table, and also its small changes."),
     ("-where CONDITION", "With -table: only what has changed such rows."),
     ("-start TIME", "Search from here, instead of the last day."),
-    ("-incident ID", "Take this incident back, after asking."),
+    ("-incident ID,…", "Take these incidents back, after asking."),
+    ("-revert ID", "Take a rescue back, after asking."),
     ("-yes", "Do not ask."),
 ];
 

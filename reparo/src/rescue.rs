@@ -5,7 +5,9 @@ use std::path::Path;
 
 use anyhow::Result;
 use binlog_database::Destination;
-use binlog_rescue::{Cluster, Listing, Plan, RescueSettings, Verdict, is_wrong_password, preview};
+use binlog_rescue::{
+    Cluster, Listing, Request, RescueSettings, Verdict, is_wrong_password, preview,
+};
 use binlog_task::Context;
 use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
 use serde_json::json;
@@ -23,19 +25,23 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         say(&Box::pin(cluster.hold_gc()).await?);
         with_server.live = Some(server.clone());
     }
-    let mut listing =
-        Box::pin(Listing::search_for(&mut cluster, task.incident.as_deref(), context)).await?;
-    let Some(id) = &task.incident else {
-        Box::pin(listing.add_earlier_drops(&mut cluster, context)).await;
-        listing.find_authors(&with_server).await;
-        output.write(&listing, || listing.to_json())?;
-        return Ok(true);
+    let request = if task.reverts.is_empty() {
+        let mut listing =
+            Box::pin(Listing::search_for(&mut cluster, &task.incidents, context)).await?;
+        if task.incidents.is_empty() {
+            Box::pin(listing.add_earlier_drops(&mut cluster, context)).await;
+            listing.find_authors(&with_server).await;
+            output.write(&listing, || listing.to_json())?;
+            return Ok(true);
+        }
+        Box::pin(Request::rescue(&mut cluster, &listing, &task.incidents)).await?
+    } else {
+        Box::pin(Request::revert(&mut cluster, &task.reverts)).await?
     };
-    let plan = Box::pin(Plan::new(&mut cluster, &listing, id, context)).await?;
-    plan.check_grants(&mut cluster).await?;
+    request.check_grants(&mut cluster).await?;
     if task.consent != Consent::Given {
-        let lines = Box::pin(preview(&mut cluster, &plan, context)).await?;
-        let command = format!("{} -yes", plan.command);
+        let lines = Box::pin(preview(&mut cluster, &request, context)).await?;
+        let command = format!("{} -yes", request.command);
         output.write(&lines.join("\n"), || json!({"plan": lines, "rescue": command}))?;
         if task.consent == Consent::Withheld || !is_confirmed().await? {
             say(&format!("Nothing was changed. To run the plan:\n    {command}"));
@@ -44,9 +50,10 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
     }
 
     let mut log = ActionLog::new(Some(&task.settings.live));
-    let result = Box::pin(binlog_rescue::run(&mut cluster, &plan, context, &mut log, &say)).await;
+    let result =
+        Box::pin(binlog_rescue::run(&mut cluster, &request, context, &mut log, &say)).await;
     let outcome = |verdict: &Verdict| ActionOutcome {
-        range: plan.range(),
+        range: request.range(),
         rows: verdict.returned_rows,
         detail: if verdict.is_complete() { "" } else { "a part of the incident is not undone" },
     };

@@ -18,6 +18,6 @@ pub use crate::row::stored_rows::StoredRows;
 pub use crate::row::{BufferedRow, Partitioning, RowBuffer, RowKind};
 pub use crate::sql_name::SqlName;
 pub use crate::undo_marks::{
-    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, REPARO_SCHEMA, RESCUE_FINISHED, RESCUE_PREFIX,
-    SCRATCH_PREFIX, UndoMark, is_undo_mark, marker, undone_job,
+    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, is_undo_mark,
+    marker, undone_job,
 };

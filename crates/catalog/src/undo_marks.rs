@@ -16,11 +16,6 @@ pub const DDL_UNDO_PREFIX: &str = "ddl-";
 /// The state of the undo of a DDL that has brought everything back.
 pub const DDL_UNDO_FINISHED: &str = "ddl-finished";
 
-/// The id of the mark of a rescue is this text, followed by the id of its incident.
-pub const RESCUE_PREFIX: &str = "rescue-";
-/// The state of a rescue that has brought everything back.
-pub const RESCUE_FINISHED: &str = "rescued";
-
 const MARKER_START: &str = "/* reparo undoes job ";
 
 /// Returns the comment in the DDLs that undo `job`. Binlogs keep it, so it must not change.

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_database::Destination;
-use binlog_rescue::{Cluster, DEFAULT_BATCH_ROWS, Listing, Plan, RescueSettings, preview};
+use binlog_rescue::{Cluster, DEFAULT_BATCH_ROWS, Listing, Request, RescueSettings, preview};
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 
@@ -38,7 +38,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         "this does not stand out among the changes of all tables up to now. Go back, and choose \
          its transactions",
     )?;
-    let plan = Box::pin(Plan::new(&mut cluster, &listing, &id, &context)).await?;
+    let plan = Box::pin(Request::rescue(&mut cluster, &listing, &[id])).await?;
     let lines = Box::pin(preview(&mut cluster, &plan, &context)).await?;
     Ok(html! {
         div.card #plan {
@@ -66,6 +66,7 @@ fn settings(console: &Console, command: &Command<'_>) -> anyhow::Result<RescueSe
     Ok(RescueSettings {
         live: Destination::MySql(live),
         command: console.settings.common_flags.rescue_command(range.bounds.after),
+        bare_command: String::new(),
         range,
         has_source: true,
         condition: None,

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use binlog_catalog::TableFilter;
+use binlog_catalog::internals::QualifiedName;
 use binlog_database::error_class::server_code;
 use binlog_database::{Destination, Session, definitions};
 use binlog_range::{Bounds, RangeFeed, RangeSettings, RunningPumps, Source};
@@ -115,11 +117,7 @@ impl Cluster {
     }
 
     /// The settings that read a range of these tables.
-    pub(crate) fn range(
-        &self,
-        range: binlog_types::Range,
-        tables: binlog_catalog::TableFilter,
-    ) -> RangeSettings {
+    pub(crate) fn range(&self, range: binlog_types::Range, tables: TableFilter) -> RangeSettings {
         let bounds =
             Bounds { after: range.after, through: Some(range.through), ..Bounds::default() };
         RangeSettings {
@@ -129,4 +127,10 @@ impl Cluster {
             ..self.settings.range.clone()
         }
     }
+}
+
+/// Selects exactly these tables.
+pub(crate) fn filter_of(tables: impl IntoIterator<Item = QualifiedName>) -> Result<TableFilter> {
+    let patterns: Vec<_> = tables.into_iter().flat_map(|name| name.lists().do_tables).collect();
+    Ok(TableFilter::new(&[], &patterns, &[], &[])?)
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use binlog_accidents::incidents::{Effect, HarmfulDdl, Run, TTL_PREFIX, Verb};
+use binlog_accidents::incidents::{Effect, HarmfulDdl, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, TtlRule};
 use binlog_catalog::{ChangeKind, Event, RowChange, TableFilter};
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
@@ -63,7 +63,7 @@ fn lacks_job_history(error: Option<u32>, version: &str) -> bool {
 }
 
 fn mark_id(harmful: &HarmfulDdl) -> String {
-    format!("{TTL_PREFIX}{}", harmful.ddl.commit_ts)
+    format!("ttl-{}", harmful.ddl.commit_ts)
 }
 
 /// Returns the table, unless somebody has corrected its rule.
@@ -91,23 +91,6 @@ pub(crate) async fn stop(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<
     }
     let mark = mark_statement(&cluster.session, &id, "ttl-off", &id, harmful.ddl.commit_ts);
     cluster.session.execute(&mark).await?;
-    Ok(())
-}
-
-/// Writes the last of its deletes into the mark, so that their undo counts for this incident.
-pub(crate) async fn note_deletes(
-    cluster: &mut Cluster,
-    harmful: &HarmfulDdl,
-    deletes: &Run,
-) -> Result<()> {
-    let Some(last) = deletes.records.last() else { return Ok(()) };
-    let sql = format!(
-        "UPDATE {} SET through_ts = {} WHERE id = '{}'",
-        UNDO.quoted(&cluster.session),
-        last.commit_ts,
-        mark_id(harmful)
-    );
-    cluster.session.execute_with_retry(&sql).await?;
     Ok(())
 }
 

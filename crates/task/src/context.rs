@@ -1,8 +1,6 @@
 //! What a task needs besides its settings. New options go here, because a new field in a public
 //! settings struct would break the released API.
 
-use std::sync::Arc;
-
 use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
@@ -10,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use crate::advice::inherited_flags::InheritedFlags;
 use crate::backup_to_load::BackupToLoad;
 use crate::output::masks::Masks;
-use crate::selection::change_filter::ChosenChanges;
+
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::undo_options::UndoOptions;
 
@@ -26,8 +24,7 @@ pub struct Context {
     pub activity: ActivityLimits,
     /// The options of an undo.
     pub undo: UndoOptions,
-    /// Set if the undo is a step of `reparo rescue`.
-    pub rescue: Option<RescueRules>,
+
     /// The columns whose values the task must not show.
     pub masks: Masks,
     /// `-changed`: select only the updates of exactly these columns.
@@ -43,24 +40,6 @@ pub struct Context {
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
     ready_to_stop: CancellationToken,
-}
-
-/// What an undo does differently in a rescue. It also fills a table or a column that has taken the
-/// name of a dropped one, and lets a required column return as nullable.
-#[derive(Clone, Debug, Default)]
-pub struct RescueRules {
-    /// The tables whose old rows get new ids if newer rows have theirs, as `DB.TABLE`.
-    pub new_ids: Vec<String>,
-    /// The columns whose newer values are right, as `DB.TABLE.COLUMN`.
-    pub keep_newer: Vec<String>,
-    /// Only these changes are selected. `None`: all.
-    pub chosen: Option<Arc<ChosenChanges>>,
-    /// The ids of the other undos that have brought rows of the incident back.
-    pub other_rescues: Vec<String>,
-    /// The ids of those that took them back. What these did to a selected row is undone, too.
-    pub reversals: Vec<String>,
-    /// The undo of a DDL only fills side tables, and raises the counters of the tables that exist.
-    pub only_counters: bool,
 }
 
 /// Beyond these limits, `activity` gives a coarser answer, and says so.
@@ -82,21 +61,6 @@ impl Context {
     /// The default context, but with `masks`.
     pub fn with_masks(masks: Masks) -> Self {
         Context { masks, ..Context::default() }
-    }
-
-    /// The context for one step of a rescue.
-    pub fn for_rescue(&self, rules: RescueRules) -> Self {
-        Context {
-            rescue: Some(rules),
-            undo: UndoOptions { by_column: true, ..self.undo },
-            dump_form: self.dump_form.clone(),
-            masks: self.masks.clone(),
-            old_collations: self.old_collations,
-            full_backup: self.full_backup.clone(),
-            inherited: self.inherited.clone(),
-
-            ..Context::default()
-        }
     }
 
     /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe

@@ -18,7 +18,7 @@ use super::server::{Server, failed, parse, text_rows, unreadable};
 use super::side_table::SideTable;
 
 /// The suffix is the version of this format, and of that of the side tables.
-const JOURNAL: OwnTable = OwnTable::new(
+pub(super) const JOURNAL: OwnTable = OwnTable::new(
     SCHEMA,
     "undo_ddl_1",
     "job_id BIGINT, table_id BIGINT, stage VARCHAR(16) NOT NULL, revision BIGINT NOT NULL, \
@@ -27,6 +27,18 @@ const JOURNAL: OwnTable = OwnTable::new(
      returned_rows BIGINT NOT NULL DEFAULT 0, needless_rows BIGINT NOT NULL DEFAULT 0, \
      reported_rows BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (job_id, table_id)",
 );
+
+/// The ids that a rescue has replaced. The suffix of the name is the format version.
+pub(super) const NEW_IDS: OwnTable = OwnTable::new(
+    SCHEMA,
+    "new_ids_1",
+    "ddl_ts BIGINT UNSIGNED, table_name VARCHAR(270), old_id DECIMAL(20), new_id DECIMAL(20), \
+     PRIMARY KEY (ddl_ts, table_name, new_id)",
+)
+.with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
+
+/// The state in the mark of a transaction that fills a side table.
+pub const DDL_UNDO_COPYING: &str = "ddl-copying";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
@@ -176,7 +188,8 @@ impl Entry {
 
     pub(super) async fn begin(&mut self, server: &mut Server) -> Result<(), Error> {
         server.execute(BEGIN_SQL).await?;
-        write_mark(server, self.commit_ts, "ddl").await
+        let state = if self.stage < Stage::Copied { DDL_UNDO_COPYING } else { "ddl" };
+        write_mark(server, self.commit_ts, state).await
     }
 
     pub(super) async fn commit(&mut self, server: &mut Server) -> Result<(), Error> {

@@ -13,6 +13,7 @@
 mod batches;
 mod binlogs;
 mod columns;
+mod copied_tables;
 mod definition;
 mod described;
 mod join;
@@ -21,6 +22,7 @@ mod lineage;
 mod old_rows;
 mod placement;
 mod report;
+mod rescue_step;
 mod rows;
 mod run;
 mod search;
@@ -43,8 +45,11 @@ use self::old_rows::OldRows;
 use self::run::Run;
 use self::server::Server;
 
+pub use copied_tables::{CopiedTable, SideRow};
 pub use described::parts;
+pub use journal::DDL_UNDO_COPYING;
 pub use report::DdlUndoReport;
+pub use rescue_step::{Goal, RescueStep};
 pub use rows::is_orphan;
 
 /// Takes back the DDL that `settings.transactions` names. Adds an entry to `log` before it changes
@@ -62,12 +67,25 @@ pub async fn undo_ddl(
     tokio::select! {
         biased;
         () = context.stopped() => Err(DdlUndoError::Signal.into()),
-        report = Box::pin(check_and_undo(settings, context, log)) => report,
+        report = Box::pin(check_and_undo(settings, None, context, log)) => report,
     }
+}
+
+/// Like [`undo_ddl`], as a step of a rescue.
+///
+/// # Errors
+/// The same.
+pub async fn undo_ddl_in_rescue(
+    settings: &UndoSettings,
+    step: &RescueStep,
+    context: &Context,
+) -> Result<DdlUndoReport, Error> {
+    Box::pin(check_and_undo(settings, Some(step), context, &mut ActionLog::new(None))).await
 }
 
 async fn check_and_undo(
     settings: &UndoSettings,
+    rescue: Option<&RescueStep>,
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<DdlUndoReport, Error> {
@@ -83,11 +101,9 @@ async fn check_and_undo(
     }
     let found = Box::pin(search::find(&settings.range, *id)).await?;
     Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
-    let mut run = Run::new(settings, context, server, found);
+    let mut run = Run { rescue, ..Run::new(settings, context, server, found) };
     let mut tables = Box::pin(run.open_tables()).await?;
-    if steps::only_raises_counters(&run) {
-        tables.retain(rows::hands_out_old_ids);
-    }
+
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));
     let of_policies = tables.iter().filter_map(placement::warning);
     for warning in of_ttls.chain(of_policies).chain(tables.iter().flat_map(columns::warnings)) {

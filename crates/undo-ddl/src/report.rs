@@ -22,6 +22,8 @@ pub struct DdlUndoReport {
     pub warnings: Vec<String>,
     /// The problems, and where the left rows are.
     pub differences: Vec<String>,
+    /// After [`Goal::Copy`](crate::Goal::Copy): the first free id of each table.
+    pub next_ids: Vec<(binlog_catalog::internals::QualifiedName, u64)>,
     lines: Vec<String>,
     problem_count: usize,
     is_dry_run: bool,
@@ -41,6 +43,7 @@ impl DdlUndoReport {
             tables_for_new_ids: Vec::new(),
             newer_columns: Default::default(),
             lines: vec![format!("the DDL at {through} ({time}): {}", words.join(" "))],
+            next_ids: Vec::new(),
             problem_count: 0,
             is_dry_run,
         }

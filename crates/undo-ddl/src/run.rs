@@ -20,6 +20,7 @@ use super::definition::Definition;
 use super::journal::{Entry, Stage};
 use super::lineage::Lineage;
 use super::report::DdlUndoReport;
+use super::rescue_step::RescueStep;
 use super::search::FoundDdl;
 use super::server::{Server, quoted};
 use super::side_table::SideTable;
@@ -27,6 +28,7 @@ use super::side_table::SideTable;
 pub(crate) struct Run<'a> {
     pub(super) settings: &'a UndoSettings,
     pub(super) context: &'a Context,
+    pub(super) rescue: Option<&'a RescueStep>,
     pub(super) server: Server,
     pub(super) ddl: Ddl,
     pub(super) report: DdlUndoReport,
@@ -137,7 +139,7 @@ impl<'a> Run<'a> {
         found: FoundDdl,
     ) -> Self {
         let report = DdlUndoReport::new(&found.ddl, settings.dry_run);
-        Run { settings, context, server, ddl: found.ddl, report, binlogs_end: None }
+        Run { settings, context, rescue: None, server, ddl: found.ddl, report, binlogs_end: None }
     }
 
     /// Returns the tables that still need an undo. Changes nothing.
@@ -152,7 +154,7 @@ impl<'a> Run<'a> {
             let side = SideTable::beside(&one.before, self.ddl.commit_ts);
             let entry = Entry::open(&mut self.server, &self.ddl, one.before.table.id, side).await?;
             let mut table = TableUndo::new(one, &self.ddl, entry);
-            table.lineage.adopts = self.context.rescue.is_some();
+            table.lineage.adopts = self.rescue.is_some();
             tables.push(table);
         }
         for table in tables.extract_if(.., |table| table.entry.stage == Stage::Complete) {

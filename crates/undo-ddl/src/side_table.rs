@@ -38,19 +38,22 @@ pub(super) enum RowState {
     /// Deleted, and another row has had its key since.
     Reused,
     Ambiguous,
+    /// A rescue has found that it must not return as it is.
+    Held,
 }
 
 impl RowState {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Waiting,
         Self::Conflict,
         Self::Refused,
         Self::Deleted,
         Self::Reused,
         Self::Ambiguous,
+        Self::Held,
     ];
 
-    fn text(self) -> &'static str {
+    pub(super) fn text(self) -> &'static str {
         match self {
             Self::Waiting => "waiting",
             Self::Conflict => "conflict",
@@ -58,6 +61,7 @@ impl RowState {
             Self::Deleted => "deleted",
             Self::Reused => "reused",
             Self::Ambiguous => "ambiguous",
+            Self::Held => "held",
         }
     }
 
@@ -70,6 +74,7 @@ impl RowState {
         match self {
             Self::Waiting => "the live table lacks their rows, or these keep changing",
             Self::Conflict => "a newer row or value is in their place",
+            Self::Held => "later changes of these rows, or of their parents, are in their way",
             Self::Refused => "the live table cannot store them unchanged",
             Self::Deleted | Self::Reused => "their rows were deleted since",
             Self::Ambiguous => {

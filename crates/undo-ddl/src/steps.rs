@@ -10,6 +10,7 @@ use binlog_task::error::undo_ddl::DdlUndoError;
 
 use super::journal::{self, Stage};
 use super::old_rows::OldRows;
+use super::rescue_step::Goal;
 use super::run::{Run, TableUndo};
 use super::server::failed;
 use super::{columns, rows, verdict};
@@ -95,10 +96,6 @@ fn filling_plan(table: &TableUndo, columns: &[Column]) -> String {
     )
 }
 
-pub(super) fn only_raises_counters(run: &Run<'_>) -> bool {
-    run.context.rescue.as_ref().is_some_and(|rules| rules.only_counters)
-}
-
 /// Does all that earlier runs have not done.
 pub(super) async fn undo(
     run: &mut Run<'_>,
@@ -111,12 +108,22 @@ pub(super) async fn undo(
         table.entry.insert(&mut run.server).await?;
     }
     Box::pin(old_rows.copy(run, tables)).await?;
+    let goal = run.rescue.map_or(Goal::Rows, |step| step.goal);
+    if goal == Goal::Copy {
+        return rows::report_next_ids(run, tables).await;
+    }
     run.catch_up(tables).await?;
     rows::sort_for_creation(tables);
     for table in tables.iter_mut() {
         Box::pin(create(run, table)).await?;
     }
-    if only_raises_counters(run) {
+    if goal == Goal::Definitions {
+        for table in tables.iter() {
+            table
+                .problems
+                .iter()
+                .for_each(|why| run.report.problem(format!("{}: {why}", table.name())));
+        }
         return Ok(());
     }
     run.catch_up(tables).await?;

@@ -10,6 +10,7 @@
 //! `reading` feeds the binlogs to `planning`, which decides about each row and each unit. `script`
 //! writes the plan as SQL, and `database` runs it. Both get their statements from `sql`.
 
+pub mod building_blocks;
 mod database;
 #[cfg(test)]
 #[path = "../../../fuzz/drive.rs"]
@@ -35,8 +36,8 @@ use reading::{SelectedChanges, read_changes};
 
 pub use planning::builder::UndoBuilder;
 
-pub use planning::history::ValueStep;
-pub use planning::open_rows::{Hindrance, OpenColumn, OpenRow};
+pub use database::guarded_run::{GuardedRun, RunSettings};
+pub use planning::given_changes::{EachChange, GivenChanges};
 pub use planning::plan::UndoPlan;
 pub use planning::rows::changes_unique_key;
 pub use planning::selector::UndoScope;
@@ -55,20 +56,6 @@ pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<Und
     Ok(Box::pin(read_changes(settings, &settings.range, &EarlierRun::default(), context))
         .await?
         .plan)
-}
-
-/// Like [`plan_undo`], but leaves out the rows that an undo with one of the ids `runs` has brought
-/// back.
-///
-/// # Errors
-/// [`Error`] if the binlogs cannot be read.
-pub async fn plan_rest(
-    settings: &UndoSettings,
-    runs: Vec<String>,
-    context: &Context,
-) -> Result<UndoPlan, Error> {
-    let earlier = EarlierRun { restarted_runs: runs, ..EarlierRun::default() };
-    Ok(Box::pin(read_changes(settings, &settings.range, &earlier, context)).await?.plan)
 }
 
 /// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or

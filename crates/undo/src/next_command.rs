@@ -1,4 +1,4 @@
-//! The command that repeats the running undo with more tables.
+//! The commands that repeat the running undo with more tables, and that take it back.
 
 use binlog_database::Destination;
 use binlog_task::Context;
@@ -9,6 +9,34 @@ use binlog_task::request::{Request, UndoRequest};
 use binlog_types::CommitTs;
 
 use super::settings::UndoSettings;
+
+use crate::planning::plan::UndoPlan;
+use binlog_task::advice::flashback::full_name;
+use binlog_task::advice::suggestions::take_undo_back;
+
+/// Returns the command that takes back the run `id` of `plan` in the source cluster.
+pub(crate) fn take_back_command(
+    plan: &UndoPlan,
+    id: &str,
+    batch_rows: Option<usize>,
+    database: &Destination,
+) -> String {
+    let Destination::MySql(server) = database else { return String::new() };
+    let report = plan.report();
+    // All commits of the undo come after `conflicts_through`, so the command can start there.
+    let start = report.conflicts_through.ts().next().into();
+    let mut request =
+        UndoRequest { undo_id: Some(id.to_owned()), batch_rows, ..UndoRequest::default() };
+    request.options.by_column = plan.rules.options.by_column;
+    request.options.app_zone = plan.rules.options.app_zone;
+    let names = plan.schedule.tables().map(|table| full_name(&table.schema, &table.table.name));
+    take_undo_back(
+        &report.common_flags.narrowed_to(&Vec::from_iter(names)),
+        start,
+        request,
+        &server.to_string(),
+    )
+}
 
 /// Returns the command of the running undo, which also selects the tables with the full names
 /// `more_tables`.

@@ -165,11 +165,7 @@ impl Stream<'_> {
     fn selector(&self) -> Selector {
         let mut selector = Selector::new(self.scope(), &self.earlier_run.earlier_runs);
         selector.restarted_runs.clone_from(&self.earlier_run.restarted_runs);
-        if let Some(rules) = &self.context.rescue {
-            selector.change_filter.chosen.clone_from(&rules.chosen);
-            selector.other_rescues.clone_from(&rules.other_rescues);
-            selector.reversals.clone_from(&rules.reversals);
-        }
+
         selector.change_filter.set_changed(self.context.changed.clone());
         selector
     }
@@ -180,8 +176,7 @@ impl Stream<'_> {
             UndoBuilder::with(self.earlier_run.planner, self.scope(), settings.memory.clone());
         builder.selector = self.selector();
         builder.rules.options = context.undo;
-        builder.rules.is_rescue = context.rescue.is_some();
-        builder.tables.adopts_columns = builder.rules.is_rescue;
+
         builder.rules.checks_unique_values = settings.database.is_none();
         builder.rules.skip_conflicts = settings.skip_conflicts;
         builder.report.common_flags = CommonFlags::of_report(&settings.range, context);

@@ -31,7 +31,8 @@ pub(crate) enum Consent {
 
 pub(crate) struct RescueTask {
     pub(crate) settings: RescueSettings,
-    pub(crate) incident: Option<String>,
+    pub(crate) incidents: Vec<String>,
+    pub(crate) reverts: Vec<String>,
     pub(crate) consent: Consent,
     pub(crate) log: LogSettings,
     pub(crate) options: RunOptions,
@@ -59,7 +60,19 @@ impl RescueTask {
         };
         is_json(&std::mem::take(&mut flags.format))?;
         let answers = [&flags.counters, &flags.keep_newer, &flags.new_ids];
-        if flags.incident.is_empty() && (flags.yes || answers.iter().any(|names| !names.is_empty()))
+        let [incidents, reverts] = [&flags.incident, &flags.revert].map(|ids| {
+            let ids = ids.split(',').map(str::trim).filter(|id| !id.is_empty());
+            Vec::from_iter(ids.map(str::to_owned))
+        });
+        let choices = [&incidents, &flags.db, &flags.table, &flags.new_ids];
+        if !reverts.is_empty() && choices.iter().any(|names| !names.is_empty()) {
+            return invalid(
+                "-revert takes a whole rescue back, so leave out -incident, -db, -table and -new-ids",
+            );
+        }
+        if incidents.is_empty()
+            && reverts.is_empty()
+            && (flags.yes || answers.iter().any(|names| !names.is_empty()))
         {
             return invalid(
                 "-yes, -keep-newer, -counters and -new-ids need -incident. Without them, the \
@@ -95,28 +108,33 @@ impl RescueTask {
             new_ids: flags.new_ids.clone(),
             batch_rows,
             memory: invocation.memory()?,
-            command: repeated_command(args),
+            command: repeated_command(args, &[]),
+            bare_command: repeated_command(args, &CHOICES),
         };
         let consent = match (flags.dry_run, flags.yes) {
             (true, _) => Consent::Withheld,
             (false, true) => Consent::Given,
             (false, false) => Consent::Ask,
         };
-        let incident = Some(flags.incident.clone()).filter(|id| !id.is_empty());
-        Ok(RescueTask { settings, incident, consent, log: read(values)?, options })
+        Ok(RescueTask { settings, incidents, reverts, consent, log: read(values)?, options })
     }
 }
 
-/// The command line without the flags that a printed command sets itself.
-fn repeated_command(args: &[OsString]) -> String {
+/// The flags that select rows, or answer for them.
+const CHOICES: [&str; 7] = ["start", "db", "table", "where", "counters", "keep-newer", "new-ids"];
+
+/// The command line without `left_out`, and without the flags that a printed command sets itself.
+fn repeated_command(args: &[OsString], left_out: &[&str]) -> String {
     let mut words = vec!["reparo rescue".to_owned()];
     let mut args = args.iter().map(|word| word.to_string_lossy());
     while let Some(word) = args.next() {
         let flag = word.strip_prefix('-').unwrap_or_default().trim_start_matches('-');
-        match flag.split('=').next() {
-            Some("incident" | "stop") if !flag.contains('=') => drop(args.next()),
-            Some("incident" | "stop" | "yes" | "dry-run") => {}
-            _ => words.push(shell_word(&word)),
+        let name = flag.split('=').next().unwrap_or_default();
+        let has_value = matches!(name, "incident" | "revert" | "stop") || left_out.contains(&name);
+        if has_value && !flag.contains('=') {
+            args.next();
+        } else if !has_value && !matches!(name, "yes" | "dry-run") {
+            words.push(shell_word(&word));
         }
     }
     words.join(" ")

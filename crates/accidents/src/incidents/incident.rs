@@ -144,7 +144,7 @@ impl Incident {
     }
 
     /// Reads [`Incident::first`] from an id.
-    pub(super) fn first_in_id(id: &str) -> Option<CommitTs> {
+    pub fn first_in_id(id: &str) -> Option<CommitTs> {
         id.split_once('x')?.0.parse().ok().map(CommitTs::new)
     }
 

@@ -3,16 +3,16 @@
 //!
 //! `outline` sums each transaction up. `runs` groups similar ones, and decides which groups stand
 //! out. `migrations` groups DDLs. If pumps have only counted a part of the range, `peaks` tells
-//! which minutes must be read. `recent` applies the same rules inside a pump. `past` knows the
+//! which minutes must be read. `recent` applies the same rules inside a pump. `rescues` knows the
 //! earlier rescues.
 
 mod chosen;
 mod incident;
 mod migrations;
 mod outline;
-mod past;
 mod peaks;
 mod recent;
+mod rescues;
 mod runs;
 mod swaps;
 #[cfg(test)]
@@ -20,9 +20,7 @@ mod tests;
 
 use std::collections::HashMap;
 
-use binlog_catalog::internals::{
-    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX, UndoMark,
-};
+use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, UndoMark};
 use binlog_catalog::{Event, Transaction};
 use binlog_types::{CommitTs, Range, RecordId};
 
@@ -32,9 +30,10 @@ use self::migrations::Migrations;
 pub use self::migrations::parts_of;
 use self::outline::OpenOutline;
 pub use self::outline::{Effect, Verb};
-pub use self::past::{History, PastUndo, PastUndos, TTL_PREFIX};
 use self::peaks::Minutes;
 pub use self::recent::RecentIncidents;
+use self::rescues::Rescues;
+pub use self::rescues::{OF_UNDO, RELEASED_RUN, RESCUE_PREFIX, RUN_PREFIX, RescueState};
 pub use self::runs::MAX_PAUSE_MILLIS;
 use self::runs::Runs;
 pub use self::swaps::StaleSwap;
@@ -52,9 +51,9 @@ pub struct Finder {
     migrations: Migrations,
     swaps: Swaps,
     minutes: Minutes,
-    /// The last state of each mark of a rescue, or of the undo of a DDL.
+    /// The last state of the mark of each undo.
     marks: HashMap<String, String>,
-    past: PastUndos,
+    rescues: Rescues,
 }
 
 impl Finder {
@@ -81,11 +80,8 @@ impl Finder {
         }
         for mark in UndoMark::of(txn) {
             self.marks.insert(mark.id.to_owned(), mark.state.to_owned());
-            let row = PastUndo::COLUMNS.map(|column| mark.text(column));
-            if let Some(undo) = PastUndo::of_row(row.into()) {
-                self.past.add(undo);
-            }
         }
+        self.rescues.add(txn);
         self.detector.add_transaction(txn);
         txn.changes.iter().for_each(|change| self.open.add(change));
     }
@@ -157,9 +153,9 @@ impl Finder {
         self.with_states(runs.map(Incident::of_run).collect(), &[])
     }
 
-    /// The rescues of an incident within the range.
-    pub fn history_of(&self, incident: &Incident) -> History<'_> {
-        self.past.of(&incident.id(), incident)
+    /// The states that the rescue of an incident has had within the range, oldest first.
+    pub fn rescues_of(&self, incident: &Incident) -> &[RescueState] {
+        self.rescues.states(&incident.id())
     }
 
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {
@@ -177,11 +173,8 @@ impl Finder {
     }
 
     fn state_of(&self, incident: &Incident, accidents: &[Accident]) -> Undone {
-        if self.history_of(incident).is_reopened() {
-            return Undone::Partly;
-        }
-        if let Some(state) = self.marks.get(&format!("{RESCUE_PREFIX}{}", incident.id())) {
-            return if state == RESCUE_FINISHED { Undone::Yes } else { Undone::Partly };
+        if let Some(state) = self.rescues_of(incident).last() {
+            return if *state == RescueState::Finished { Undone::Yes } else { Undone::Partly };
         }
         let is_undone = |commit_ts: CommitTs| {
             let mark = self.marks.get(&format!("{DDL_UNDO_PREFIX}{commit_ts}"));

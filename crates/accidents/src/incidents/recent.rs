@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_catalog::internals::{QualifiedName, RESCUE_FINISHED, RESCUE_PREFIX, UndoMark};
+use binlog_catalog::internals::{QualifiedName, UndoMark};
 use binlog_catalog::{Ddl, Transaction};
 use binlog_types::{CommitTs, Range, RecordId};
 
 use super::incident::{Incident, Run};
 use super::migrations::Migrations;
 use super::outline::{Effect, Outline, Verb, is_scratch};
+use super::rescues::RescueState;
 use super::runs::{BULK_ROWS, Runs};
 use crate::accident::Accident;
 use crate::detector::MIN_FACTOR;
@@ -56,8 +57,8 @@ impl RecentIncidents {
 
     /// Notes the end of a rescue, if `txn` has one.
     pub fn add_marks(&mut self, txn: &Transaction) {
-        let finished = UndoMark::of(txn).filter(|mark| mark.state == RESCUE_FINISHED);
-        let ids = finished.filter_map(|mark| mark.id.strip_prefix(RESCUE_PREFIX));
+        let marks = UndoMark::of(txn).filter_map(RescueState::of);
+        let ids = marks.filter(|(_, state)| *state == RescueState::Finished).map(|(id, _)| id);
         self.rescued.extend(ids.filter_map(Incident::first_in_id));
     }
 

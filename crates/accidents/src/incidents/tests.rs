@@ -298,57 +298,42 @@ fn a_swap_is_stale_if_the_table_was_written_after_its_copy() {
     assert_eq!(stale(&[&in_time, &swap, &[rename(7, "old", "copy")]]), []);
 }
 
-/// The table of undos after so many of the frozen writes.
-fn frozen_undos(writes: usize) -> PastUndos {
-    let text = include_str!("../../../../testdata/formats/rescue-1-undos.json");
-    let all: Vec<serde_json::Value> = serde_json::from_str(text).unwrap();
-    let mut past = PastUndos::default();
-    for row in &all[..writes] {
-        let texts = PastUndo::COLUMNS.map(|name| row[name].as_str().map(str::to_owned));
-        past.add(PastUndo::of_row(texts.into()).unwrap());
-    }
-    past
-}
-
 #[test]
-fn a_reversal_reopens_an_incident_until_the_mark_has_its_time() {
-    let record = RecordId { commit_ts: CommitTs::new(10), ..RecordId::default() };
-    let incident = Incident::of_run(Run { records: vec![record], ..Run::default() });
-    let is_reopened = |writes| frozen_undos(writes).of("10x1", &incident).is_reopened();
-    assert_eq!([2, 3, 4, 5, 6].map(is_reopened), [false, true, true, true, false]);
-
-    let past = frozen_undos(9);
-    let history = past.of("10x1", &incident);
-    assert_eq!(history.lines()[2], "a rescue of d.t where id IN (1, 2) has run");
-    assert_eq!(history.reversals(), ["b2"]);
-    let last = format!("after 9, through 10, a rescue of 1 transactions{}b2", PastUndo::SINCE);
-    assert_eq!(history.rescues_besides(&last), ["a1", "c3"]);
-}
-
-#[test]
-fn the_mark_of_a_ttl_ties_the_undo_of_its_deletes_to_the_ddl() {
-    let events = [ddl(1, SchemaChange::DropTable(table("t")))];
-    let mut incident = finder(&events, &[range()]).incidents(range()).remove(0);
-    incident.ddls[0].ddl.commit_ts = CommitTs::new(60);
-    let past = frozen_undos(9);
-    let history = past.of("60x1", &incident);
-    assert_eq!(history.reversals(), ["f6"]);
-    assert_eq!(history.command_against_load(), None);
-}
-
-#[test]
-fn the_rescues_of_a_ttl_and_of_one_of_its_jobs_know_of_each_other() {
-    let run = |commits: &[u64]| {
-        let record = |ts: &u64| RecordId { commit_ts: CommitTs::new(*ts), ..RecordId::default() };
-        Run { records: commits.iter().map(record).collect(), ..Run::default() }
+fn a_reversal_reopens_an_incident_until_its_next_rescue_has_finished() {
+    let names = ["id", "state", "selection"].into_iter().enumerate();
+    let column = |(offset, name): (usize, &str)| binlog_catalog::Column {
+        name: name.to_owned(),
+        offset,
+        public: true,
+        ..Default::default()
     };
-    let past = frozen_undos(9);
-    for (commit_ts, expected) in [(55, &[][..]), (65, &["e5"]), (95, &[])] {
-        let job = Incident::of_run(run(&[commit_ts]));
-        assert_eq!(past.related_to(&job, &job.run).rescues_besides(""), expected, "{commit_ts}");
+    let undo = binlog_catalog::Table {
+        name: "undo".to_owned(),
+        columns: names.map(column).collect(),
+        ..Default::default()
+    };
+    let table = TableRef { schema: "tidb_binlog_reparo".into(), table: undo.into() };
+    let mut rescues = Rescues::default();
+    for (mark, expected) in [
+        (["rescue-10x1", "rescuing", ""], RescueState::Begun),
+        (["a1", "finished", "after 9, through 10, a rescue of 1 transactions"], RescueState::Begun),
+        (["rescue-10x1", "rescued", ""], RescueState::Finished),
+        (["plain", "finished", "after 15"], RescueState::Finished),
+        (["b1", "finished", "after 16, changes of the undo plain"], RescueState::Finished),
+        (["b2", "finished", "after 20, changes of the undo a1"], RescueState::Reverted),
+        (["rescue-10x1", "rescuing", ""], RescueState::Begun),
+        (["run-1", "finished", ""], RescueState::Begun),
+        (["rescue-10x1", "rescued", ""], RescueState::Finished),
+        (["b3", "finished", "after 30, changes of the undo run-1"], RescueState::Reverted),
+    ] {
+        let row = mark.map(|text| Some(binlog_catalog::Value::Text(text.into())));
+        rescues.add(&Transaction {
+            start_ts: Default::default(),
+            commit_ts: CommitTs::ZERO,
+            schema_version: Default::default(),
+            chunk: binlog_catalog::Chunk::WHOLE,
+            changes: vec![RowChange { table: table.clone(), kind: ChangeKind::Insert(row.into()) }],
+        });
+        assert_eq!(rescues.states("10x1").last(), Some(&expected), "{mark:?}");
     }
-
-    let events = [ddl(1, SchemaChange::DropTable(table("t")))];
-    let of_ddl = finder(&events, &[range()]).incidents(range()).remove(0);
-    assert_eq!(frozen_undos(1).related_to(&of_ddl, &run(&[10, 15])).rescues_besides(""), ["a1"]);
 }

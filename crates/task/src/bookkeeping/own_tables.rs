@@ -41,26 +41,6 @@ pub const UNDO_ROWS: OwnTable = OwnTable::new(
 )
 .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
 
-/// The ids that a rescue has replaced. The suffix of the name is the format version.
-pub const NEW_IDS: OwnTable = OwnTable::new(
-    SCHEMA,
-    "new_ids_1",
-    "ddl_ts BIGINT UNSIGNED, table_name VARCHAR(270), old_id DECIMAL(20), new_id DECIMAL(20), \
-     PRIMARY KEY (ddl_ts, table_name, new_id)",
-)
-.with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
-
-/// The rows that a rescue has left, and those whose counters it has corrected. The suffix of the
-/// name is the format version.
-pub const RESCUE_ROWS: OwnTable = OwnTable::new(
-    SCHEMA,
-    "rescue_rows_1",
-    "incident BIGINT UNSIGNED, row_hash CHAR(64), state VARCHAR(9) NOT NULL, table_name \
-     VARCHAR(129) NOT NULL, copies BIGINT NOT NULL, reason TEXT NOT NULL, before_accident \
-     LONGTEXT, after_accident LONGTEXT, at_rescue LONGTEXT, PRIMARY KEY (row_hash)",
-)
-.with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
-
 /// The action log.
 pub const ACTIONS: OwnTable =
     OwnTable::new(SCHEMA, "actions", "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL");

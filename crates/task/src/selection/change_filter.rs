@@ -1,10 +1,8 @@
 //! Selects changes by the flags `-txn`, `-changed` and `-where`.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use binlog_catalog::{ChangeKind, RowChange, TableRef, Transaction};
+use binlog_catalog::{RowChange, TableRef, Transaction};
 use binlog_changes::{TableVersions, VersionId};
 use binlog_types::{CommitTs, RecordId, StartTs};
 
@@ -13,43 +11,13 @@ use crate::selection::changed_columns::{ChangedColumns, changed_offsets};
 use crate::selection::condition::{BoundCondition, Condition};
 use crate::selection::transaction_id::TransactionId;
 
-/// Single changes, by their table and their row's values before the change.
-#[derive(Debug, Default)]
-pub struct ChosenChanges(HashSet<u64>);
-
-impl ChosenChanges {
-    /// Returns whether the change is new.
-    pub fn insert(&mut self, change: &RowChange) -> bool {
-        self.0.insert(Self::hash(change))
-    }
-
-    /// Whether no change is chosen.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    fn hash(change: &RowChange) -> u64 {
-        let (ChangeKind::Insert(row)
-        | ChangeKind::Delete(row)
-        | ChangeKind::Update { before: row, .. }) = &change.kind;
-        let table = &change.table.table;
-        let mut hasher = DefaultHasher::new();
-        table.id.hash(&mut hasher);
-        for (column, value) in table.columns.iter().zip(row) {
-            value.as_ref().and_then(|value| value.to_text(column)).hash(&mut hasher);
-        }
-        hasher.finish()
-    }
-}
-
 /// Tells which changes the user has selected.
 #[derive(Debug, Default)]
 pub struct ChangeFilter {
     transactions: BTreeSet<TransactionId>,
     condition: Option<Condition>,
     group: Option<GroupFilter>,
-    /// Selects only among these changes.
-    pub chosen: Option<Arc<ChosenChanges>>,
+
     versions: TableVersions,
     /// The condition, bound to each table version seen so far.
     bound_conditions: HashMap<VersionId, BoundCondition>,
@@ -105,13 +73,7 @@ impl ChangeFilter {
         if !self.selects_transaction(txn.start_ts, txn.commit_ts) {
             return Ok(false);
         }
-        if self
-            .chosen
-            .as_ref()
-            .is_some_and(|chosen| !chosen.0.contains(&ChosenChanges::hash(change)))
-        {
-            return Ok(false);
-        }
+
         if let Some(group) = &mut self.group
             && !group.selects(self.versions.add(&change.table), change)
         {

@@ -186,7 +186,7 @@ impl BackfillPass {
             }
             // The flag takes the names from before the DDL.
             let name = format!("{}.{}", QualifiedName::of(&table.before), column.pair.side.name);
-            let mut kept = run.context.rescue.iter().flat_map(|rules| &rules.keep_newer);
+            let mut kept = run.rescue.iter().flat_map(|rules| &rules.keep_newer);
             if kept.any(|given| given.is_same_name(&name)) {
                 continue;
             }

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use binlog_accidents::damage::{Damage, json_of};
+use binlog_accidents::damage::json_of;
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Column, TableKind, flag, tp};
@@ -40,9 +41,10 @@ pub(super) async fn above_old_rows(
     let sql = format!("SELECT MAX({name} & {}) FROM {side} WHERE {name} > 0", counter.max);
     counter.next = run.server.number(&sql).await?.saturating_add(1);
     let old = Definition::parse(&table.entry.definition)?.option(counter.option);
-    if old <= counter.max {
-        counter.next = counter.next.max(old);
-    }
+    let name = QualifiedName::of(&table.lineage.table).folded();
+    let of_other_ddls = run.rescue.and_then(|step| step.next_ids.get(&name)).copied();
+    let higher = of_other_ddls.into_iter().chain([old]).filter(|next| *next <= counter.max);
+    counter.next = higher.fold(counter.next, u64::max);
     Ok(Some(counter))
 }
 
@@ -75,16 +77,16 @@ fn bits_of(column: &Column) -> u64 {
     }
 }
 
-/// Whether the live table has begun to count anew, and can afford an extra [`raise`]. Each one
-/// skips the ids that TiDB has cached.
-pub(crate) fn hands_out_old_ids(table: &TableUndo) -> bool {
-    let counts_anew = match table.damage {
-        Damage::Truncated => true,
-        Damage::Dropped => table.lineage.is_adopted,
-        _ => false,
-    };
-    let is_wide = counter_of(table).is_some_and(|(_, counter)| counter.max > u16::MAX.into());
-    counts_anew && is_wide && table.entry.returned_rows == 0
+/// Tells a rescue which ids the undo of a later DDL must not hand out.
+pub(crate) async fn report_next_ids(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
+    for table in tables.iter().filter(|table| table.damage.columns().is_empty()) {
+        if let Some(counter) = above_old_rows(run, table).await? {
+            run.report
+                .next_ids
+                .push((QualifiedName::of(&table.lineage.table).folded(), counter.next));
+        }
+    }
+    Ok(())
 }
 
 /// Raises the counter of a truncated table, before its rows return.
@@ -92,7 +94,7 @@ pub(crate) fn hands_out_old_ids(table: &TableUndo) -> bool {
 /// The ALTER is needed even if the shown counter is higher, because each TiDB server hands out ids
 /// from its own cache: <https://docs.pingcap.com/tidb/stable/auto-increment/>.
 pub(super) async fn raise(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
-    if table.entry.returned_rows > 0 {
+    if table.entry.returned_rows > 0 || run.rescue.is_some_and(|step| step.has_counters) {
         return Ok(());
     }
     let Some(mut counter) = above_old_rows(run, table).await? else { return Ok(()) };

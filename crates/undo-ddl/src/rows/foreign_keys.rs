@@ -74,7 +74,7 @@ pub(crate) async fn check_foreign_keys(
     }
     let live = &table.lineage.table;
     // A rescue looks for orphans after its last step.
-    if table.entry.returned_rows > 0 && run.context.rescue.is_none() {
+    if table.entry.returned_rows > 0 && run.rescue.is_none() {
         for key in run.server.keys(definitions::foreign_keys_from, live).await? {
             report(&key, run, &is_orphan(&key), "rows that do not exist").await;
         }

@@ -34,7 +34,11 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     let live = run.server.describe(&table.lineage.table).await?;
     let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
     let mut insert = Insert::new(table, &live, &pairs);
-    for_each_batch(run, table, MAY_RETURN, &mut insert).await
+    let mut condition = MAY_RETURN.to_owned();
+    if run.rescue.is_some() {
+        condition += &format!(" AND NOT {}", RowState::Held.sql());
+    }
+    for_each_batch(run, table, &condition, &mut insert).await
 }
 
 impl Insert {

@@ -17,7 +17,7 @@ use binlog_task::Error;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 
-pub(super) use self::counters::{advance_sequences, hands_out_old_ids};
+pub(super) use self::counters::{advance_sequences, report_next_ids};
 pub(super) use self::foreign_keys::check_foreign_keys;
 pub use self::foreign_keys::is_orphan;
 

@@ -1,11 +1,11 @@
 //! Gives an old row a new id if the table's counter has given its own one to a newer row.
 
+use crate::journal::NEW_IDS;
 use binlog_catalog::Table;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{definitions, literal};
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::NEW_IDS;
 
 use super::counters::counter_of;
 use super::insert::insert_statement;
@@ -23,7 +23,7 @@ struct InsertWithoutId {
 
 /// Without `-new-ids`, only tells the report that the flag would help.
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
-    let (Some(rules), Some((column, _))) = (&run.context.rescue, counter_of(table)) else {
+    let (Some(rules), Some((column, _))) = (run.rescue, counter_of(table)) else {
         return Ok(());
     };
     let live = run.server.describe(&table.lineage.table).await?;

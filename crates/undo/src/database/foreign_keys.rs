@@ -6,15 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::internals::SqlName as _;
 use binlog_database::Session;
 use binlog_database::definitions::{self, ForeignKey};
-use binlog_task::Context;
+
 use binlog_task::reading::counts::RowCounts;
 
 use crate::report::UndoReport;
 
 /// Adds a note for each table whose rows may refer to missing rows after the undo.
-pub(super) async fn add_notes(session: &mut Session, report: &mut UndoReport, context: &Context) {
-    // A rescue checks the keys after its last step.
-    if report.changed_rows() == 0 || context.rescue.is_some() {
+pub(super) async fn add_notes(session: &mut Session, report: &mut UndoReport) {
+    if report.changed_rows() == 0 {
         return;
     }
     match session.read(definitions::all_foreign_keys()).await {

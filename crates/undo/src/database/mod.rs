@@ -12,6 +12,7 @@ mod columns;
 mod differences;
 mod foreign_keys;
 mod group_writer;
+pub(super) mod guarded_run;
 mod obstacles;
 mod part_check;
 mod part_stream;
@@ -27,11 +28,8 @@ use std::sync::Arc;
 
 use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
-use binlog_task::advice::flashback::full_name;
-use binlog_task::advice::suggestions;
 use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
 use binlog_task::error::undo::UndoError;
-use binlog_task::request::UndoRequest;
 use binlog_task::source_cluster::is_source;
 use binlog_task::{Context, Error};
 use binlog_types::{ClusterId, CommitTs, TlsConfig};
@@ -198,7 +196,7 @@ impl UndoInDatabase {
         settings: &UndoSettings,
         context: &Context,
     ) -> Result<UndoReport, Error> {
-        foreign_keys::add_notes(&mut self.table.session, plan.report_mut(), context).await;
+        foreign_keys::add_notes(&mut self.table.session, plan.report_mut()).await;
         if let Some(warning) = plan.size_warning().filter(|_| settings.batch_rows.is_none()) {
             tracing::warn!("{warning}");
         }
@@ -229,6 +227,7 @@ impl UndoInDatabase {
             plan: Arc::new(Mutex::new(plan)),
             exclusions: Default::default(),
             sampled_tables: HashSet::new(),
+            saves_deleted_rows: false,
         };
         if writer.undo.total > 0 {
             let start = if is_resumed { Start::Resume } else { Start::New(self.taken_back) };
@@ -286,26 +285,8 @@ impl UndoInDatabase {
         let ids = ids.map_err(|source| UndoError::Table { source: source.into() })?;
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
         let take_back = match &settings.database {
-            Some(Destination::MySql(server)) if self.has_own_binlogs => {
-                // All commits of the undo come after `conflicts_through`, so the command can start
-                // there.
-                let start = report.conflicts_through.ts().next().into();
-                let mut request = UndoRequest {
-                    undo_id: Some(id.clone()),
-                    batch_rows: settings.batch_rows,
-                    ..UndoRequest::default()
-                };
-                request.options.by_column = plan.rules.options.by_column;
-                request.options.app_zone = plan.rules.options.app_zone;
-                let tables = plan.schedule.tables();
-                let names: Vec<String> =
-                    tables.map(|table| full_name(&table.schema, &table.table.name)).collect();
-                suggestions::take_undo_back(
-                    &report.common_flags.narrowed_to(&names),
-                    start,
-                    request,
-                    &server.to_string(),
-                )
+            Some(database) if self.has_own_binlogs => {
+                crate::next_command::take_back_command(plan, &id, settings.batch_rows, database)
             }
             _ => String::new(),
         };

@@ -38,6 +38,7 @@ pub(super) struct PartWriter {
     pub(super) exclusions: Exclusions,
     /// See [`GroupWriter::sampled_tables`].
     pub(super) sampled_tables: HashSet<TableId>,
+    pub(super) saves_deleted_rows: bool,
 }
 
 impl PartWriter {
@@ -176,6 +177,11 @@ impl PartWriter {
         }
         if writer.must_repeat {
             return Err(UndoError::ConflictsKeepComing.into());
+        }
+        if let Some(part) = part.filter(|_| self.saves_deleted_rows) {
+            SideTable { session, undo_id: &self.undo.id }
+                .save_deleted(part, &self.exclusions)
+                .await?;
         }
         if let Some(part) = part
             && let Content::Piece(piece) = part.content

@@ -6,6 +6,7 @@
 //! | `begun` | The unit that starts at this step has changed rows. |
 //! | `removed` | This step has removed a row. The statement inserts it as it was then. |
 //! | `left` | This step could not happen. The statement, if any, writes the wanted values. |
+//! | `deleted` | This step of a rescue was to delete a row. The statement inserts it. It stays. |
 
 use std::ops::Range;
 
@@ -17,6 +18,7 @@ use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
 use super::differences::{ReadMode, failed, fetch_numbers};
 use super::obstacles::{Exclusions, Obstacle};
 use crate::planning::parts::{Part, Piece};
+use crate::planning::schedule::{Label, StepKind};
 use crate::sql::guarded_change::{GuardedChange, Phase};
 use crate::sql::guarded_group::GuardedGroups;
 
@@ -80,19 +82,57 @@ impl SideTable<'_> {
                     (true, Phase::Delete) => ("left", String::new()),
                     (true, _) => ("left", group.only(index).statement().to_owned()),
                 };
-                let table = format!("{}.{}", change.table.schema, change.table.table.name);
-                let table = self.session.text_literal(&table);
-                let statement = self.session.text_literal(&statement);
-                values += &format!(
-                    "({id}, '{state}', {}, {}, {table}, {}, {statement}),",
-                    label.position, label.row, change.copies
-                );
-                if values.len() >= MAX_STATEMENT_BYTES {
-                    self.insert(&std::mem::take(&mut values)).await?;
+                self.add_entry(&mut values, state, label, change, &statement).await?;
+            }
+        }
+        self.insert(&values).await
+    }
+
+    /// Saves the rows that the open transaction deletes for good.
+    pub(super) async fn save_deleted(
+        &mut self,
+        part: &Part,
+        exclusions: &Exclusions,
+    ) -> Result<(), Error> {
+        let mut values = String::new();
+        for group in part.groups.iter().filter(|group| group.phase() == Phase::Delete) {
+            for (index, change) in group.changes().iter().enumerate() {
+                let label = part.label(group, index);
+                if label.share == StepKind::Whole && !exclusions.contains(label) {
+                    self.add_entry(
+                        &mut values,
+                        "deleted",
+                        label,
+                        change,
+                        &insert_of_removed(change),
+                    )
+                    .await?;
                 }
             }
         }
         self.insert(&values).await
+    }
+
+    /// Adds an entry to `values`, and writes these if they are many.
+    async fn add_entry(
+        &mut self,
+        values: &mut String,
+        state: &str,
+        label: &Label,
+        change: &GuardedChange,
+        statement: &str,
+    ) -> Result<(), Error> {
+        let table = format!("{}.{}", change.table.schema, change.table.table.name);
+        let [id, table, statement] =
+            [self.undo_id, &table, statement].map(|text| self.session.text_literal(text));
+        let Label { position, row, .. } = label;
+        let copies = change.copies;
+        *values +=
+            &format!("({id}, '{state}', {position}, {row}, {table}, {copies}, {statement}),");
+        if values.len() >= MAX_STATEMENT_BYTES {
+            self.insert(&std::mem::take(values)).await?;
+        }
+        Ok(())
     }
 
     async fn insert(&mut self, values: &str) -> Result<(), Error> {

@@ -126,10 +126,8 @@ impl OpenRow {
             self.is_selected = true;
             self.add_ties(facts, &next, link);
         }
-        // A rescue and its reversal cancel out if nobody has written the row between them.
-        let may_cancel = next.role == Role::Reversal && self.history.net.selected_count > 0;
+
         match &mut self.effect {
-            Some(effect) if may_cancel && effect.role == Role::OtherRescue => effect.append(next),
             Some(effect) if facts.is_one_effect(effect, &next) => effect.append(next),
             _ => {
                 self.end_effect(versions, facts);
@@ -166,7 +164,7 @@ impl StreamContext {
     fn is_one_effect(&self, first: &Effect, second: &Effect) -> bool {
         let transaction = |effect: &Effect| match effect.role {
             Role::Selected => self.split_updates.transaction_of(effect.record),
-            Role::EarlierRun | Role::OtherRescue | Role::Reversal => RecordId::default(),
+            Role::EarlierRun => RecordId::default(),
             Role::Other => effect.record,
         };
         self.rules.has_units()

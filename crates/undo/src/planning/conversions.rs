@@ -3,10 +3,10 @@
 //! The first and the last definition alone are not enough. A column gets a new id when a DDL
 //! rewrites its values, and a new column may take the name of a dropped one.
 
-pub(super) mod partitions;
+pub(crate) mod partitions;
 pub(crate) mod returned;
-pub(super) mod successors;
-mod type_change;
+pub(crate) mod successors;
+pub(crate) mod type_change;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -51,8 +51,7 @@ pub(crate) struct Conversions {
     keeps_values: bool,
     /// Whether all rows get values for added columns, because these are part of their identity.
     always_fills: bool,
-    /// Whether a column that anybody adds under the name of a dropped one continues it.
-    pub(crate) adopts: bool,
+
     /// The columns whose values are set aside, as they were before these jobs.
     dropped: Vec<(JobId, Column)>,
     narrowed: Vec<(JobId, Column)>,
@@ -78,7 +77,7 @@ impl Conversions {
         Conversions {
             keeps_values: false,
             always_fills: false,
-            adopts: false,
+
             dropped: Vec::new(),
             narrowed: Vec::new(),
             present: Arc::clone(first),
@@ -196,24 +195,19 @@ impl Conversions {
         let undone = ddl.and_then(undone_job);
         for new in added {
             let name = &new.name;
-            let adopts = self.adopts && undone.is_none();
-            let dropped = last_of(&self.dropped, |job, old| {
-                old.name == *name && (adopts || Some(job) == undone)
-            });
-            if let Some(job) = undone.or(dropped.as_ref().map(|(job, _)| *job)) {
+            let dropped =
+                last_of(&self.dropped, |job, old| old.name == *name && Some(job) == undone);
+            if let Some(job) = undone {
                 let column = HarmedColumn { job, name: name.clone(), offset: new.offset };
                 self.steps.push(Step::PutBack(column));
             }
-            let Some((_, old)) = dropped else {
+            if dropped.is_none() {
                 self.notes.push(format!(
                     "column {name} was added later; rows that are inserted again get its default"
                 ));
                 continue;
-            };
-            self.remove_note(&loss_note(name));
-            if adopts && old.ty != new.ty {
-                self.add_type_change(new.offset, &old, &new, None);
             }
+            self.remove_note(&loss_note(name));
         }
     }
 

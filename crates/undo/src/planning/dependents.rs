@@ -184,7 +184,7 @@ impl DependentSearch {
                     pending.is_incomplete = true;
                     continue;
                 }
-                Role::Other | Role::OtherRescue | Role::Reversal => &mut pending.others,
+                Role::Other => &mut pending.others,
             };
             effects.add(table, has_key, change, id_of);
         }
@@ -225,7 +225,7 @@ impl DependentSearch {
         match role {
             Role::Selected => self.open.selected.add(write),
             Role::EarlierRun => self.tainted.remove(&write),
-            Role::Other | Role::OtherRescue | Role::Reversal => {
+            Role::Other => {
                 self.open.is_dependent |= self.tainted.overlaps(&write);
                 if self.open.others.bytes <= self.max_bytes {
                     self.open.others.add(write);

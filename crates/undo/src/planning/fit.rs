@@ -24,7 +24,7 @@ const MAX_TIME_NANOS: u64 = (839 * 3600 - 1) * 1_000_000_000;
 
 /// Checks the values that `change` writes to the columns at the positions `altered`. Gives an
 /// inserted row the values for which its table has no default.
-pub(super) fn fit_columns(change: &mut GuardedChange, altered: &[usize]) -> Result<(), String> {
+pub fn fit_columns(change: &mut GuardedChange, altered: &[usize]) -> Result<(), String> {
     let GuardedChange { table, expected, wanted, .. } = change;
     for &offset in altered {
         let Some(column) = table.table.columns.get(offset).filter(|c| c.is_writable()) else {
@@ -118,7 +118,8 @@ pub(super) fn clamp(value: Value, ty: &ColumnType) -> Value {
     }
 }
 
-pub(super) fn integer_of(value: &Value) -> Option<i128> {
+/// The number in a signed or an unsigned integer.
+pub fn integer_of(value: &Value) -> Option<i128> {
     match value {
         Value::Int(number) => Some((*number).into()),
         Value::UInt(number) => Some((*number).into()),

@@ -2,7 +2,7 @@
 
 use binlog_catalog::{Column, Row, Table, Value};
 use binlog_changes::{HistoryEntry, Image, NetChange, TableVersions};
-use binlog_types::{CommitTs, RecordId, TableId};
+use binlog_types::{RecordId, TableId};
 
 use super::rules::Rules;
 use super::split_updates::LATER_MOVE;
@@ -18,10 +18,6 @@ pub(crate) enum Role {
     /// An earlier run of the same undo has made it.
     EarlierRun,
     Other,
-    /// Another rescue of the same incident has made it, perhaps for other changes of the row.
-    OtherRescue,
-    /// It has taken a rescue of the same incident back.
-    Reversal,
 }
 
 /// What one change, or all changes of a transaction, did to a row.
@@ -44,8 +40,7 @@ impl Effect {
     pub(super) fn from_entry(versions: &TableVersions, entry: HistoryEntry) -> Option<Self> {
         let HistoryEntry { record, tag, link, before, after, .. } = entry;
         let moves_away = link == LATER_MOVE && after.is_none();
-        let roles =
-            [Role::Selected, Role::EarlierRun, Role::Other, Role::OtherRescue, Role::Reversal];
+        let roles = [Role::Selected, Role::EarlierRun, Role::Other];
         let role = *roles.get(usize::from(tag))?;
         let version = versions.get(after.as_ref().or(before.as_ref())?.version)?;
         let table = version.table.table.id;
@@ -89,15 +84,6 @@ impl LaterTransactions {
     }
 }
 
-/// The values of a column around one or more selected updates.
-#[derive(Clone, Debug)]
-#[expect(missing_docs, reason = "the names say it")]
-pub struct ValueStep {
-    pub first_commit_ts: CommitTs,
-    pub before: Value,
-    pub after: Value,
-}
-
 /// A column that a selected update has changed.
 #[derive(Debug)]
 pub(crate) struct ColumnHistory {
@@ -105,8 +91,7 @@ pub(crate) struct ColumnHistory {
     pub(crate) offset: usize,
     /// Its value before the first such update.
     pub(crate) before: Value,
-    /// What the selected updates have made of which value. Others may have written in between.
-    pub(crate) steps: Vec<ValueStep>,
+
     pub(crate) later: LaterTransactions,
 }
 
@@ -123,16 +108,9 @@ pub(crate) struct RowHistory {
     pub(super) moved: Option<Image>,
     /// The row as an earlier run has removed it, to insert it again. That run did not get so far.
     pub(super) removed: Option<Image>,
-    /// The row after its last selected change, if other changes follow that one.
-    pub(super) damaged: Option<Image>,
+
     /// A selected change of the row is, or may be, one half of an update.
     pub(super) is_half: bool,
-    /// Another rescue has changed the row, so the steps no longer tell the damage.
-    pub(super) is_partly_back: bool,
-    /// The history has begun again, because an undo brought the row back.
-    pub(super) has_come_back: bool,
-    /// The net copies that other rescues of the incident, and their reversals, have added.
-    pub(super) rescued_copies: i64,
 }
 
 impl RowHistory {
@@ -141,18 +119,15 @@ impl RowHistory {
         &mut self,
         versions: &TableVersions,
         tables: &FollowedTables,
-        mut effect: Effect,
+        effect: Effect,
         rules: Rules,
     ) {
         let is_first = self.net.selected_count == 0;
-        if is_first && self.has_come_back && effect.role == Role::Reversal {
-            // It repeats the mistake.
-            effect.role = Role::Selected;
-        }
+
         if is_first && effect.role != Role::Selected {
             return;
         }
-        if matches!(effect.role, Role::EarlierRun | Role::OtherRescue) && effect.has_key {
+        if effect.role == Role::EarlierRun && effect.has_key {
             let came_back = if rules.has_units() {
                 self.is_wanted(versions, tables, effect.after.as_ref())
             } else {
@@ -160,15 +135,11 @@ impl RowHistory {
             };
             if came_back {
                 // Whatever happens to the row from now on is no business of this undo.
-                *self = RowHistory { has_come_back: true, ..RowHistory::default() };
+                *self = RowHistory::default();
                 return;
             }
         }
-        if matches!(effect.role, Role::OtherRescue | Role::Reversal) {
-            self.is_partly_back = true;
-            self.rescued_copies += effect.added_copies;
-            effect.role = Role::Other;
-        }
+
         if self.removed.take().is_some() {
             self.columns = None;
         }
@@ -177,9 +148,7 @@ impl RowHistory {
             self.net.after = None;
             return;
         }
-        if effect.role == Role::Other && self.net.later_unselected.count == 0 {
-            self.damaged.clone_from(&self.net.after);
-        }
+
         if effect.moves_away && effect.added_copies < 0 && self.moved.is_none() {
             self.moved = effect.before.as_ref().or(effect.after.as_ref()).cloned();
         }
@@ -202,19 +171,6 @@ impl RowHistory {
         let mut net = NetChange::new(before, after, added_copies, record.commit_ts, is_selected);
         net.selected_count *= changes;
         self.net.append(net);
-    }
-
-    /// The net copies of a row without a key that were added after the selected changes. What
-    /// another rescue has undone counts even if the application's writes cancel it out. Otherwise,
-    /// it would be undone twice.
-    pub(super) fn later_copies(&self) -> i64 {
-        let all = self.net.later_unselected.copies;
-        match (self.net.added_copies.signum(), self.rescued_copies.signum()) {
-            (-1, 1) => all.max(self.rescued_copies),
-            // Different updates can give equal rows. There, the other half tells what is undone.
-            (1, -1) if !self.is_half => all.min(self.rescued_copies),
-            _ => all,
-        }
     }
 
     /// Whether others have since written what a change with this guard sets.
@@ -276,37 +232,13 @@ fn follow_columns(
                 let before = before.get(offset)?.clone()?;
                 columns.insert(
                     index,
-                    ColumnHistory {
-                        offset,
-                        before,
-                        steps: Vec::new(),
-                        later: LaterTransactions::default(),
-                    },
+                    ColumnHistory { offset, before, later: LaterTransactions::default() },
                 );
             }
             _ => {}
         }
-        if effect.role == Role::Selected
-            && let Some(column) = columns.iter_mut().find(|column| column.offset == offset)
-            && let (Some(Some(before)), Some(Some(after))) = (before.get(offset), after.get(offset))
-        {
-            column.add_step(effect.record.commit_ts, before, after);
-        }
     }
     Some(columns)
-}
-
-impl ColumnHistory {
-    fn add_step(&mut self, first_commit_ts: CommitTs, before: &Value, after: &Value) {
-        match self.steps.last_mut().filter(|last| last.after == *before) {
-            Some(last) => last.after = after.clone(),
-            None => self.steps.push(ValueStep {
-                first_commit_ts,
-                before: before.clone(),
-                after: after.clone(),
-            }),
-        }
-    }
 }
 
 /// The columns that an update changes, with their positions. Generated ones do not count.

@@ -7,17 +7,19 @@
 //! 3. `units` ties the rows together, and leaves the units that cannot be undone whole.
 //! 4. `plan` puts the steps of the others into a `schedule`, and `parts` cuts that for the writers.
 //!
-//! `released` replaces step 3 for an undo that an earlier release has begun.
+//! `released` replaces step 3 for an undo that an earlier release has begun. `given_changes`
+//! replaces the first two for a rescue.
 
 pub(super) mod builder;
 mod changed_rows;
 pub(super) mod conversions;
 pub(super) mod dependents;
 pub(super) mod digest;
-mod fit;
+pub(super) mod fit;
+pub(super) mod given_changes;
 pub(super) mod history;
 mod named_transactions;
-pub(super) mod open_rows;
+
 pub(super) mod parts;
 pub(super) mod plan;
 mod plan_size;
@@ -29,7 +31,7 @@ pub(super) mod selector;
 pub(super) mod split_updates;
 pub(super) mod tables;
 mod taken_values;
-mod unique_values;
+pub(super) mod unique_values;
 mod units;
 mod wanted_rows;
 

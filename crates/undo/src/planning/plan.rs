@@ -12,7 +12,7 @@ use binlog_types::TableId;
 
 use super::changed_rows::{ChangedRows, DecidedRow};
 use super::digest::PlanDigest;
-use super::open_rows::OpenRow;
+
 use super::plan_size::PlanSize;
 use super::released::Exchanges;
 use super::rows::{Action, can_reinsert, halves};
@@ -123,7 +123,7 @@ impl UndoPlan {
             *report.row_count(&change.table, change.phase()) += change.copies;
             let Some(placement) = placement else { return Ok(()) };
             digest.add(&change, placement);
-            schedule.add(row.number, row.net, change, placement)
+            schedule.add(row.number, row.net.into(), change, placement)
         })?;
         if rules.overwrite_conflicts && lost_halves > 0 && report.changed_rows() > 0 {
             report.notes.push(format!(
@@ -138,13 +138,13 @@ impl UndoPlan {
         Ok(plan)
     }
 
-    fn add_notes(&mut self) {
+    pub(super) fn add_notes(&mut self) {
         let notes = &mut self.report.notes;
         for id in &self.keyless.tables {
             let Ok(table) = self.rows.facts.tables.present_version(*id) else { continue };
             let consequence = if self.rules.has_unseen_run {
                 "only the first run of this undo changes it"
-            } else if self.rules.options.by_column && !self.rules.is_rescue {
+            } else if self.rules.options.by_column {
                 "-by-column takes back whole rows there"
             } else {
                 continue;
@@ -202,15 +202,6 @@ impl UndoPlan {
 
     pub(crate) fn report_mut(&mut self) -> &mut UndoReport {
         &mut self.report
-    }
-
-    /// Calls `each` for every row that no run of the undo has brought back.
-    #[doc(hidden)]
-    pub fn for_each_open_row(
-        &mut self,
-        mut each: impl FnMut(OpenRow) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        self.rows.for_each(|row| OpenRow::of(&row).map_or(Ok(()), &mut each))
     }
 
     /// Returns a warning if the undo may be too large for one transaction.

@@ -99,17 +99,12 @@ impl ChangedRow<'_> {
         let (expected, wanted) = if added_copies > 0 { (row, None) } else { (None, row) };
         let mut change = self.change(expected, wanted, Guard::Row);
         change.copies = added_copies.unsigned_abs();
-        let later_copies = self.history.later_copies();
+        let later_copies = self.history.net.later_unselected.copies;
         let surplus = added_copies + later_copies;
         // Copies are indistinguishable. Later deletes may have removed the very copies that the
         // undo would delete, and later inserts may have brought the deleted ones back.
-        let mut is_conflict = added_copies.signum() * later_copies.signum() < 0;
-        let lacks_copies = is_conflict && added_copies < 0 && surplus < 0;
-        if lacks_copies && later_copies == self.history.rescued_copies && !self.history.is_half {
-            // The inserts are a rescue's, so they are known to be some of the deleted copies.
-            change.copies = surplus.unsigned_abs();
-            is_conflict = false;
-        }
+        let is_conflict = added_copies.signum() * later_copies.signum() < 0;
+
         if is_conflict && added_copies > 0 && self.history.moved.is_some() {
             return Ok(self.moved(change, surplus <= 0));
         }

@@ -26,8 +26,7 @@ pub(crate) struct Rules {
     pub(crate) skip_conflicts: bool,
     /// This undo has run before, and the binlogs do not show all that it did.
     pub(crate) has_unseen_run: bool,
-    /// The user has not chosen the options.
-    pub(crate) is_rescue: bool,
+
     /// No database tells whether a unique value is free, so the binlogs must.
     pub(crate) checks_unique_values: bool,
 }

@@ -75,11 +75,17 @@ impl Placement {
 }
 
 /// The selected changes that a step takes back.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Origin {
     pub(crate) changes: u64,
     pub(crate) first: CommitTs,
     pub(crate) last: CommitTs,
+}
+
+impl From<&NetChange> for Origin {
+    fn from(net: &NetChange) -> Self {
+        Origin { changes: net.selected_count, first: net.first_commit_ts, last: net.last_commit_ts }
+    }
 }
 
 /// What a writer knows of a step, besides its change.
@@ -171,7 +177,7 @@ impl Schedule {
     pub(super) fn add(
         &mut self,
         row: usize,
-        net: &NetChange,
+        origin: Origin,
         change: GuardedChange,
         placement: Placement,
     ) -> Result<(), Error> {
@@ -184,11 +190,7 @@ impl Schedule {
             position: 0,
             share: StepKind::Whole,
             outside_values: placement.outside_values,
-            origin: Origin {
-                changes: net.selected_count,
-                first: net.first_commit_ts,
-                last: net.last_commit_ts,
-            },
+            origin,
         };
         if !placement.is_reinserted {
             return self.add_step(&Step { label, change });
@@ -288,7 +290,7 @@ fn take_variant<T: Copy>(input: &mut impl bytes::Buf, variants: &[T]) -> Option<
 }
 
 /// The error for an entry of a temporary file that cannot be decoded.
-pub(super) fn damaged() -> Error {
+pub fn damaged() -> Error {
     let source = io::Error::new(io::ErrorKind::InvalidData, "another program changed it");
     Error::Output { path: "a temporary file".to_owned(), source }
 }

@@ -39,9 +39,7 @@ pub(crate) struct Selector {
     pub(crate) unseen_runs: Vec<String>,
     /// The ids of the runs that `-restart` has given up. What they did still counts as done.
     pub(crate) restarted_runs: Vec<String>,
-    /// The ids of the undos with [`Role::OtherRescue`] and [`Role::Reversal`].
-    pub(crate) other_rescues: Vec<String>,
-    pub(crate) reversals: Vec<String>,
+
     /// Transactions that are selected as a whole, whatever the scope says.
     pub(crate) dependents: BTreeSet<RecordId>,
     /// The role of all changes of the current transaction. `None`: the scope decides for each one.
@@ -58,8 +56,7 @@ impl Selector {
             undo_id: scope.undo_id,
             unseen_runs: earlier_runs.to_vec(),
             restarted_runs: Vec::new(),
-            other_rescues: Vec::new(),
-            reversals: Vec::new(),
+
             dependents: BTreeSet::new(),
         }
     }
@@ -91,8 +88,7 @@ impl Selector {
                 }
                 Some(Role::EarlierRun)
             }
-            None if is_among(&self.reversals) => Some(Role::Reversal),
-            None if is_among(&self.other_rescues) => Some(Role::OtherRescue),
+
             None if is_among(&self.restarted_runs) => Some(Role::EarlierRun),
             None if self.dependents.contains(&record_of(txn)) => Some(Role::Selected),
             None => self

@@ -12,14 +12,14 @@ use binlog_changes::KeyedChange;
 use binlog_types::{RecordId, TableId};
 
 /// Changes with the same link belong to one unit.
-pub(crate) type Link = u64;
+pub type Link = u64;
 
 /// The link of an unselected update that changes a key, or whose table has none.
 pub(super) const LATER_MOVE: Link = Link::MAX;
 
 /// Where the other half of an update may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Pairing {
+pub enum Pairing {
     /// Binlogs have the insert directly after the delete.
     #[default]
     Adjacent,
@@ -31,13 +31,16 @@ pub(crate) enum Pairing {
 
 /// A change that the undo selects, or would select without `-where` and `-changed`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Candidate {
-    pub(super) record: RecordId,
-    pub(super) table: TableId,
-    pub(super) is_selected: bool,
+pub struct Candidate {
+    /// Its transaction.
+    pub record: RecordId,
+    /// Its table.
+    pub table: TableId,
+    /// False: a filter of rows leaves it out.
+    pub is_selected: bool,
     /// Without a clustered key, TiDB moves a row to another partition by an insert and then a
     /// delete (`partitionedTableUpdateRecord` in `table/tables/partition.go`).
-    pub(super) may_insert_first: bool,
+    pub may_insert_first: bool,
 }
 
 /// A delete or an insert whose other half may come next.
@@ -83,9 +86,11 @@ impl TableChanges {
     }
 }
 
+/// Takes the changes of a stream, and then tells their links.
 #[derive(Debug, Default)]
-pub(crate) struct SplitUpdates {
-    pub(crate) pairing: Pairing,
+pub struct SplitUpdates {
+    /// Set this before the first change.
+    pub pairing: Pairing,
     last_link: Link,
     /// The links that have two halves, in ascending order.
     pairs: Vec<Link>,
@@ -100,7 +105,7 @@ pub(crate) struct SplitUpdates {
 
 impl SplitUpdates {
     /// Adds the next change, with the rows that it concerns. Returns the link to store with them.
-    pub(super) fn add(&mut self, change: Candidate, rows: &[KeyedChange<'_>]) -> Link {
+    pub fn add(&mut self, change: Candidate, rows: &[KeyedChange<'_>]) -> Link {
         if self.pairing != Pairing::Adjacent {
             self.add_to_table(change, rows);
         }
@@ -161,7 +166,7 @@ impl SplitUpdates {
     }
 
     /// Call this after the last change, too.
-    pub(super) fn end_transaction(&mut self) {
+    pub fn end_transaction(&mut self) {
         for (table, mut changes) in self.open_tables.drain() {
             if changes.has_selected && (changes.has_both_kinds() || changes.has_half_replacement())
             {
@@ -179,13 +184,14 @@ impl SplitUpdates {
         if self.pairing == Pairing::InSelection { RecordId::default() } else { record }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// Whether no change has a link.
+    pub fn is_empty(&self) -> bool {
         self.pairs.is_empty() && self.whole_tables.is_empty()
     }
 
     /// The links that tie a selected change to others. `stored` is what [`SplitUpdates::add`] has
     /// returned for it.
-    pub(super) fn links(
+    pub fn links(
         &self,
         record: RecordId,
         table: TableId,
@@ -196,12 +202,13 @@ impl SplitUpdates {
         pair.into_iter().chain(whole_table.copied())
     }
 
-    pub(super) fn is_partly_selected(&self, link: Link) -> bool {
+    /// Whether some changes with this link are not selected.
+    pub fn is_partly_selected(&self, link: Link) -> bool {
         self.partly_selected.contains(&link)
     }
 }
 
 /// See [`Candidate::may_insert_first`].
-pub(super) fn moves_rows_by_insert(table: &Table) -> bool {
+pub fn moves_rows_by_insert(table: &Table) -> bool {
     table.partitioned && !table.pk_is_handle && !table.is_common_handle
 }

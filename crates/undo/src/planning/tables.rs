@@ -6,7 +6,7 @@ mod followed_table;
 mod lost_tables;
 #[cfg(test)]
 mod plan_tests;
-pub(super) mod row_keys;
+pub(crate) mod row_keys;
 mod spellings;
 mod swaps;
 #[cfg(test)]
@@ -50,8 +50,6 @@ pub struct FollowedTables {
     /// The followed tables that a RENAME has given another name, by the folded name before it.
     retired: HashMap<QualifiedName, TableId>,
     ddl_undos: DdlUndoChunks,
-    /// Whether a column that is made again under its old name gets the old values, as in a rescue.
-    pub(crate) adopts_columns: bool,
 }
 
 /// A DDL, and the list to which its losses go.
@@ -148,8 +146,7 @@ impl FollowedTables {
     /// Follows a table from now on, even if none of its rows has changed yet.
     pub fn follow(&mut self, table: &TableRef) {
         let new = || FollowedTable::new(table, self.reach, &mut self.keys);
-        let followed = self.tables.entry(table.table.id).or_insert_with(new);
-        followed.conversions.adopts = self.adopts_columns;
+        self.tables.entry(table.table.id).or_insert_with(new);
     }
 
     /// Whether a change of this table was selected so far.

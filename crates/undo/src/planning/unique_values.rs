@@ -31,7 +31,25 @@ pub(crate) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueCha
 
 /// Like [`unique_value_changes`], in a cluster that ignores collations.
 pub(crate) fn unique_byte_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
-    changes_by(change, |column, prefix| Equality::of_index(column, prefix).without_collation())
+    changes_by(change, by_bytes)
+}
+
+fn by_bytes(column: &Column, prefix: Option<u32>) -> Equality {
+    Equality::of_index(column, prefix).without_collation()
+}
+
+/// Hashes the known values of a row in its unique indexes, besides its key. Each comes with the
+/// position of its index.
+pub fn unique_values(table: &Table, row: &Row, ignores_collations: bool) -> Vec<(usize, u64)> {
+    let equality_of = if ignores_collations { by_bytes } else { Equality::of_index };
+    let indexes = table.indexes.iter().enumerate();
+    let unique = indexes
+        .filter(|(_, index)| index.unique && !index.primary && Some(*index) != key_index(table));
+    let hash = |(position, index)| {
+        let index = UniqueIndex { table, index, position, equality_of };
+        Some((position, index.hash(row, GeneratedValue::StoredValue)?))
+    };
+    unique.filter_map(hash).collect()
 }
 
 /// Tells how an index with this prefix compares a column.

@@ -89,7 +89,7 @@ impl Units {
             return Ok(units);
         }
         let overwrites = rows.facts.rules.overwrite_conflicts;
-        let mut edges = Edges(Sorter::new(limits));
+        let mut edges = Edges::new(limits);
         rows.for_each(|row| {
             if let Some(skip_reason) = skip_reason_of(&row, overwrites) {
                 units.node(row.number).skip_reason = Some(skip_reason);
@@ -103,6 +103,14 @@ impl Units {
                 edges.add_holder(row, ignores_collations)
             })?;
         }
+        units.join_edges(&mut edges)?;
+        units.skip_duplicate_claims(&mut edges)?;
+        Ok(units)
+    }
+
+    /// For rows of which none is left for a reason of its own.
+    pub(super) fn of_edges(mut edges: Edges, ignores_collations: bool) -> Result<Self, Error> {
+        let mut units = Units { nodes: Vec::new(), ignores_collations };
         units.join_edges(&mut edges)?;
         units.skip_duplicate_claims(&mut edges)?;
         Ok(units)
@@ -273,9 +281,20 @@ impl Edge {
     }
 }
 
-struct Edges(Sorter);
+pub(super) struct Edges(Sorter);
 
 impl Edges {
+    pub(super) fn new(limits: &MemoryLimits) -> Self {
+        Edges(Sorter::new(limits))
+    }
+
+    pub(super) fn add_links(&mut self, row: usize, links: &[u64]) -> Result<(), Error> {
+        let mut dependencies = links.iter().map(|link| dependency_id(b'u', *link, 0));
+        dependencies.try_for_each(|dependency| {
+            self.add(Edge { dependency, kind: EdgeKind::Member, row, index: 0 })
+        })
+    }
+
     fn add_row(&mut self, decided: &DecidedRow<'_>) -> Result<(), Error> {
         let row = decided.number;
         for dependency in decided.dependencies {
@@ -290,12 +309,21 @@ impl Edges {
             self.add(Edge { dependency, kind: EdgeKind::Member, row, index: 0 })?;
         }
         let Some(change) = decided.action.change() else { return Ok(()) };
+        self.add_values(row, change, decided.tables.ignores_collations())
+    }
+
+    pub(super) fn add_values(
+        &mut self,
+        row: usize,
+        change: &GuardedChange,
+        ignores_collations: bool,
+    ) -> Result<(), Error> {
         let frees = if change.phase() == Phase::Update {
             EdgeKind::FreesByUpdate
         } else {
             EdgeKind::Member
         };
-        for value in value_changes(change, decided.tables.ignores_collations()) {
+        for value in value_changes(change, ignores_collations) {
             let table = &change.table.table;
             let mut columns = table.indexes[value.index].columns.iter();
             let is_generated = columns.any(|column| table.columns[column.offset].is_generated());

@@ -9,7 +9,7 @@ use binlog_types::{CommitTs, local_time};
 
 /// The partitions that one DDL has dropped or truncated.
 #[derive(Debug)]
-pub(crate) struct LostPartitions {
+pub struct LostPartitions {
     /// The partitions before the DDL. `None`: the partition of a row cannot be computed.
     before: Option<Partitioning>,
     /// TRUNCATE gives a partition a new id.
@@ -19,7 +19,8 @@ pub(crate) struct LostPartitions {
 }
 
 impl LostPartitions {
-    pub(crate) fn new(before: &TableRef, after: &Table, commit_ts: CommitTs) -> Self {
+    /// Compares the table before and after the DDL at `commit_ts`.
+    pub fn new(before: &TableRef, after: &Table, commit_ts: CommitTs) -> Self {
         let TableRef { schema, table } = before;
         let time = local_time(commit_ts.ts());
         LostPartitions {
@@ -29,8 +30,13 @@ impl LostPartitions {
         }
     }
 
+    /// Whether reparo can compute which rows they had.
+    pub fn are_known(&self) -> bool {
+        self.before.is_some() && !self.ids.is_empty()
+    }
+
     /// Fails if a row from before the DDL lay in one of these partitions, or may have.
-    pub(super) fn check(&self, row: &Row) -> Result<(), String> {
+    pub fn check(&self, row: &Row) -> Result<(), String> {
         match &self.before {
             Some(before) if !self.ids.is_empty() => match before.partition_of(row) {
                 Some(id) if self.ids.contains(&id) => Err(self.event.clone()),

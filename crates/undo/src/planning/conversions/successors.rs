@@ -6,7 +6,7 @@ use binlog_catalog::{Column, Ddl, Table};
 /// Returns the position in `new` of each column of `old`. `None`: the column is dropped.
 ///
 /// A column gets a new id when a DDL rewrites its values. Without the DDL, only its name tells.
-pub(crate) fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Option<usize>> {
+pub fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Option<usize>> {
     let new_ids = new_column_ids(old, new, ddl);
     let successor = |column: &Column| {
         let id = new_ids.get(&column.id).copied().unwrap_or(column.id);

@@ -9,8 +9,9 @@ use crate::planning::fit::{clamp, fits, integer_of, is_in_charset, is_placeholde
 /// The most digits of a DECIMAL.
 const MAX_PRECISION: i64 = 65;
 
+/// What one ALTER does to the values of one column.
 #[derive(Debug)]
-pub(super) struct TypeChange {
+pub struct TypeChange {
     /// The position of the column before the ALTER.
     offset: usize,
     old: Column,
@@ -21,7 +22,8 @@ pub(super) struct TypeChange {
 }
 
 impl TypeChange {
-    pub(super) fn new(offset: usize, old: &Column, new: &Column, zone: Option<Zone>) -> Self {
+    /// `zone` is that of the session of the ALTER.
+    pub fn new(offset: usize, old: &Column, new: &Column, zone: Option<Zone>) -> Self {
         let flen = match new.ty.tp {
             tp::NEW_DECIMAL => MAX_PRECISION,
             _ if new.ty.is_string() => -1,
@@ -35,7 +37,7 @@ impl TypeChange {
     ///
     /// This never fails, because the undo may not have to write this value. A value that is too
     /// large stays so, and one that the new type cannot express becomes a placeholder.
-    pub(super) fn apply(&self, row: &mut Row, exists: bool) {
+    pub fn apply(&self, row: &mut Row, exists: bool) {
         let Some(slot) = row.get_mut(self.offset) else { return };
         let Some(value) = slot.as_ref().filter(|value| !is_placeholder(value)) else { return };
         *slot = match self.convert(value, exists) {

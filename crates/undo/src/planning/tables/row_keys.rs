@@ -82,7 +82,7 @@ struct Part {
 
 /// The columns that identify the rows of a table: its key, or else all that are not generated.
 #[derive(Debug)]
-pub(crate) struct Identity {
+pub struct Identity {
     table: Arc<Table>,
     /// A new partitioning gives a table a new id.
     first_id: TableId,
@@ -94,7 +94,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn new(table: &Arc<Table>, ignores_collations: bool) -> Self {
+    /// For the rows of this definition.
+    pub fn new(table: &Arc<Table>, ignores_collations: bool) -> Self {
         let key_part = |part: &IndexColumn| {
             let equality = Equality::of_index(&table.columns[part.offset], part.prefix);
             let equality = if ignores_collations { equality.without_collation() } else { equality };
@@ -118,7 +119,8 @@ impl Identity {
         }
     }
 
-    pub(super) fn key(&mut self, row: &Row) -> Vec<u8> {
+    /// Returns bytes that are equal if the database takes the rows for the same one.
+    pub fn key(&mut self, row: &Row) -> Vec<u8> {
         let mut key = Vec::with_capacity(32);
         put_u64(&mut key, self.first_id.0 as u64);
         put_u32(&mut key, self.generation);

@@ -1,0 +1,266 @@
+//! All plans of a cluster.
+//!
+//! They lie in `tables`, and only the holder of the `turn` writes them. `undos` adds what
+//! `undo -of-undo` has done to them, and `released` the rescues of 0.3.0.
+
+mod released;
+pub(crate) mod tables;
+pub(crate) mod turn;
+mod undos;
+
+use std::collections::{BTreeSet, HashMap};
+
+use anyhow::{Context as _, Result};
+use binlog_accidents::incidents::{RESCUE_PREFIX, RescueState};
+use binlog_database::{Session, literal};
+use binlog_targets::Plan;
+use binlog_task::bookkeeping::own_tables::mark_statement;
+use binlog_types::{CommitTs, Range, RecordId, StartTs};
+
+use self::tables::{PLANS, TRANSACTIONS};
+use self::turn::Turn;
+use self::undos::PastUndo;
+
+const ROWS_PER_INSERT: usize = 2000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Plans {
+    /// A stored plan lacks its transactions, until [`Plans::load_transactions`].
+    pub(crate) all: Vec<Plan>,
+    undos: Vec<PastUndo>,
+    /// The ids of the runs that this command has found interrupted.
+    stopped: BTreeSet<String>,
+    /// The ids of the stored plans, with the number of their stored transactions if that is known.
+    stored: HashMap<String, Option<usize>>,
+}
+
+impl Plans {
+    pub(crate) async fn read(session: &mut Session) -> Result<Self> {
+        if session.is_sqlite() {
+            return Ok(Plans::default());
+        }
+        let undos = undos::read(session).await?;
+        let mut all = Vec::new();
+        for text in PLANS.select_column(session, "plan", "ORDER BY id").await? {
+            let damaged = || format!("{} has a damaged row", PLANS.quoted(session));
+            let mut plan: Plan = serde_json::from_str(&text).with_context(damaged)?;
+            undos.iter().for_each(|undo| undos::add_reversal(&mut plan, undo));
+            all.push(plan);
+        }
+        let stored = all.iter().map(|plan| (plan.id.clone(), None)).collect();
+        let known: BTreeSet<&String> =
+            all.iter().flat_map(|plan| &plan.runs).map(|run| &run.id).collect();
+        let mut older = released::plans(&undos, &released::read_claims(session).await?);
+        older.retain(|plan| plan.runs.iter().all(|run| !known.contains(&run.id)));
+        all.append(&mut older);
+        Ok(Plans { all, undos, stored, stopped: BTreeSet::new() })
+    }
+
+    /// Reads the plans once no earlier command can change a row any more.
+    pub(crate) async fn read_in_turn(session: &mut Session, turn: &Turn) -> Result<Self> {
+        let plans = Self::read(session).await?;
+        let runs =
+            plans.all.iter().flat_map(|plan| &plan.runs).filter_map(|run| plans.undo(&run.id));
+        let stopped = BTreeSet::from_iter(
+            runs.filter(|undo| undo.state == "running").map(|undo| undo.id.clone()),
+        );
+        if stopped.is_empty() {
+            return Ok(plans);
+        }
+        for id in &stopped {
+            turn.stop_run(session, id).await?;
+        }
+        Ok(Plans { stopped, ..Self::read(session).await? })
+    }
+
+    /// The rows that interrupted runs of these plans have changed, in the plans' present direction.
+    pub(crate) fn rows_of_stopped_runs(&self, positions: &[usize]) -> u64 {
+        let has = |plan: &Plan, id: &str| {
+            plan.runs.iter().any(|run| run.id == id && run.reverts == plan.is_reverted)
+        };
+        let own =
+            self.stopped.iter().filter(|id| positions.iter().any(|at| has(&self.all[*at], id)));
+        own.filter_map(|id| self.undo(id)).map(|undo| undo.changed_rows).sum()
+    }
+
+    pub(crate) async fn read_undos_again(&mut self, session: &mut Session) -> Result<()> {
+        self.undos = undos::read(session).await?;
+        Ok(())
+    }
+
+    pub(crate) fn undo(&self, id: &str) -> Option<&PastUndo> {
+        self.undos.iter().find(|undo| undo.id == id)
+    }
+
+    pub(crate) async fn load_transactions(
+        &mut self,
+        session: &mut Session,
+        at: usize,
+    ) -> Result<()> {
+        let plan = &mut self.all[at];
+        if let Some(count @ None) = self.stored.get_mut(&plan.id) {
+            let rows =
+                transactions_where(session, &format!("plan = {}", literal::text(&plan.id))).await?;
+            *count = Some(rows.len());
+            plan.transactions.extend(rows.into_iter().map(|(record, _)| record));
+        }
+        Ok(())
+    }
+
+    /// Adds a plan, or completes the one with its id. Returns its position.
+    pub(crate) fn add(&mut self, new: &Plan) -> usize {
+        let at = self.all.iter().position(|plan| plan.id == new.id).unwrap_or_else(|| {
+            self.all.push(new.clone());
+            self.all.len() - 1
+        });
+        let plan = &mut self.all[at];
+        plan.transactions.extend(&new.transactions);
+        if plan.tables.is_empty() {
+            plan.tables.clone_from(&new.tables);
+            plan.part.clone_from(&new.part);
+        }
+        self.adopt_released_runs(at);
+        at
+    }
+
+    /// Of a load or a TTL, 0.3.0 has only stored where it begins.
+    pub(crate) fn adopt_released_runs(&mut self, at: usize) {
+        for other in 0..self.all.len() {
+            let Ok([plan, older]) = self.all.get_disjoint_mut([at, other]) else { continue };
+            let is_unknown = older.transactions.is_empty() && !self.stored.contains_key(&older.id);
+            if is_unknown && plan.transactions.iter().any(|one| one.commit_ts == older.first) {
+                older.runs.iter_mut().for_each(|run| run.shared = [plan.id.clone()].into());
+                plan.runs.append(&mut older.runs);
+            }
+        }
+    }
+
+    /// Stores these plans in one transaction, and gives the marks of their incidents `state`.
+    pub(crate) async fn save(
+        &mut self,
+        session: &mut Session,
+        turn: &Turn,
+        positions: &[usize],
+        state: impl Fn(&Plan) -> Option<RescueState>,
+    ) -> Result<()> {
+        for &at in positions {
+            self.save_transactions(session, at).await?;
+        }
+        turn.begin(session).await?;
+        for plan in positions.iter().map(|at| &self.all[*at]) {
+            let [id, json] =
+                [&plan.id, &serde_json::to_string(plan)?].map(|one| literal::text(one));
+            session
+                .execute(&format!("REPLACE INTO {} VALUES ({id}, {json})", PLANS.quoted(session)))
+                .await?;
+            if let Some(state) = state(plan) {
+                let mark = format!("{RESCUE_PREFIX}{}", plan.incident);
+                session
+                    .execute(&mark_statement(session, &mark, state.text(), &mark, plan.first))
+                    .await?;
+            }
+        }
+        Ok(session.execute("COMMIT").await.map(drop)?)
+    }
+
+    async fn save_transactions(&mut self, session: &mut Session, at: usize) -> Result<()> {
+        self.load_transactions(session, at).await?;
+        let Plan { id, transactions, .. } = &self.all[at];
+        let count = Some(transactions.len());
+        if self.stored.insert(id.clone(), count) == Some(count) {
+            return Ok(());
+        }
+        let id = literal::text(id);
+        for chunk in Vec::from_iter(transactions).chunks(ROWS_PER_INSERT) {
+            let values =
+                chunk.iter().map(|one| format!("({id}, {}, {})", one.commit_ts, one.start_ts));
+            let values = Vec::from_iter(values).join(", ");
+            let table = TRANSACTIONS.quoted(session);
+            session
+                .execute_with_retry(&format!("INSERT IGNORE INTO {table} VALUES {values}"))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Whether 0.3.0 has brought everything of this incident back. Its answers are not known.
+    pub(crate) fn was_finished_by_release(&self, incident: &str) -> bool {
+        let mark = self.undo(&format!("{RESCUE_PREFIX}{incident}"));
+        let is_newer =
+            |plan: &Plan| plan.incident == incident && self.stored.contains_key(&plan.id);
+        // A plan without transactions may be the load or the TTL of this incident.
+        let may_reopen = |plan: &Plan| {
+            let is_unknown = plan.transactions.is_empty() && !self.stored.contains_key(&plan.id);
+            plan.is_reverted && (plan.incident == incident || is_unknown)
+        };
+        mark.is_some_and(|mark| mark.state == RescueState::Finished.text())
+            && !self.all.iter().any(|plan| is_newer(plan) || may_reopen(plan))
+    }
+
+    pub(crate) fn is_reverted(&self, incident: &str) -> bool {
+        self.all.iter().any(|plan| plan.id == incident && plan.is_reverted)
+    }
+
+    /// Tells the user what has happened to the incident that begins at `first`.
+    pub(crate) fn history(&self, first: CommitTs) -> Vec<String> {
+        let mut lines = Vec::new();
+        for plan in self.all.iter().filter(|plan| plan.first == first) {
+            let part = plan.part.as_ref().map_or("it".to_owned(), ToString::to_string);
+            for run in &plan.runs {
+                let Some(undo) = self.undo(&run.id).filter(|undo| undo.has_changed_rows) else {
+                    continue;
+                };
+                let fate = match (run.reverts, undo.has_rest) {
+                    (true, true) => "was taken back in part",
+                    (true, false) => "was taken back",
+                    (false, _) => "has run",
+                };
+                lines.push((undo.planned_at, format!("a rescue of {part} {fate}")));
+            }
+        }
+        lines.sort();
+        lines.dedup_by(|next, last| next.1 == last.1);
+        lines.into_iter().map(|(_, line)| line).collect()
+    }
+}
+
+/// A plan for each transaction of `range` that has one.
+pub(crate) async fn owners(
+    session: &mut Session,
+    range: Range,
+) -> Result<HashMap<RecordId, String>> {
+    let condition =
+        format!("commit_ts > {} AND commit_ts <= {} ORDER BY plan", range.after, range.through);
+    let stored = transactions_where(session, &condition).await?;
+    Ok(stored.into_iter().chain(released::read_claims(session).await?).collect())
+}
+
+async fn transactions_where(
+    session: &mut Session,
+    condition: &str,
+) -> Result<Vec<(RecordId, String)>> {
+    let parse = |row: Vec<Option<String>>| {
+        let [commit, start, plan] = row.try_into().ok()?;
+        let commit_ts = CommitTs::new(commit?.parse().ok()?);
+        Some((RecordId { commit_ts, start_ts: StartTs::new(start?.parse().ok()?) }, plan?))
+    };
+    let rows = TRANSACTIONS
+        .select(session, "commit_ts, start_ts, plan", &format!("WHERE {condition}"))
+        .await?;
+    let all = rows.into_iter().map(parse).collect::<Option<_>>();
+    all.with_context(|| format!("{} has a damaged row", TRANSACTIONS.quoted(session)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_frozen_plan_is_read_whole_and_keeps_its_id() {
+        let text = include_str!("../../../../testdata/formats/rescue-plans-1.json");
+        let frozen: serde_json::Value = serde_json::from_str(text).unwrap();
+        let plan: Plan = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_value(&plan).unwrap(), frozen);
+        assert_eq!(Plan::new(&plan.incident, plan.first, plan.part).id, plan.id);
+    }
+}

@@ -1,0 +1,196 @@
+//! Reads the history that some plans need, and has their targets computed.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use binlog_catalog::TableFilter;
+use binlog_catalog::internals::QualifiedName;
+use binlog_database::definitions::ForeignKeyActions;
+use binlog_range::{CheckedRange, Error as RangeError, Selection};
+use binlog_targets::{Facts, History, Plan, Targets};
+use binlog_task::Context;
+use binlog_task::reading::read_events::read_events;
+use binlog_types::{CommitTs, Range};
+use binlog_undo_ddl::CopiedTable;
+
+use crate::cluster::{Cluster, filter_of};
+use crate::plans::Plans;
+
+/// A reader must begin before a DDL's job to know the table before it. It takes the first of these
+/// that the source allows.
+const JOB_MILLIS: [u64; 3] = [60_000, 5000, 0];
+
+/// The targets as of one moment.
+pub(crate) struct Reading {
+    pub(crate) targets: Targets,
+    pub(crate) through: CommitTs,
+    /// An earlier run has changed rows that the binlogs do not show.
+    pub(crate) has_unseen_run: bool,
+    /// No pump captures some parents, children or side tables.
+    pub(crate) lacks_relatives: bool,
+}
+
+type Names = BTreeSet<QualifiedName>;
+
+/// `own` are positions in `plans`.
+pub(crate) async fn read(
+    cluster: &mut Cluster,
+    plans: &mut Plans,
+    own: &[usize],
+    through: CommitTs,
+    context: &Context,
+) -> Result<Reading> {
+    let mut facts = Facts { memory: cluster.settings.memory.clone(), ..Facts::default() };
+    if !cluster.session.is_sqlite() {
+        facts.foreign_keys = cluster.session.enforced_foreign_keys().await?;
+        facts.copies = CopiedTable::read_all(&mut cluster.session).await?;
+        let pd = cluster.settings.range.cluster.pd().await?;
+        facts.compares_bytes = context.old_collations || binlog_cluster::compares_bytes(pd).await;
+    }
+    let related = related_plans(&plans.all, own, &facts.foreign_keys);
+    facts.tables = with_relatives(tables_of(&plans.all, &related), &facts.foreign_keys);
+    let opened = Box::pin(open(cluster, &plans.all, [own, &related], &facts, through)).await?;
+    let Opened { source, tables, lacks_relatives } = opened;
+    facts.is_captured = source.feed.is_captured();
+    for at in 0..plans.all.len() {
+        let plan = &plans.all[at];
+        let is_whole =
+            plan.first > source.range.after && (facts.is_captured || !plan.needs_capture);
+        if !related.contains(&at) || !is_whole && !own.contains(&at) {
+            facts.settled.push(plan.clone());
+            continue;
+        }
+        plans.load_transactions(&mut cluster.session, at).await?;
+        facts.own.extend(own.contains(&at).then_some(facts.plans.len()));
+        facts.plans.push(plans.all[at].clone());
+    }
+    let runs = facts.plans.iter().flat_map(|plan| &plan.runs).filter(|run| !run.lacks_answers);
+    let begun = Vec::from_iter(runs.filter_map(|run| plans.undo(&run.id)));
+
+    let mut history = History::new(facts);
+    let selection = Selection { tables, ..Selection::default() };
+    let all = TableFilter::default().with_undo_marks();
+    let mut reader = source.feed.open_selective_reader(source.range, all, selection).await?;
+    let add = |event: &_| history.add_event(event).map(|()| true);
+    read_events(source.range, &mut reader, "reading the history", context, add).await?;
+    if let Some(gap) = reader.gaps().first() {
+        bail!("binlogs are missing: {gap}");
+    }
+    drop(reader);
+    if let Some(missing) = history.missing_transaction() {
+        bail!("this source lacks the transaction {} of the plan: check -from", missing.commit_ts);
+    }
+    let has_unseen_run = begun.iter().any(|undo| !history.has_run(&undo.id));
+    let targets = Targets::of(history, &context.masks)?;
+    ensure!(!targets.remarks.has_empty_part, "-table and -where select no row of this incident");
+    Ok(Reading { targets, through, has_unseen_run, lacks_relatives })
+}
+
+fn tables_of(all: &[Plan], positions: &[usize]) -> Names {
+    positions.iter().flat_map(|at| &all[*at].tables).map(QualifiedName::folded).collect()
+}
+
+/// Adds the parents and the children.
+fn with_relatives(tables: Names, keys: &[ForeignKeyActions]) -> Names {
+    let pairs = keys.iter().map(|one| [one.key.parent.folded(), one.key.child.folded()]);
+    let touching = pairs.filter(|pair| pair.iter().any(|name| tables.contains(name)));
+    touching.flatten().chain(tables.clone()).collect()
+}
+
+/// The plans whose mistakes or writes may lie between those of the own ones. All others have ended
+/// before, or have other databases. The name of a table does not tell, because it may have changed.
+fn related_plans(all: &[Plan], own: &[usize], keys: &[ForeignKeyActions]) -> Vec<usize> {
+    let mut related = own.to_vec();
+    loop {
+        let plans = || related.iter().map(|at| &all[*at]);
+        let start = plans().map(|plan| plan.first).min();
+        let tables = with_relatives(tables_of(all, &related), keys);
+        let is_near =
+            |name: &QualifiedName| tables.iter().any(|one| one.database == name.folded().database);
+        let is_related = |other: &Plan| {
+            // A plan of 0.3.0 names no tables.
+            let may_share = match other.tables.is_empty() {
+                true => !other.transactions.is_empty(),
+                false => tables.is_empty() || other.tables.iter().any(is_near),
+            };
+            may_share && other.ended_at.is_none_or(|end| Some(end) >= start)
+                || plans().any(|plan| plan.shared.contains(&other.id))
+        };
+        let found = Vec::from_iter(
+            (0..all.len()).filter(|at| !related.contains(at) && is_related(&all[*at])),
+        );
+        if found.is_empty() {
+            return related;
+        }
+        related.extend(found);
+    }
+}
+
+struct Opened {
+    source: CheckedRange,
+    tables: TableFilter,
+    lacks_relatives: bool,
+}
+
+/// Goes back as far as the related plans reach, or else as far as GC has left a whole one.
+async fn open(
+    cluster: &Cluster,
+    all: &[Plan],
+    [own, related]: [&[usize]; 2],
+    facts: &Facts,
+    through: CommitTs,
+) -> Result<Opened> {
+    let latest = own.iter().map(|at| all[*at].first).min().unwrap_or(through);
+    let mut starts = BTreeSet::new();
+    for plan in related.iter().map(|at| &all[*at]) {
+        let margins = if plan.ddls.is_empty() { &[0] } else { &JOB_MILLIS[..] };
+        let before =
+            |millis: &u64| plan.first.ts().prev().min(plan.first.ts().minus_millis(*millis));
+        starts
+            .extend(margins.iter().map(before).chain([plan.first.ts().prev()]).map(CommitTs::from));
+    }
+    let names_tables = own.iter().all(|at| !all[*at].tables.is_empty());
+    let mut last_error = None;
+    for after in starts.into_iter().filter(|after| *after < latest) {
+        let copies = facts.copies.iter().filter(|copy| copy.commit_ts > after && copy.rows > 0);
+        let wanted = copies.map(|copy| copy.side.clone()).chain(facts.tables.clone()).collect();
+        for (names, lacks_relatives) in [(wanted, false), (tables_of(all, own), true)] {
+            let tables = if names_tables { filter_of(names)? } else { TableFilter::default() };
+            let settings = cluster.range(Range { after, through }, tables.clone());
+            match Box::pin(CheckedRange::open(&settings)).await {
+                Ok(source) => return Ok(Opened { source, tables, lacks_relatives }),
+                Err(error) if lacks_history(&error) => last_error = Some(error),
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    Err(last_error.context("there is no plan")?)
+        .context("a part of this incident's history is gone")
+}
+
+fn lacks_history(error: &RangeError) -> bool {
+    matches!(
+        error,
+        RangeError::NotCaptured { .. }
+            | RangeError::Purged { .. }
+            | RangeError::Gap { .. }
+            | RangeError::StartsBeforePumps { .. }
+            | RangeError::StartsBeforeTikv { .. }
+    )
+}
+
+/// Whether [`read`] has failed because the directory of a stopped pump ends before the present.
+pub(crate) fn ends_early(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(RangeError::EndsAboveWatermark { .. }))
+}
+
+impl Reading {
+    /// Refuses to revert a plan whose writes have also skipped the mistakes of a settled one.
+    pub(crate) fn check_revert(&self) -> Result<()> {
+        let Some(id) = self.targets.facts().lost_plan().map(str::to_owned) else { return Ok(()) };
+        bail!(
+            "this rescue shares rows with that of {id}, whose history is gone. So it cannot be \
+             reverted, and nothing was changed"
+        )
+    }
+}

@@ -1,0 +1,82 @@
+//! Checks `-counters`, `-keep-newer` and `-new-ids`, and puts the first two into a plan.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use binlog_accidents::incidents::{Incident, Verb};
+use binlog_catalog::TableRef;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_targets::{Answer, Plan, Resolution};
+use binlog_undo_ddl::parts;
+
+use crate::settings::RescueSettings;
+
+pub(super) fn check_flags(settings: &RescueSettings) -> Result<()> {
+    for name in &settings.keep_newer {
+        ensure!(
+            !settings.counters.iter().any(|counter| counter.is_same_name(name)),
+            "-counters and -keep-newer both name {name}: choose one"
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn check(incidents: &[Incident], settings: &RescueSettings) -> Result<()> {
+    let columns = Vec::from_iter(incidents.iter().flat_map(changed_columns));
+    for (flag, names) in [("-counters", &settings.counters), ("-keep-newer", &settings.keep_newer)]
+    {
+        for name in names {
+            ensure!(
+                columns.iter().any(|column| column.is_same_name(name)),
+                "{flag} {name}: the incident has changed no such DB.TABLE.COLUMN"
+            );
+        }
+    }
+    for name in &settings.new_ids {
+        ensure!(
+            may_give_new_ids(incidents, name),
+            "-new-ids {name}: the incident has emptied no such DB.TABLE, has loaded rows into it, \
+             or has harmed its children, too"
+        );
+    }
+    check_flags(settings)
+}
+
+/// A DDL, an insert or a delete may lead to a conflict in any column of its table.
+fn changed_columns(incident: &Incident) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut whole = Vec::from_iter(incident.ddls.iter().flat_map(|harmful| &harmful.tables));
+    let samples = incident.run.samples.iter();
+    whole.extend(samples.filter(|one| Verb::of(one) != Verb::Update).map(|one| &one.table));
+    for table in whole {
+        let name = QualifiedName::of(table);
+        names.extend(table.table.columns.iter().map(|column| format!("{name}.{}", column.name)));
+    }
+    for effect in incident.run.rows.keys() {
+        names.extend(effect.columns.iter().map(|column| format!("{}.{column}", effect.table)));
+    }
+    names
+}
+
+/// A loaded row with the same id is the same row. And children that return need the old ids.
+pub(crate) fn may_give_new_ids(incidents: &[Incident], name: &str) -> bool {
+    let has_name = |table: &TableRef| QualifiedName::of(table).to_string().is_same_name(name);
+    let ddls = || incidents.iter().flat_map(|incident| &incident.ddls);
+    let mut emptied = ddls().filter(|one| one.load.records.is_empty()).flat_map(|one| &one.tables);
+    let mut parents = ddls().flat_map(|one| &one.tables).flat_map(|one| parts::parents(&one.table));
+    emptied.any(has_name) && !parents.any(|parent| parent.is_same_name(name))
+}
+
+/// A revert also knows the counters of its rescue.
+pub(super) fn add(plan: &mut Plan, settings: &RescueSettings, counted: &BTreeSet<String>) {
+    let mut counters = BTreeSet::from_iter(settings.counters.clone());
+    if plan.is_reverted {
+        let earlier = plan.answers.iter().filter(|one| one.resolution == Resolution::Counter);
+        counters.extend(earlier.map(|one| one.column.clone()));
+    }
+    let kept = settings.keep_newer.iter().map(|column| (column, Resolution::KeepNewer));
+    for (column, resolution) in kept.chain(counters.iter().map(|one| (one, Resolution::Counter))) {
+        let counted = counted.clone();
+        plan.answers.push(Answer { column: column.clone(), resolution, counted, through: None });
+    }
+}

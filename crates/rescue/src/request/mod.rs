@@ -1,0 +1,189 @@
+//! What one command asks for: the plans that shall count, or no longer count, and the answers.
+
+mod answers;
+mod grants;
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use binlog_accidents::incidents::{HarmfulDdl, Incident};
+use binlog_catalog::internals::QualifiedName;
+use binlog_database::definitions;
+use binlog_targets::{DdlMistake, Part, Plan, Reference};
+use binlog_types::{CommitTs, Range};
+
+pub(crate) use self::answers::may_give_new_ids;
+use crate::cluster::Cluster;
+use crate::list::Listing;
+use crate::plans::Plans;
+use crate::settings::RescueSettings;
+
+/// A rescue of some incidents, or the revert of one.
+#[derive(Debug)]
+pub struct Request {
+    /// The command that runs it, without `-yes`.
+    pub command: String,
+    /// Not empty.
+    pub(crate) plans: Vec<Plan>,
+    /// The selected part of each plan's incident. Empty: this is a revert.
+    pub(crate) incidents: Vec<Incident>,
+    /// The positions of the plans whose incidents may have gone on after the search.
+    pub(crate) may_have_grown: Vec<usize>,
+}
+
+impl Request {
+    /// Selects incidents, and checks the user's flags. Changes nothing.
+    ///
+    /// # Errors
+    /// If `listing` lacks one, or if the flags do not fit them.
+    pub async fn rescue(cluster: &mut Cluster, listing: &Listing, ids: &[String]) -> Result<Self> {
+        let found = BTreeSet::from_iter(ids).into_iter().map(|id| listing.find(id).cloned());
+        let mut incidents = found.collect::<Result<Vec<Incident>>>()?;
+        let is_chosen = |incident: &Incident| incident.run.choice.is_some();
+        // -where either finds transactions, or selects rows.
+        let condition =
+            cluster.settings.condition.as_ref().filter(|_| !incidents.iter().any(is_chosen));
+        let condition = condition.map(|one| one.text().to_owned());
+        let mut plans = Vec::new();
+        let mut may_have_grown = Vec::new();
+        for incident in &mut incidents {
+            let id = incident.id();
+            let first = incident.first();
+            let mut part = None;
+            // Later transactions like chosen ones may well be right.
+            if !is_chosen(incident) {
+                may_have_grown.extend(listing.may_lack_end_of(incident).then_some(plans.len()));
+                part = narrow(cluster, incident, condition.clone()).await?;
+            }
+            plans.push(plan_of(incident, Plan::new(&id, first, part)));
+        }
+        let request = Request {
+            command: listing.command_for(&ids.join(",")),
+            plans,
+            incidents,
+            may_have_grown,
+        };
+        ensure!(
+            !cluster.session.is_sqlite() || request.ddls().next().is_none(),
+            "in SQLite, a rescue takes no DDL back. Nothing was changed"
+        );
+        answers::check(&request.incidents, &cluster.settings)?;
+        Ok(request)
+    }
+
+    /// Selects the plans with these ids, or all plans of these incidents. Changes nothing.
+    ///
+    /// # Errors
+    /// If the database has none for one of them.
+    pub async fn revert(cluster: &mut Cluster, ids: &[String]) -> Result<Self> {
+        cluster.choose_source().await?;
+        let mut plans = Plans::read(&mut cluster.session).await?.all;
+        plans.retain(|plan| !plan.tables.is_empty() || !plan.transactions.is_empty());
+        let names = |id: &String, plan: &Plan| plan.id == *id || plan.incident == *id;
+        for id in ids {
+            ensure!(
+                plans.iter().any(|plan| names(id, plan)),
+                "-revert {id}: this cluster has no such plan. Give the id of -incident, or the one \
+                 in the verdict. The rescue of a DDL by 0.3.0 has no plan"
+            );
+        }
+        plans.retain(|plan| ids.iter().any(|id| names(id, plan)));
+        answers::check_flags(&cluster.settings)?;
+        let command = format!("{} -revert {}", cluster.settings.command, ids.join(","));
+        Ok(Request { command, plans, incidents: Vec::new(), may_have_grown: Vec::new() })
+    }
+
+    pub(crate) fn is_revert(&self) -> bool {
+        self.incidents.is_empty()
+    }
+
+    /// The smallest range with all selected members. For a revert, with the first ones.
+    pub fn range(&self) -> Range {
+        let ends = self.incidents.iter().map(|incident| incident.range().through);
+        let through = ends.chain(self.plans.iter().map(|plan| plan.first)).max();
+        Range { after: self.first().ts().prev().into(), through: through.unwrap_or_default() }
+    }
+
+    pub(crate) fn first(&self) -> CommitTs {
+        self.plans.iter().map(|plan| plan.first).min().unwrap_or_default()
+    }
+
+    pub(crate) fn is_partial(&self) -> bool {
+        self.plans.iter().any(|plan| plan.part.is_some())
+    }
+
+    pub(crate) fn ddls(&self) -> impl DoubleEndedIterator<Item = &HarmfulDdl> {
+        self.incidents.iter().flat_map(|incident| &incident.ddls)
+    }
+
+    /// Checks that the account may run it.
+    ///
+    /// # Errors
+    /// With the missing grants.
+    pub async fn check_grants(&self, cluster: &mut Cluster) -> Result<()> {
+        grants::check(cluster, &self.plans, &Vec::from_iter(self.ddls())).await
+    }
+
+    /// Changes `plans` as the user's consent does. Returns the positions of the own ones.
+    pub(crate) fn apply_to(&self, plans: &mut Plans, settings: &RescueSettings) -> Vec<usize> {
+        let own = Vec::from_iter(self.plans.iter().map(|plan| plans.add(plan)));
+        own.iter().for_each(|at| plans.all[*at].is_reverted = self.is_revert());
+        let counted = plans.all.iter().filter(|plan| !plan.is_reverted);
+        let counted = counted.map(|plan| plan.id.clone()).collect();
+        for at in &own {
+            plans.all[*at].ended_at = None;
+            answers::add(&mut plans.all[*at], settings, &counted);
+        }
+        own
+    }
+}
+
+pub(crate) fn mistake_of(harmful: &HarmfulDdl) -> DdlMistake {
+    let tables = harmful.tables.iter().map(QualifiedName::of).collect();
+    DdlMistake { commit_ts: harmful.ddl.commit_ts, job: harmful.ddl.job_id, tables }
+}
+
+fn plan_of(incident: &Incident, empty: Plan) -> Plan {
+    let runs = incident.ddls.iter().map(|harmful| &harmful.load).chain([&incident.run]);
+    Plan {
+        tables: incident.tables(),
+        transactions: runs.flat_map(|run| &run.records).copied().collect(),
+        ddls: incident.ddls.iter().filter(|harmful| harmful.loses_data).map(mistake_of).collect(),
+        ..empty
+    }
+}
+
+/// Applies `-table` to the DDLs. `None`: the flags select the whole incident.
+async fn narrow(
+    cluster: &mut Cluster,
+    incident: &mut Incident,
+    condition: Option<String>,
+) -> Result<Option<Part>> {
+    let selected = &cluster.settings.range.tables;
+    let is_selected = |name: &QualifiedName| selected.allows(&name.database, &name.table);
+    let all = incident.tables();
+    if condition.is_none() && all.iter().all(is_selected) {
+        return Ok(None);
+    }
+    ensure!(
+        condition.is_none() || incident.ddls.is_empty(),
+        "-where cannot choose among the rows of a DDL. `reparo restore -live` copies the old table"
+    );
+    for harmful in &mut incident.ddls {
+        harmful.tables.retain(|table| is_selected(&QualifiedName::of(table)));
+        harmful.lost_parts.retain(|part| is_selected(&QualifiedName::of(&part.table)));
+        ensure!(
+            harmful.tables.is_empty()
+                || harmful.load.rows.keys().all(|effect| is_selected(&effect.table)),
+            "-table cannot divide a database that was dropped and loaded again"
+        );
+    }
+    incident.ddls.retain(|harmful| !harmful.tables.is_empty());
+    let mut keys = Vec::new();
+    if !cluster.session.is_sqlite() {
+        keys = cluster.session.read(definitions::all_foreign_keys()).await?;
+    }
+    keys.retain(|key| all.iter().any(|name| name.folded() == key.child.folded()));
+    let references = keys.iter().map(Reference::from).collect();
+    Ok(Some(Part { tables: all.into_iter().filter(is_selected).collect(), condition, references }))
+}

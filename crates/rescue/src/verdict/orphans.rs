@@ -1,0 +1,67 @@
+//! Asks the database for children without parents. A rescue writes without checks of foreign keys,
+//! and the application may delete a parent meanwhile.
+
+use anyhow::Result;
+use binlog_accidents::incidents::{Effect, Incident, Verb};
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_database::Session;
+use binlog_database::definitions::ForeignKey;
+use binlog_database::names::mysql_table;
+use binlog_undo_ddl::is_orphan;
+
+/// The children of one key that have no parent, or may have none.
+pub(crate) struct Orphans {
+    pub(crate) key: ForeignKey,
+    pub(crate) text: String,
+}
+
+/// Reads each child table whole, so this also finds older orphans.
+pub(crate) async fn find(
+    session: &mut Session,
+    is_checked: impl Fn(&ForeignKey) -> bool,
+) -> Result<Vec<Orphans>> {
+    let mut found = Vec::new();
+    for key in
+        session.enforced_foreign_keys().await?.into_iter().map(|one| one.key).filter(is_checked)
+    {
+        let ForeignKey { child, parent, .. } = &key;
+        let orphans = format!(
+            "FROM {} c WHERE {}",
+            mysql_table(&child.database, &child.table),
+            is_orphan(&key)
+        );
+        let text = match session.fetch_number(&format!("SELECT COUNT(*) {orphans}")).await {
+            Ok(0) => continue,
+            Ok(rows) => {
+                format!("{rows} rows of {child} have no parent in {parent}: SELECT * {orphans}")
+            }
+            Err(error) => {
+                format!("rows of {child} may have no parent in {parent}: {}", error.cause())
+            }
+        };
+        found.push(Orphans { key, text });
+    }
+    Ok(found)
+}
+
+/// Whether the rescue has brought children of this key back, or has removed parents.
+pub(crate) fn may_break(incident: &Incident, key: &ForeignKey) -> bool {
+    let is_child = |table: &QualifiedName| table.folded() == key.child.folded();
+    let is_parent = |table: &QualifiedName| table.folded() == key.parent.folded();
+    let breaks = |Effect { verb, table, columns }: &Effect| {
+        let changes = |name: &String| columns.iter().any(|column| column.is_same_name(name));
+        match verb {
+            Verb::Delete => is_child(table),
+            Verb::Insert => is_parent(table),
+            Verb::Update => key.columns.iter().any(|one| {
+                is_child(table) && changes(&one.child) || is_parent(table) && changes(&one.parent)
+            }),
+        }
+    };
+    let mut losses = incident.ddls.iter().filter(|harmful| harmful.loses_data);
+    incident.run.rows.keys().any(breaks)
+        || losses.any(|harmful| {
+            harmful.load.rows.keys().any(breaks)
+                || harmful.tables.iter().any(|table| is_child(&QualifiedName::of(table)))
+        })
+}

@@ -1,0 +1,51 @@
+//! Names the rows in which the application may have confirmed a value of the accident.
+//!
+//! A binlog does not show that an UPDATE has set a column to the value that it had. That is
+//! likeliest where the application has written other damaged columns of the row.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_targets::Target;
+use binlog_task::output::masks::Masks;
+use binlog_task::output::row_text::key_text;
+
+const MAX_NAMED_ROWS: usize = 10;
+
+/// By `DB.TABLE.COLUMN`, the corrected rows in which that column still had the accident's value.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SameValues(BTreeMap<String, Rows>);
+
+#[derive(Clone, Debug, Default)]
+struct Rows {
+    count: u64,
+    first_keys: Vec<String>,
+}
+
+impl SameValues {
+    pub(crate) fn add_corrected(&mut self, row: &Target, masks: &Masks) {
+        let Some((now, wanted)) = row.now.as_ref().zip(row.wanted.as_ref()) else { return };
+        let table = &row.table.table;
+        for at in (0..now.len()).filter(|at| now[*at] != wanted[*at] && !row.answered.contains(at))
+        {
+            let column = &table.columns[at].name;
+            let name = format!("{}.{column}", QualifiedName::of(&row.table));
+            let rows = self.0.entry(name).or_default();
+            rows.count += 1;
+            if rows.first_keys.len() < MAX_NAMED_ROWS {
+                rows.first_keys.push(key_text(table.key_columns().as_deref(), table, now, masks));
+            }
+        }
+    }
+
+    /// Call this for a column that the application has set in other rows.
+    pub(crate) fn note(&self, column: &str) -> Option<String> {
+        let (name, rows) = self.0.iter().find(|(name, _)| name.is_same_name(column))?;
+        Some(format!(
+            "NOTE: {} rows were written since, and still had the accident's value in {name}. They \
+             got the old value. Check whether your application had set that very value, as in {}",
+            rows.count,
+            rows.first_keys.join(", ")
+        ))
+    }
+}

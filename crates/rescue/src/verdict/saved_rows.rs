@@ -1,0 +1,140 @@
+//! Saves the rows that a rescue has left, or is not sure of, with their values.
+
+use anyhow::Result;
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{Row, Table};
+use binlog_database::names::backtick;
+use binlog_database::{Session, literal};
+use binlog_targets::{Target, Targets};
+use binlog_task::reading::producer::Producer;
+use binlog_types::CommitTs;
+use sha2::{Digest as _, Sha256};
+
+use crate::plans::tables::RESCUE_ROWS;
+
+const STATEMENT_BYTES: usize = 256 << 10;
+const ROWS_PER_DELETE: usize = 2000;
+
+/// The rows that one query shows.
+#[derive(Clone, Copy)]
+pub(crate) struct SavedRows {
+    /// The commit_ts of the first change that they belong to.
+    first: CommitTs,
+    state: &'static str,
+}
+
+impl SavedRows {
+    pub(crate) fn left(first: CommitTs) -> Self {
+        SavedRows { first, state: "left" }
+    }
+
+    /// Old rows of a DDL that a kept change would have removed.
+    pub(crate) fn removed(first: CommitTs) -> Self {
+        SavedRows { first, state: "removed" }
+    }
+
+    pub(crate) fn query(self, session: &Session) -> String {
+        format!("SELECT * {}", self.source(session))
+    }
+
+    fn source(self, session: &Session) -> String {
+        let SavedRows { first, state } = self;
+        format!(
+            "FROM {} WHERE incident = {first} AND state = '{state}'",
+            RESCUE_ROWS.quoted(session)
+        )
+    }
+
+    /// Removes what an earlier run has saved.
+    pub(crate) async fn clear(self, session: &mut Session) -> Result<()> {
+        let sql = format!("DELETE {} LIMIT {ROWS_PER_DELETE}", self.source(session));
+        if RESCUE_ROWS.exists(session).await? {
+            while session.execute_with_retry(&sql).await? > 0 {}
+        }
+        Ok(())
+    }
+
+    /// Saves the targets for which there is a `reason`.
+    pub(crate) async fn save(
+        self,
+        session: &mut Session,
+        mut targets: Targets,
+        reason: impl Fn(&Target) -> Option<String> + Send + 'static,
+    ) -> Result<Targets> {
+        RESCUE_ROWS.create(session).await?;
+        let mut statements = Producer::start(self.first, move |send| {
+            let mut values = String::new();
+            let mut last_name = String::new();
+            targets.for_each(|target| {
+                let Some(reason) = reason(&target) else { return Ok(()) };
+                // Several rows may have had one key.
+                let name = self.name_of(&target);
+                last_name = if last_name.trim_end_matches('+') == name {
+                    format!("{last_name}+")
+                } else {
+                    name
+                };
+                values += &self.values_of(&target, &last_name, &reason);
+                if values.len() < STATEMENT_BYTES {
+                    Ok(())
+                } else {
+                    send(std::mem::take(&mut values))
+                }
+            })?;
+            send(values).map(|()| targets)
+        });
+        while let Some(values) = statements.next().await {
+            let Some(values) = values.strip_suffix(',') else { continue };
+            let table = RESCUE_ROWS.quoted(session);
+            session.execute_with_retry(&format!("REPLACE INTO {table} VALUES {values}")).await?;
+        }
+        Ok(statements.finish().await?)
+    }
+
+    fn name_of(self, target: &Target) -> String {
+        let table = &target.table.table;
+        let key = target
+            .any_image()
+            .map(|row| key_condition(table, row).unwrap_or_else(|| assignments(table, row)));
+        let suffix = if self.state == "left" { "" } else { self.state };
+        format!("{} {} {}{suffix}", self.first, table.id.0, key.unwrap_or_default())
+    }
+
+    fn values_of(self, target: &Target, name: &str, reason: &str) -> String {
+        let text = |image: &Row| literal::text(&assignments(&target.table.table, image));
+        let images = [&target.original, &target.damaged, &target.now];
+        format!(
+            "({}, '{:x}', '{}', {}, {}, {}, {}),",
+            self.first,
+            Sha256::digest(name),
+            self.state,
+            literal::text(&QualifiedName::of(&target.table).to_string()),
+            target.copies,
+            literal::text(reason),
+            images.map(|image| image.as_ref().map_or("NULL".to_owned(), text)).join(", ")
+        )
+    }
+}
+
+/// The value of a column as SQL. `None`: it is not known.
+pub(crate) fn literal_at(table: &Table, row: &Row, offset: usize) -> Option<String> {
+    let mut text = String::new();
+    literal::push_literal(&mut text, row.get(offset)?.as_ref()?, &table.columns[offset]);
+    Some(text)
+}
+
+fn equation(table: &Table, row: &Row, offset: usize) -> Option<String> {
+    Some(format!("{} = {}", backtick(&table.columns[offset].name), literal_at(table, row, offset)?))
+}
+
+/// The condition that finds a row by its key.
+pub(crate) fn key_condition(table: &Table, row: &Row) -> Option<String> {
+    let parts = table.key_columns()?.into_iter().map(|offset| equation(table, row, offset));
+    Some(parts.collect::<Option<Vec<_>>>()?.join(" AND "))
+}
+
+/// Writes the values as they stand after SET.
+fn assignments(table: &Table, row: &Row) -> String {
+    let writable = (0..table.columns.len()).filter(|offset| table.columns[*offset].is_writable());
+    Vec::from_iter(writable.filter_map(|offset| equation(table, row, offset))).join(", ")
+}

@@ -1,0 +1,105 @@
+//! Changes counters by their difference. A guarded write never catches a busy one.
+
+use anyhow::Result;
+use binlog_database::Session;
+use binlog_database::error_class::{ErrorClass, classify};
+use binlog_database::names::{backtick, mysql_table};
+use binlog_targets::{Fate, Target, Targets};
+use binlog_task::bookkeeping::own_tables::mark_statement;
+use binlog_task::reading::producer::Producer;
+use binlog_types::CommitTs;
+
+use crate::plans::turn::Turn;
+use crate::verdict::saved_rows::{key_condition, literal_at};
+
+const ROWS_PER_TRANSACTION: usize = 100;
+
+/// The UPDATE that moves the counters of a row, and sets its other columns if these are as
+/// expected. `None`: the row is one for the guarded writer.
+pub(super) fn correction(target: &Target) -> Option<String> {
+    if target.fate != Fate::Write || target.counters.is_empty() || !target.links.is_empty() {
+        return None;
+    }
+    let (now, wanted) = target.now.as_ref().zip(target.wanted.as_ref())?;
+    let table = &target.table.table;
+    let mut conditions = vec![key_condition(table, now)?];
+    let mut assignments = Vec::new();
+    for (at, column) in table.columns.iter().enumerate().filter(|(_, one)| one.is_writable()) {
+        let name = backtick(&column.name);
+        if column.updates_itself() {
+            assignments.push(format!("{name} = {name}"));
+        }
+        if now[at] == wanted[at] || column.updates_itself() {
+            continue;
+        }
+        let (old, new) = literal_at(table, now, at).zip(literal_at(table, wanted, at))?;
+        if target.counters.contains(&at) && old != "NULL" && new != "NULL" {
+            // As a decimal, no partial sum overflows.
+            let scale = column.ty.decimal.max(0);
+            assignments
+                .push(format!("{name} = CAST({name} AS DECIMAL(65, {scale})) + ({new}) - ({old})"));
+            conditions.push(format!("{name} IS NOT NULL"));
+        } else {
+            let binary = if column.ty.is_text() { "BINARY " } else { "" };
+            assignments.push(format!("{name} = {new}"));
+            conditions.push(format!("{binary}{name} <=> {old}"));
+        }
+    }
+    let name = mysql_table(&target.table.schema, &table.name);
+    let sql =
+        format!("UPDATE {name} SET {} WHERE {}", assignments.join(", "), conditions.join(" AND "));
+    (conditions.len() > 1).then_some(sql)
+}
+
+/// One run of corrections. None is ever repeated: the next reading shows which have committed.
+pub(super) struct Corrections<'a> {
+    pub(super) session: &'a mut Session,
+    pub(super) turn: &'a Turn,
+    pub(super) run: &'a str,
+    pub(super) seen_through: CommitTs,
+}
+
+impl Corrections<'_> {
+    /// Also returns the number of changed rows.
+    pub(super) async fn write(&mut self, mut targets: Targets) -> Result<(Targets, u64)> {
+        let mut updates = Producer::start(self.seen_through, move |send| {
+            targets.for_each(|target| correction(&target).map_or(Ok(()), send))?;
+            Ok(targets)
+        });
+        let mut changed = 0;
+        let mut batch = Vec::new();
+        while let Some(update) = updates.next().await {
+            batch.push(update);
+            if batch.len() == ROWS_PER_TRANSACTION {
+                changed += self.commit(std::mem::take(&mut batch)).await?;
+            }
+        }
+        changed += self.commit(batch).await?;
+        Ok((updates.finish().await?, changed))
+    }
+
+    async fn commit(&mut self, updates: Vec<String>) -> Result<u64> {
+        let session = &mut *self.session;
+        self.turn.begin(session).await?;
+        session
+            .execute(&mark_statement(session, self.run, "counters", self.run, self.seen_through))
+            .await?;
+        let mut changed = 0;
+        for update in updates {
+            match session.execute(&update).await {
+                Ok(rows) => changed += rows,
+                Err(error)
+                    if error.is_refused_value()
+                        || error.is_refused_row()
+                        || error.is_duplicate_key() => {}
+                Err(error) if classify(error.cause()) == ErrorClass::Retry => {
+                    session.execute("ROLLBACK").await?;
+                    return Ok(0);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        session.execute("COMMIT").await?;
+        Ok(changed)
+    }
+}

@@ -1,0 +1,298 @@
+//! Runs a request: definitions first, then rows, and indexes and constraints last.
+//!
+//! `ddls` brings tables and columns back. `rows` writes the targets, those of busy `counters` by
+//! their difference, and clears the `side_tables` of them. `ddls` then moves the other old rows.
+//! `doubts` names what may belong to the incident. The playground writes into `sqlite`.
+
+mod counters;
+pub(crate) mod ddls;
+mod doubts;
+pub(crate) mod rows;
+mod side_tables;
+mod sqlite;
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result};
+use binlog_accidents::incidents::HarmfulDdl;
+use binlog_catalog::internals::QualifiedName;
+use binlog_database::definitions::ForeignKey;
+use binlog_task::Context;
+use binlog_task::bookkeeping::action_log::ActionLog;
+
+use self::ddls::DdlUndos;
+use self::rows::{Rows, Writer};
+use crate::cluster::Cluster;
+use crate::plans::Plans;
+use crate::plans::turn::Turn;
+use crate::request::Request;
+use crate::verdict::saved_rows::SavedRows;
+use crate::verdict::tally::{Tally, why_left};
+use crate::verdict::{Subject, Verdict, orphans};
+use crate::{definitions, reading, ttl};
+
+/// What the user must know of the revert of a DDL.
+pub(crate) const DEFINITIONS_STAY: &str = "NOTE: a revert takes back only rows and values. It drops \
+    no table, column or index, and narrows no column";
+
+/// Takes the incidents back, or their rescue. `announce` gets a line before each step.
+///
+/// # Errors
+/// If a step has stopped. The same call does the rest.
+pub async fn run(
+    cluster: &mut Cluster,
+    request: &Request,
+    context: &Context,
+    log: &mut ActionLog,
+    announce: &dyn Fn(&str),
+) -> Result<Verdict> {
+    let subject = match request.is_partial() {
+        _ if request.is_revert() => Subject::Revert,
+        true => Subject::Part,
+        false => Subject::Incident,
+    };
+    let mut verdict = Verdict::new(subject, &request.command);
+    if cluster.session.is_sqlite() {
+        return Box::pin(run_in_sqlite(cluster, request, context, verdict))
+            .await
+            .context("nothing was changed");
+    }
+    let turn = Turn::take(&mut cluster.session).await?;
+    log.begin(request.range()).await;
+    let plans = Plans::read_in_turn(&mut cluster.session, &turn).await?;
+    if !request.is_revert()
+        && request.plans.iter().all(|one| plans.was_finished_by_release(&one.incident))
+    {
+        verdict.notes.push("An earlier run has brought everything back.".to_owned());
+        return Ok(verdict);
+    }
+    let is_done =
+        |id: &str| plans.all.iter().any(|one| one.id == id && one.is_complete && !one.is_reverted);
+    let was_complete = request.plans.iter().all(|plan| is_done(&plan.id));
+    let mut writer =
+        Writer { was_complete, cluster, request, context, turn, plans, own: Vec::new(), verdict };
+    let stopped = match subject {
+        Subject::Revert => "the revert has stopped, and the rescue is NOT fully taken back",
+        _ => "the rescue has stopped, and the incident is NOT fully undone",
+    };
+    Box::pin(writer.all_steps(announce)).await.context(stopped)?;
+    Ok(writer.verdict)
+}
+
+async fn run_in_sqlite(
+    cluster: &mut Cluster,
+    request: &Request,
+    context: &Context,
+    mut verdict: Verdict,
+) -> Result<Verdict> {
+    let mut plans = Plans::default();
+    let own = request.apply_to(&mut plans, &cluster.settings);
+    let now = cluster.now().await?;
+    let mut targets = reading::read(cluster, &mut plans, &own, now, context).await?.targets;
+    let tally = Tally::of(&mut targets, false, &context.masks)?;
+    verdict.add_rows(&tally, &targets.remarks, None);
+    verdict.returned_rows = sqlite::write(&mut cluster.session, targets).await?;
+    Ok(verdict)
+}
+
+impl Writer<'_> {
+    async fn all_steps(&mut self, announce: &dyn Fn(&str)) -> Result<()> {
+        let request = self.request;
+        let interrupted = self.close_answers().await?;
+        self.plans.save(&mut self.cluster.session, &self.turn, &interrupted, |_| None).await?;
+        self.own = request.apply_to(&mut self.plans, &self.cluster.settings);
+        self.verdict.returned_rows = self.plans.rows_of_stopped_runs(&self.own);
+        let ddls = Box::pin(self.bring_definitions_back(announce)).await?;
+        announce(if request.is_revert() {
+            "Taking the rows back"
+        } else {
+            "Bringing the rows back"
+        });
+        Box::pin(self.bring_rows_back(ddls)).await?;
+        for incident in request.incidents.iter().filter(|incident| !incident.ddls.is_empty()) {
+            announce("Checking indexes, constraints and columns");
+            let Writer { cluster, verdict, .. } = self;
+            for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.sets_ttl) {
+                Box::pin(ttl::conclude(cluster, harmful, verdict)).await?;
+            }
+            definitions::note_migration_tables(cluster, incident, verdict).await?;
+            Box::pin(definitions::add_lost_parts(cluster, &incident.ddls, verdict)).await?;
+            definitions::compare_columns(cluster, &incident.ddls, verdict).await?;
+        }
+        Box::pin(self.name_doubtful_members()).await?;
+        self.note_ways_back().await?;
+        self.close_answers().await?;
+        self.save(self.verdict.is_complete()).await
+    }
+
+    /// Ends the own plans and all open answers now. Returns the plans that had such answers.
+    async fn close_answers(&mut self) -> Result<Vec<usize>> {
+        let now = Some(self.cluster.now().await?);
+        self.own.iter().for_each(|at| self.plans.all[*at].ended_at = now);
+        let mut changed = BTreeSet::new();
+        for (at, plan) in self.plans.all.iter_mut().enumerate() {
+            for answer in plan.answers.iter_mut().filter(|answer| answer.through.is_none()) {
+                answer.through = now;
+                changed.insert(at);
+            }
+        }
+        Ok(Vec::from_iter(changed))
+    }
+
+    async fn bring_definitions_back(&mut self, announce: &dyn Fn(&str)) -> Result<DdlUndos> {
+        let request = self.request;
+        if request.ddls().next().is_none() {
+            return Ok(DdlUndos::default());
+        }
+        self.save(false).await?;
+        for harmful in request.ddls().filter(|harmful| harmful.sets_ttl) {
+            Box::pin(ttl::stop(self.cluster, harmful)).await?;
+        }
+        let mut ddls = DdlUndos::of(self.cluster, request, &self.plans).await?;
+        for at in
+            BTreeSet::from_iter(Box::pin(ddls.define(self.cluster, self.context, announce)).await?)
+        {
+            let plan = &mut self.plans.all[at];
+            plan.ended_at = None;
+            self.own.push(at);
+            self.verdict.notes.push(format!(
+                "The rescue of {} has waited for this one, so its rows return now. Run it once \
+                 more for its indexes and its verdict.",
+                plan.id
+            ));
+        }
+        for (incident, at) in request.incidents.iter().zip(self.own.clone()) {
+            for harmful in incident.ddls.iter().filter(|harmful| harmful.sets_ttl) {
+                announce("Waiting for the job of the TTL");
+                Box::pin(self.add_deletes_of_ttl(at, harmful)).await?;
+            }
+        }
+        Ok(ddls)
+    }
+
+    async fn add_deletes_of_ttl(&mut self, at: usize, harmful: &HarmfulDdl) -> Result<()> {
+        let source = ttl::source_of_deletes(self.cluster).await?;
+        let usual_source = std::mem::replace(&mut self.cluster.settings.range.source, source);
+        let found = ttl::find_deletes(self.cluster, harmful, self.context, &mut self.verdict).await;
+        self.cluster.settings.range.source = usual_source;
+        match found {
+            Ok(deletes) => {
+                self.plans.all[at].needs_capture |= !deletes.records.is_empty();
+                self.plans.all[at].transactions.extend(deletes.records);
+                self.plans.adopt_released_runs(at);
+            }
+            Err(error) => self.verdict.differences.push(format!(
+                "the rows that the TTL of {} has deleted: {error:#}. `reparo restore` with -table, \
+                 -rename and -before {} copies the table as it was",
+                QualifiedName::of(&harmful.tables[0]),
+                harmful.ddl.commit_ts
+            )),
+        }
+        Ok(())
+    }
+
+    async fn bring_rows_back(&mut self, mut ddls: DdlUndos) -> Result<()> {
+        let request = self.request;
+        let has_ddls = !ddls.all.is_empty();
+        let has_only_ddls = has_ddls && request.plans.iter().all(|one| one.transactions.is_empty());
+        let mut rows = match self.write_rows().await {
+            // The undo of a DDL can do without the newest binlogs, and says what it assumes.
+            Err(error) if has_only_ddls && reading::ends_early(&error) => None,
+            rows => Some(rows?),
+        };
+        ddls.move_rows(self.cluster, self.context, false).await?;
+        let mut found = self.orphans().await?;
+        // The application has gone on meanwhile, and only the history tells which orphans are new.
+        if rows.take_if(|_| has_ddls || !found.is_empty()).is_some() {
+            let returned_before = self.verdict.returned_rows;
+            if rows.insert(self.write_rows().await?).has_discarded {
+                ddls.move_rows(self.cluster, self.context, true).await?;
+            }
+            if self.verdict.returned_rows > returned_before {
+                found = self.orphans().await?;
+            }
+        }
+        for orphans::Orphans { key, text } in found {
+            match rows.as_ref().is_some_and(|rows| has_judged(rows, &key)) {
+                true => self.verdict.notes.push(format!("NOTE: {text}")),
+                false => self.verdict.differences.push(text),
+            }
+        }
+        ddls.add_to(&mut self.verdict, request, self.cluster).await?;
+        match rows {
+            Some(rows) => self.conclude(rows, has_ddls).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn orphans(&mut self) -> Result<Vec<orphans::Orphans>> {
+        let request = self.request;
+        let reverted =
+            request.plans.iter().filter(|_| request.is_revert()).flat_map(|one| &one.tables);
+        let reverted = BTreeSet::from_iter(reverted.map(QualifiedName::folded));
+        let may_break = |key: &ForeignKey| {
+            [&key.child, &key.parent].iter().any(|name| reverted.contains(&name.folded()))
+                || request.incidents.iter().any(|incident| orphans::may_break(incident, key))
+        };
+        orphans::find(&mut self.cluster.session, may_break).await
+    }
+
+    /// Saves the rows that are left, and adds them to the verdict.
+    async fn conclude(&mut self, rows: Rows, has_ddls: bool) -> Result<()> {
+        let Rows { reading, tally, has_failed, .. } = rows;
+        let session = &mut self.cluster.session;
+        for plan in self.request.plans.iter().filter(|plan| plan.part.is_none()) {
+            SavedRows::left(plan.first).clear(session).await?;
+        }
+        let saved = SavedRows::left(self.request.first());
+        let mut targets = reading.targets;
+        if tally.left > 0 {
+            targets =
+                saved.save(session, targets, move |target| why_left(target, has_failed)).await?;
+        }
+        let counted = self.verdict.left_rows.min(tally.left_in_side_tables * u64::from(has_ddls));
+        self.verdict.add_rows(&tally, &targets.remarks, Some(&saved.query(session)));
+        self.verdict.left_rows -= counted;
+        self.save_loaded_rows(targets, tally.only_loaded).await
+    }
+
+    async fn note_ways_back(&mut self) -> Result<()> {
+        self.plans.read_undos_again(&mut self.cluster.session).await?;
+        let named = || self.own[..self.request.plans.len()].iter().map(|at| &self.plans.all[*at]);
+        let has_ddls = named().any(|plan| !plan.ddls.is_empty());
+        let notes = &mut self.verdict.notes;
+        if self.request.is_revert() {
+            notes.extend(has_ddls.then(|| DEFINITIONS_STAY.to_owned()));
+            let others = self.plans.all.iter().filter(|other| !other.is_reverted);
+            for other in others.filter(|other| {
+                named().any(|one| !one.transactions.is_disjoint(&other.transactions))
+            }) {
+                notes.push(format!(
+                    "NOTE: the rescue {} has some of the same changes, and stays",
+                    other.id
+                ));
+            }
+            return Ok(());
+        }
+        let ids = Vec::from_iter(named().map(|plan| plan.id.as_str())).join(",");
+        notes.push(format!(
+            "To take the rescue back: {} -revert {ids}",
+            self.cluster.settings.bare_command
+        ));
+        for plan in named().filter(|_| !has_ddls) {
+            let runs = plan.runs.iter().rev().take_while(|run| !run.reverts);
+            let undos = runs.filter_map(|run| self.plans.undo(&run.id));
+            let commands = undos.filter(|undo| undo.has_changed_rows).map(|undo| &undo.take_back);
+            notes.extend(commands.map(|command| format!("Or only the rows of one run: {command}")));
+        }
+        Ok(())
+    }
+}
+
+/// Whether the targets name each orphan of this key that the incident has caused.
+fn has_judged(rows: &Rows, key: &ForeignKey) -> bool {
+    let mut unjudged = rows.reading.targets.remarks.unjudged.iter().map(QualifiedName::folded);
+    !rows.reading.lacks_relatives
+        && !rows.reading.has_unseen_run
+        && !unjudged.any(|name| name == key.child.folded() || name == key.parent.folded())
+}

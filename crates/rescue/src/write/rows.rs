@@ -1,0 +1,217 @@
+//! Brings rows to their targets. Each *round* reads the history up to now, and writes what differs.
+//! So nothing needs to know how far an earlier round, or a killed command, has got.
+
+use anyhow::Result;
+use binlog_accidents::incidents::RescueState;
+use binlog_range::Source;
+use binlog_targets::{Fate, Plan, Run, Target, Targets};
+use binlog_task::Context;
+use binlog_undo::{GivenChanges, GuardedRun, RunSettings, UndoReport};
+
+use super::counters::{Corrections, correction};
+use super::side_tables;
+use crate::cluster::Cluster;
+use crate::plans::Plans;
+use crate::plans::turn::Turn;
+use crate::reading::{self, Reading};
+use crate::request::Request;
+use crate::ttl;
+use crate::verdict::Verdict;
+use crate::verdict::saved_rows::SavedRows;
+use crate::verdict::tally::Tally;
+
+/// A row that the application changes in each of these is left.
+const MAX_ROUNDS: u32 = 5;
+
+/// The state of a command that has the turn.
+pub(super) struct Writer<'a> {
+    pub(super) cluster: &'a mut Cluster,
+    pub(super) request: &'a Request,
+    pub(super) context: &'a Context,
+    pub(super) turn: Turn,
+    pub(super) plans: Plans,
+    /// The plans of the request, and then those that have waited for them.
+    pub(super) own: Vec<usize>,
+    /// Earlier commands have brought everything of them back.
+    pub(super) was_complete: bool,
+    pub(super) verdict: Verdict,
+}
+
+/// The rows after the last round.
+pub(super) struct Rows {
+    pub(super) reading: Reading,
+    pub(super) tally: Tally,
+    /// The rows to write are still not as wanted.
+    pub(super) has_failed: bool,
+    /// Some have left their side tables.
+    pub(super) has_discarded: bool,
+}
+
+impl Writer<'_> {
+    /// Stores the own plans. From the first time on, they count.
+    pub(super) async fn save(&mut self, is_complete: bool) -> Result<()> {
+        self.own.iter().for_each(|at| self.plans.all[*at].is_complete = is_complete);
+        let state = |plan: &Plan| match self.request.plans.iter().any(|named| named.id == plan.id) {
+            false => None,
+            true if plan.is_reverted => Some(RescueState::Reverted),
+            true if is_complete && plan.part.is_none() => Some(RescueState::Finished),
+            true => Some(RescueState::Begun),
+        };
+        self.plans.save(&mut self.cluster.session, &self.turn, &self.own, state).await
+    }
+
+    pub(super) async fn write_rows(&mut self) -> Result<Rows> {
+        let mut rows = Box::pin(self.rounds()).await?;
+        if rows.tally.has_old_rows {
+            let session = &mut self.cluster.session;
+            let mut targets = rows.reading.targets;
+            if !self.request.is_revert()
+                && rows.tally.tables.iter().any(|one| !one.removed.is_empty())
+            {
+                let saved = SavedRows::removed(self.request.first());
+                let reason =
+                    |target: &Target| Some(format!("{} would have taken it", target.removal?));
+                targets = saved.save(session, targets, reason).await?;
+                let query = saved.query(session);
+                self.verdict
+                    .notes
+                    .push(format!("This shows the old rows that do not return: {query}"));
+            }
+            (rows.reading.targets, rows.has_discarded) =
+                side_tables::settle(session, targets, rows.has_failed).await?;
+        }
+        Ok(rows)
+    }
+
+    async fn rounds(&mut self) -> Result<Rows> {
+        let mut round = 0;
+        let mut has_failed = false;
+        loop {
+            round += 1;
+            let mut reading = Box::pin(self.read()).await?;
+            let tally = self.tally(&mut reading.targets, has_failed)?;
+            if has_failed || tally.writes() == 0 {
+                return Ok(Rows { reading, tally, has_failed, has_discarded: false });
+            }
+            self.verdict.add_same_values(&tally, &self.cluster.settings.keep_newer);
+            let returned_before = self.verdict.returned_rows;
+            let by_difference = round > 1 && tally.with_counters > 0 && !reading.has_unseen_run;
+            if by_difference {
+                reading.targets = Box::pin(self.correct(reading.targets, &tally)).await?;
+            }
+            let report = Box::pin(self.write_guarded(&mut reading, &tally, by_difference)).await?;
+            if reading.has_unseen_run {
+                self.verdict.add_unseen_run(&report, &tally);
+            }
+            if reading.has_unseen_run || report.conflict_count == 0 && !by_difference {
+                return Ok(Rows { reading, tally, has_failed, has_discarded: false });
+            }
+            let is_stuck = round > 2 && self.verdict.returned_rows == returned_before;
+            has_failed = is_stuck || round == MAX_ROUNDS;
+        }
+    }
+
+    fn tally(&mut self, targets: &mut Targets, has_failed: bool) -> Result<Tally> {
+        let facts = targets.facts();
+        if let Some(id) = facts.lost_plan() {
+            if self.was_complete {
+                return Ok(Tally::default());
+            }
+            self.verdict.notes.push(format!(
+                "NOTE: the history of the rescue {id} is gone, so its mistakes count as kept"
+            ));
+        }
+        let tally = Tally::of(targets, has_failed, &self.context.masks)?;
+        self.own
+            .iter()
+            .for_each(|at| self.plans.all[*at].shared.extend(facts.shared_ids(&tally.shared)));
+        Ok(tally)
+    }
+
+    async fn read(&mut self) -> Result<Reading> {
+        let usual_source = self.cluster.settings.range.source.clone();
+        self.cluster.settings.range.source =
+            source_for(self.cluster, &self.plans, &self.own).await?;
+        self.plans.read_undos_again(&mut self.cluster.session).await?;
+        let now = self.cluster.now().await?;
+        let reading =
+            reading::read(self.cluster, &mut self.plans, &self.own, now, self.context).await;
+        self.cluster.settings.range.source = usual_source;
+        let reading = reading?;
+        if self.request.is_revert() {
+            reading.check_revert()?;
+        }
+        Ok(reading)
+    }
+
+    /// A plan has each of its runs before that changes a row.
+    async fn add_run(&mut self, id: &str, targets: &Targets, tally: &Tally) -> Result<()> {
+        let run = Run {
+            id: id.to_owned(),
+            shared: targets.facts().shared_ids(&tally.shared),
+            reverts: self.request.is_revert(),
+            lacks_answers: false,
+        };
+        self.own.iter().for_each(|at| self.plans.all[*at].runs.push(run.clone()));
+        self.save(false).await
+    }
+
+    async fn correct(&mut self, targets: Targets, tally: &Tally) -> Result<Targets> {
+        let run = &self.turn.next_run();
+        self.add_run(run, &targets, tally).await?;
+        let seen_through = self.cluster.now().await?;
+        let session = &mut self.cluster.session;
+        let (targets, changed) =
+            Corrections { session, turn: &self.turn, run, seen_through }.write(targets).await?;
+        self.verdict.returned_rows += changed;
+        Ok(targets)
+    }
+
+    async fn write_guarded(
+        &mut self,
+        reading: &mut Reading,
+        tally: &Tally,
+        skips_counters: bool,
+    ) -> Result<UndoReport> {
+        let Reading { targets, through, has_unseen_run, .. } = reading;
+        let facts = targets.facts();
+        let changes = GivenChanges {
+            seen_through: *through,
+            may_have_units: targets.may_have_units(),
+            compares_bytes: facts.compares_bytes,
+            memory: &facts.memory,
+        };
+        let is_skipped = |target: &Target| {
+            target.fate != Fate::Write
+                || skips_counters && correction(target).is_some()
+                || *has_unseen_run && target.table.table.key_columns().is_none()
+        };
+        let plan = changes.plan(self.context, |each| {
+            targets.for_each(|target| {
+                if is_skipped(&target) { Ok(()) } else { each(target.change(), &target.links) }
+            })
+        })?;
+        if plan.report().changed_rows() == 0 {
+            return Ok(plan.report().clone());
+        }
+        let id = &self.turn.next_run();
+        let settings = &self.cluster.settings;
+        let source = &self.cluster.range(self.request.range(), Default::default());
+        let run =
+            RunSettings { database: &settings.live, source, id, batch_rows: settings.batch_rows };
+        // A later rescue either finds this run and stops it, or has the turn before the next line.
+        let run = Box::pin(GuardedRun::begin(plan, &run, self.context)).await?;
+        self.add_run(id, targets, tally).await?;
+        let report = Box::pin(run.write(self.context)).await?;
+        self.verdict.add_written(&report);
+        Ok(report)
+    }
+}
+
+/// The source that has all mistakes of the own plans.
+pub(crate) async fn source_for(cluster: &Cluster, plans: &Plans, own: &[usize]) -> Result<Source> {
+    if own.iter().any(|at| plans.all[*at].needs_capture) {
+        return ttl::source_of_deletes(cluster).await;
+    }
+    Ok(cluster.settings.range.source.clone())
+}

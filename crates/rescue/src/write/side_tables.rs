@@ -1,0 +1,66 @@
+//! Leaves only those old rows to the undo of a DDL that may return as they are.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use binlog_database::Session;
+use binlog_targets::{Conflict, Fate, OldRow, Target, Targets};
+use binlog_task::reading::producer::Producer;
+use binlog_types::CommitTs;
+
+use crate::verdict::tally::why_left;
+
+const ROWS_PER_STATEMENT: usize = 2000;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Treatment {
+    Discard,
+    Hold,
+    /// `-new-ids` may still bring it back.
+    Release,
+}
+
+fn treatment(target: &Target, row: &OldRow, has_failed: bool) -> Option<Treatment> {
+    match (&target.fate, &target.conflict) {
+        (Fate::Move, _) => None,
+        _ if why_left(target, has_failed).is_none() => Some(Treatment::Discard),
+        _ if !row.is_whole => None,
+        (Fate::Stays, Some(Conflict::KeyTaken)) => Some(Treatment::Release),
+        _ => Some(Treatment::Hold),
+    }
+}
+
+/// Also returns whether any row has left its side table.
+pub(super) async fn settle(
+    session: &mut Session,
+    mut targets: Targets,
+    has_failed: bool,
+) -> Result<(Targets, bool)> {
+    let facts = targets.facts();
+    let mut batches = Producer::start(CommitTs::ZERO, move |send| {
+        let mut open = BTreeMap::<_, Vec<u64>>::new();
+        targets.for_each(|target| {
+            for row in &target.old_rows {
+                let Some(treatment) = treatment(&target, row, has_failed) else { continue };
+                let numbers = open.entry((row.copy, treatment)).or_default();
+                numbers.push(row.number);
+                if numbers.len() == ROWS_PER_STATEMENT {
+                    send(((row.copy, treatment), std::mem::take(numbers)))?;
+                }
+            }
+            Ok(())
+        })?;
+        open.into_iter().try_for_each(send).map(|()| targets)
+    });
+    let mut has_discarded = false;
+    while let Some(((copy, treatment), mut numbers)) = batches.next().await {
+        numbers.sort_unstable();
+        let copy = &facts.copies[copy];
+        match treatment {
+            Treatment::Discard => copy.discard(session, &numbers).await?,
+            _ => copy.hold(session, &numbers, treatment == Treatment::Hold).await?,
+        }
+        has_discarded |= treatment == Treatment::Discard;
+    }
+    Ok((batches.finish().await?, has_discarded))
+}

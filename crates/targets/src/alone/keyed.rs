@@ -1,0 +1,359 @@
+//! Replays the history of one key.
+
+use binlog_catalog::Row;
+use binlog_undo::building_blocks::Link;
+
+use super::life::{Life, Scope};
+use crate::facts::PlanSet;
+use crate::labels::change::{Change, Role};
+use crate::target::{Conflict, Deletion, Fate, Removal, Target, differences, is_as_wanted};
+
+pub(super) struct KeyedRow<'a> {
+    scope: Scope<'a>,
+    /// What the table has under the key.
+    now: Option<Row>,
+    life: Life,
+    /// Earlier rows of the key that a conflict keeps away.
+    aside: Vec<Life>,
+    plans: PlanSet,
+    links: Vec<Link>,
+    is_torn: bool,
+    changes: u64,
+}
+
+impl<'a> KeyedRow<'a> {
+    pub(super) fn new(scope: Scope<'a>, first: &Change) -> Self {
+        let mut life = Life::default();
+        life.target.clone_from(&first.before);
+        KeyedRow {
+            scope,
+            now: first.before.clone(),
+            life,
+            aside: Vec::new(),
+            plans: PlanSet::new(),
+            links: Vec::new(),
+            is_torn: false,
+            changes: 0,
+        }
+    }
+
+    /// Adds the net change of a transaction. `links` tie it to its other halves, of which some are
+    /// kept if it `is_torn`.
+    pub(super) fn add(&mut self, mut change: Change, links: Vec<Link>, is_torn: bool) {
+        self.changes += 1;
+        match change.role {
+            Role::Removal => return self.remove(&change),
+            Role::Harm => return self.add_harm(&change),
+            Role::Return => return self.add_return(change),
+            _ if self.changes > 1 => self.observe(change.before.as_ref(), &change),
+            _ => {}
+        }
+        let after = change.after.take().map(|after| self.completed(change.before.as_ref(), after));
+        let may_move = !links.is_empty();
+        if change.role != Role::SettledRescue && (change.is_copied || !change.plans.is_empty()) {
+            self.add_labels(&change, after.as_ref());
+            self.links.extend(links);
+            self.is_torn |= is_torn;
+        }
+        match change.role {
+            Role::Mistake | Role::Load | Role::Loss => self.skip_mistake(&change, after),
+            Role::Rescue if !self.plans.is_empty() => self.skip_rescue(&change, after),
+            Role::SettledRescue => self.accept(&change, after),
+            _ => self.keep(&change, after, may_move),
+        }
+    }
+
+    /// Takes the values that an update has not changed from `now`, because its images may lack them.
+    fn completed(&self, before: Option<&Row>, mut after: Row) -> Row {
+        if let Some((before, now)) = before.zip(self.now.as_ref()) {
+            for (at, value) in after.iter_mut().enumerate() {
+                if value.is_none() && before[at].is_none() {
+                    value.clone_from(&now[at]);
+                }
+            }
+        }
+        after
+    }
+
+    /// Learns how the row was before `change`. A difference is a kept change without a binlog.
+    fn observe(&mut self, seen: Option<&Row>, change: &Change) {
+        if let Some((seen, now)) = seen.zip(self.now.as_mut()) {
+            for row in [Some(now), self.life.target.as_mut(), self.life.original.as_mut()]
+                .into_iter()
+                .flatten()
+            {
+                for (at, value) in row.iter_mut().enumerate() {
+                    if value.is_none() && self.scope.table().columns[at].is_writable() {
+                        value.clone_from(&seen[at]);
+                    }
+                }
+            }
+        }
+        if !is_as_wanted(self.scope.table(), self.now.as_ref(), seen) {
+            let seen = seen.map(|seen| self.completed(Some(seen), seen.clone()));
+            self.keep(change, seen, false);
+        }
+    }
+
+    /// The columns that an update to `after` changes. `None`: this is an insert or a delete.
+    fn changed_columns(&self, after: Option<&Row>) -> Option<Vec<usize>> {
+        let (now, after) = self.now.as_ref().zip(after)?;
+        Some((0..now.len()).filter(|at| now[*at] != after[*at]).collect())
+    }
+
+    fn add_labels(&mut self, change: &Change, after: Option<&Row>) {
+        let columns = self.changed_columns(after);
+        let life = &mut self.life;
+        self.plans.extend(&change.plans);
+        life.add_labels(&change.plans, columns.as_deref());
+        if life.original.is_none() && life.damaged.is_none() {
+            life.original.clone_from(&self.now);
+        }
+        if after.is_some() || life.original.is_some() {
+            life.damaged = after.cloned();
+        }
+        if change.is_copied {
+            life.is_copied |= columns.is_none();
+            life.copied_columns.extend(columns.into_iter().flatten());
+            life.old_rows.extend(change.waiting);
+        }
+    }
+
+    fn add_harm(&mut self, harm: &Change) {
+        let marked = |row: &Row| Vec::from_iter((0..row.len()).filter(|at| row[*at].is_some()));
+        let columns = harm.before.as_ref().map(marked);
+        self.plans.extend(&harm.plans);
+        self.life.add_labels(&harm.plans, columns.as_deref());
+        if harm.is_copied {
+            self.life.copied_columns.extend(columns.into_iter().flatten());
+        }
+    }
+
+    fn skip_mistake(&mut self, change: &Change, after: Option<Row>) {
+        let life = &mut self.life;
+        life.is_only_loaded |= change.role == Role::Load && life.target.is_none();
+        life.past.was_away |= after.is_none() && self.now.is_some();
+        let start = life.past.wrong.as_ref().map_or(change.position, |wrong| *wrong.start());
+        life.past.wrong = Some(start..=u64::MAX);
+        self.now = after;
+    }
+
+    fn skip_rescue(&mut self, change: &Change, after: Option<Row>) {
+        if let Some(after) = &after {
+            if self.now.is_none() {
+                self.turn_to_closest(after, change.position);
+            }
+            self.life.add_rescue(self.now.as_ref(), after);
+        }
+        let is_back = is_as_wanted(self.scope.table(), after.as_ref(), self.life.target.as_ref());
+        let start = self.life.past.wrong.as_ref().map_or(change.position, |wrong| *wrong.start());
+        self.life.past.wrong = Some(start..=if is_back { change.position } else { u64::MAX });
+        self.now = after;
+    }
+
+    /// Of several rows that want the key, the one that a rescue has inserted keeps it.
+    fn turn_to_closest(&mut self, inserted: &Row, position: u64) {
+        let distance = |life: &Life| {
+            life.target.as_ref().map(|row| differences(self.scope.table(), inserted, row).count())
+        };
+        let displaced = (0..self.aside.len()).filter(|at| self.aside[*at].past.displaced.is_some());
+        let closest = displaced.min_by_key(|at| distance(&self.aside[*at]));
+        if let Some(at) = closest.filter(|at| distance(&self.aside[*at]) < distance(&self.life)) {
+            self.displace(position);
+            self.resume(at);
+        }
+    }
+
+    /// What comes from a side table was the old row. If the history lacks that, it is news.
+    fn add_return(&mut self, mut change: Change) {
+        let Some(after) = change.after.take() else { return self.keep(&change, None, false) };
+        match (&change.before, &self.now) {
+            (None, None) if self.life.is_copied || self.aside.iter().any(|life| life.is_copied) => {
+                self.skip_rescue(&change, Some(after));
+            }
+            (Some(_), Some(_)) if self.life.target.is_none() => self.now = Some(after),
+            (Some(before), Some(now)) => {
+                let mut known = now.clone();
+                for &at in self.life.copied_columns.iter().filter(|at| before[**at] != after[**at])
+                {
+                    known[at].clone_from(&after[at]);
+                }
+                self.skip_rescue(&change, Some(known));
+                self.observe(Some(&after), &change);
+            }
+            _ => self.observe(Some(&after), &change),
+        }
+    }
+
+    /// Takes a settled rescue at its word, where it knew of all mistakes. Its rest is kept.
+    fn accept(&mut self, change: &Change, after: Option<Row>) {
+        let facts = self.scope.facts;
+        let knew =
+            |plans: PlanSet| plans.difference(&change.plans).all(|plan| !facts.counts(*plan));
+        let Some(columns) = self.changed_columns(after.as_ref()) else {
+            if let Some(new) =
+                after.as_ref().filter(|_| self.life.target.is_some() && !knew(self.life.plans()))
+            {
+                for (at, value) in new.iter().enumerate() {
+                    if knew(self.life.plans_of(at)) {
+                        self.life.accept(at, value);
+                    }
+                }
+                return self.skip_rescue(change, after);
+            }
+            if !knew(self.life.plans()) || self.life.target.is_some() && after.is_none() {
+                return self.keep(change, after, false);
+            }
+            self.aside.retain(|life| life.past.deletion.is_none() || !knew(life.plans()));
+            self.life.forget_conflicts();
+            self.life.target.clone_from(&after);
+            return self.skip_rescue(change, after);
+        };
+        let (Some(now), Some(new)) = (&mut self.now, &after) else { return };
+        for at in columns {
+            if self.life.target.is_some() && knew(self.life.plans_of(at)) {
+                self.life.accept(at, &new[at]);
+                now[at].clone_from(&new[at]);
+            }
+        }
+        self.keep(change, after, false);
+    }
+
+    fn keep(&mut self, change: &Change, after: Option<Row>, may_move: bool) {
+        let before = std::mem::replace(&mut self.now, after.clone());
+        if before == after {
+            return;
+        }
+        self.is_torn |= before.is_some() != self.life.target.is_some();
+        match (before, after) {
+            (Some(before), Some(after)) => self.keep_update(change, &before, after),
+            (Some(before), None) => self.keep_delete(change, before, may_move),
+            (None, Some(after)) => self.keep_insert(change, after),
+            (None, None) => {}
+        }
+    }
+
+    fn keep_update(&mut self, change: &Change, before: &Row, after: Row) {
+        self.life.past.was_away = false;
+        if self.life.target.is_none() {
+            self.life.target = Some(after);
+            return self.life.add_conflict(Conflict::InsertInUse);
+        }
+        self.life.update(self.scope, [before, &after], change);
+    }
+
+    fn keep_insert(&mut self, change: &Change, row: Row) {
+        let table = self.scope.table();
+        let equals = |other: Option<&Row>| is_as_wanted(table, Some(&row), other);
+        if equals(self.life.target.as_ref()) {
+            self.life.is_reset_by_others = true;
+            self.life.past.was_away = false;
+            return self.life.forget_conflicts();
+        }
+        // A row that is deleted and inserted as it was has not changed, and keeps its mistakes.
+        let is_same = |life: &Life| equals(life.past.deletion.as_ref().map(|one| &one.row));
+        if self.life.target.is_none()
+            && let Some(at) = self.aside.iter().rposition(is_same)
+        {
+            return self.resume(at);
+        }
+        if self.life.target.is_some() {
+            self.displace(change.position);
+            self.life.add_labels(&change.plans, None);
+        }
+        self.life.past = Default::default();
+        self.life.target = Some(row);
+    }
+
+    fn keep_delete(&mut self, change: &Change, row: Row, may_move: bool) {
+        let life = &mut self.life;
+        let is_unwanted = life.target.is_none() || life.conflict == Some(Conflict::InsertInUse);
+        let has_conflict = match is_unwanted {
+            true => may_move,
+            false => life.objects_to_delete(self.scope, &row, change.record.commit_ts, may_move),
+        };
+        if is_unwanted && may_move {
+            life.add_conflict(Conflict::Moved);
+        }
+        // The undo of the DDL follows such values to a new key, or discards them.
+        life.old_rows.retain(|old| old.is_whole);
+        life.copied_columns.clear();
+        life.is_only_loaded = false;
+        life.is_reset_by_others |= is_unwanted && !has_conflict;
+        let deletion = Some(Deletion { row, position: change.position, may_move });
+        life.past.deletion.clone_from(&deletion);
+        if has_conflict {
+            let is_copied = life.is_copied;
+            self.aside.push(std::mem::take(life));
+            life.is_copied = is_copied;
+            life.past.deletion = deletion;
+            life.add_labels(&change.plans, None);
+        }
+        life.target = None;
+        life.forget_conflicts();
+        if let Some(at) = self.aside.iter().rposition(|life| life.past.displaced.is_some()) {
+            self.resume(at);
+        }
+    }
+
+    /// Sets the row aside, because another one takes its key.
+    fn displace(&mut self, position: u64) {
+        let mut life = std::mem::take(&mut self.life);
+        life.add_conflict(Conflict::KeyTaken);
+        life.past.displaced = life.target.clone().map(|row| (row, position));
+        self.aside.push(life);
+    }
+
+    fn resume(&mut self, at: usize) {
+        let ended = std::mem::replace(&mut self.life, self.aside.remove(at));
+        self.life.resume();
+        self.life.add_labels(&ended.plans(), None);
+        self.life.is_copied |= ended.is_copied;
+        self.life.old_rows.extend(ended.old_rows);
+    }
+
+    fn remove(&mut self, ddl: &Change) {
+        self.now = None;
+        self.plans.extend(&ddl.plans);
+        self.links.clear();
+        self.is_torn = false;
+        for life in self.aside.iter_mut().chain([&mut self.life]) {
+            life.add_labels(&ddl.plans, None);
+            life.forget_conflicts();
+            life.past = Default::default();
+            life.copied_columns.clear();
+            life.is_only_loaded = false;
+            if life.target.take().is_some() && (life.original.is_some() || life.damaged.is_some()) {
+                life.removal = Some(Removal::Ddl(ddl.record.commit_ts));
+            }
+        }
+    }
+
+    pub(super) fn finish(mut self, targets: &mut Vec<Target>) {
+        let table = self.scope.table();
+        let mut wanted = self.life.take_wanted(table);
+        if let Some((wanted, now)) = wanted.as_mut().zip(self.now.as_ref()) {
+            for (at, value) in wanted.iter_mut().enumerate() {
+                if value.is_none() && table.columns[at].is_writable() {
+                    value.clone_from(&now[at]);
+                }
+            }
+        }
+        for mut life in self.aside {
+            // Somebody may have made the old row of the new one.
+            if wanted.is_some() && is_as_wanted(table, wanted.as_ref(), life.target.as_ref()) {
+                self.life.old_rows.append(&mut life.old_rows);
+                continue;
+            }
+            life.past.deletion = None;
+            let target = life.into_target(self.scope, None, None);
+            targets.push(Target { plans: self.plans.clone(), ..target });
+        }
+        self.life.past.is_torn = self.is_torn;
+        let mut target = self.life.into_target(self.scope, self.now, wanted);
+        if self.changes == 1 && target.old_rows.iter().any(|row| row.is_untried) {
+            target.fate = Fate::Move;
+        }
+        targets.push(Target { plans: self.plans, links: self.links, ..target });
+    }
+}

@@ -1,0 +1,280 @@
+//! The target of one row, column by column. A key may have several rows in turn.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_catalog::{Row, Table, Value};
+use binlog_types::CommitTs;
+
+use super::counter::add_difference;
+use crate::facts::{Facts, PlanSet};
+use crate::history::lineage::Lineage;
+use crate::labels::change::{Change, Role};
+use crate::plan::Resolution;
+use crate::target::{Conflict, OldRow, Past, Question, Removal, Target, differences};
+
+/// What all rows of a table share.
+#[derive(Clone, Copy)]
+pub(super) struct Scope<'a> {
+    pub(super) facts: &'a Facts,
+    pub(super) lineage: &'a Lineage,
+}
+
+impl<'a> Scope<'a> {
+    pub(super) fn table(self) -> &'a Table {
+        &self.lineage.present().table.table
+    }
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Life {
+    pub(super) target: Option<Row>,
+    /// The plans that label an insert or a delete, and those that label a change of a column.
+    row_plans: PlanSet,
+    column_plans: BTreeMap<usize, PlanSet>,
+    /// The columns with an unresolved conflict, and what to ask if an own answer would help.
+    conflicts: BTreeMap<usize, Option<Question>>,
+    /// Values that stay in the place of the target, for as long as there are conflicts.
+    held: BTreeMap<usize, Option<Value>>,
+    /// A conflict of the row as a whole.
+    pub(super) conflict: Option<Conflict>,
+    /// The plans whose labels have led to any of these conflicts.
+    conflict_plans: PlanSet,
+    /// What a side table has had: the whole row, or these columns.
+    pub(super) is_copied: bool,
+    pub(super) copied_columns: BTreeSet<usize>,
+    pub(super) old_rows: Vec<OldRow>,
+    pub(super) original: Option<Row>,
+    pub(super) damaged: Option<Row>,
+    pub(super) removal: Option<Removal>,
+    pub(super) is_reset_by_others: bool,
+    pub(super) is_only_loaded: bool,
+    answers: BTreeMap<usize, Resolution>,
+    pub(super) past: Past,
+}
+
+impl Life {
+    /// Notes the labels of a change of `columns`, or else of the whole row.
+    pub(super) fn add_labels(&mut self, plans: &PlanSet, columns: Option<&[usize]>) {
+        match columns {
+            _ if plans.is_empty() => {}
+            None => self.row_plans.extend(plans),
+            Some(columns) => {
+                columns
+                    .iter()
+                    .for_each(|at| self.column_plans.entry(*at).or_default().extend(plans));
+            }
+        }
+    }
+
+    pub(super) fn plans_of(&self, column: usize) -> PlanSet {
+        self.column_plans
+            .get(&column)
+            .into_iter()
+            .flatten()
+            .chain(&self.row_plans)
+            .copied()
+            .collect()
+    }
+
+    pub(super) fn plans(&self) -> PlanSet {
+        self.column_plans.values().flatten().chain(&self.row_plans).copied().collect()
+    }
+
+    pub(super) fn add_conflict(&mut self, conflict: Conflict) {
+        self.conflict = Some(conflict);
+        self.conflict_plans.extend(self.plans());
+    }
+
+    pub(super) fn forget_conflicts(&mut self) {
+        self.conflict = None;
+        self.conflicts.clear();
+        self.forget_holds();
+    }
+
+    fn forget_holds(&mut self) {
+        if self.conflicts.is_empty() {
+            self.held.clear();
+        }
+        if self.conflicts.is_empty() && self.conflict.is_none() {
+            self.conflict_plans.clear();
+        }
+    }
+
+    /// Takes a value for the target, whatever the history says.
+    pub(super) fn accept(&mut self, column: usize, value: &Option<Value>) {
+        if let Some(target) = &mut self.target {
+            target[column].clone_from(value);
+        }
+        self.conflicts.remove(&column);
+        self.held.remove(&column);
+        self.forget_holds();
+    }
+
+    /// A held value stays as a rescue has written it, under other plans or answers.
+    pub(super) fn add_rescue(&mut self, before: Option<&Row>, after: &Row) {
+        for (at, value) in &mut self.held {
+            if before.is_none_or(|before| before[*at] != after[*at]) {
+                value.clone_from(&after[*at]);
+            }
+        }
+    }
+
+    fn resolution(
+        &self,
+        scope: Scope<'_>,
+        column: usize,
+        at: CommitTs,
+        is_number: bool,
+    ) -> Option<Resolution> {
+        scope.facts.resolution(&self.plans_of(column), at, |answer| {
+            (is_number || answer.resolution != Resolution::Counter)
+                && scope.lineage.had_name(column, &answer.column)
+        })
+    }
+
+    /// Applies a kept update.
+    pub(super) fn update(&mut self, scope: Scope<'_>, [old, new]: [&Row; 2], change: &Change) {
+        let Some(mut target) = self.target.take() else { return };
+        let mut fresh_plans = PlanSet::new();
+        for (offset, column) in scope.table().columns.iter().enumerate() {
+            let [wanted, before, after] = [&target[offset].clone(), &old[offset], &new[offset]];
+            if before == after || after.is_none() {
+                continue;
+            }
+            if let Some(held) = self.held.get_mut(&offset) {
+                held.clone_from(after);
+                self.conflict_plans.extend(self.plans_of(offset));
+            }
+            if before == wanted || column.updates_itself() {
+                target[offset].clone_from(after);
+                continue;
+            }
+            if !column.is_writable() {
+                target[offset] = None;
+                continue;
+            }
+            let sum = add_difference(&column.ty, [wanted, before, after]);
+            let is_reset = after == wanted;
+            // A write of ours that removes the mistake must not be added to the target.
+            let is_repair =
+                change.role == Role::SettledRescue || change.role != Role::Kept && is_reset;
+            let sum = sum.filter(|_| !is_repair);
+            let answer = self.resolution(scope, offset, change.record.commit_ts, sum.is_some());
+            target[offset] = match (answer, sum) {
+                (Some(Resolution::Counter), Some(sum)) => Some(sum),
+                (Some(Resolution::KeepNewer), _) => after.clone(),
+                _ if is_reset => {
+                    self.is_reset_by_others = true;
+                    self.conflicts.remove(&offset);
+                    continue;
+                }
+                (_, sum) => {
+                    let question = self.question(scope, offset, sum.is_some());
+                    self.conflicts.insert(offset, question);
+                    self.held.insert(offset, after.clone());
+                    fresh_plans.extend(self.plans_of(offset));
+                    continue;
+                }
+            };
+            self.answers.extend(answer.map(|answer| (offset, answer)));
+        }
+        // What one plan has changed in a row returns together.
+        for offset in differences(scope.table(), new, &target) {
+            if !fresh_plans.is_empty() && !fresh_plans.is_disjoint(&self.plans_of(offset)) {
+                self.held.entry(offset).or_insert_with(|| new[offset].clone());
+                self.conflict_plans.extend(self.plans_of(offset));
+            }
+        }
+        self.target = Some(target);
+        self.forget_holds();
+    }
+
+    fn question(&self, scope: Scope<'_>, column: usize, may_be_counter: bool) -> Option<Question> {
+        let is_own = scope.facts.has_own(&self.plans_of(column));
+        is_own.then(|| Question { column: scope.lineage.column_name(column), may_be_counter })
+    }
+
+    /// Judges the kept delete of the row with the values `old`. A wrong value may have been the
+    /// reason for it, unless a DDL has made that value. Returns whether there is a conflict.
+    pub(super) fn objects_to_delete(
+        &mut self,
+        scope: Scope<'_>,
+        old: &Row,
+        at: CommitTs,
+        may_move: bool,
+    ) -> bool {
+        let Some(target) = &self.target else { return false };
+        let columns = &scope.table().columns;
+        let mut wrong = Vec::from_iter(differences(scope.table(), old, target));
+        wrong.retain(|offset| {
+            !columns[*offset].updates_itself()
+                && !self.copied_columns.contains(offset)
+                && (may_move || self.resolution(scope, *offset, at, true).is_none())
+        });
+        if wrong.is_empty() {
+            return false;
+        }
+        let questions = wrong.iter().filter_map(|offset| {
+            let sum = add_difference(&columns[*offset].ty, [&target[*offset]; 3]);
+            self.question(scope, *offset, sum.is_some())
+        });
+        self.conflict =
+            Some(if may_move { Conflict::Moved } else { Conflict::Deleted(questions.collect()) });
+        for offset in wrong {
+            self.conflict_plans.extend(self.plans_of(offset));
+        }
+        true
+    }
+
+    /// The row is there again, so its columns decide.
+    pub(super) fn resume(&mut self) {
+        self.conflict = None;
+        self.past.deletion = None;
+        self.past.displaced = None;
+        self.forget_holds();
+    }
+
+    /// The target, with the held values.
+    pub(super) fn take_wanted(&mut self, table: &Table) -> Option<Row> {
+        let mut wanted = self.target.take()?;
+        if !self.held.is_empty() {
+            for (value, column) in wanted.iter_mut().zip(&table.columns) {
+                value.take_if(|_| column.is_generated());
+            }
+        }
+        for (at, value) in std::mem::take(&mut self.held) {
+            wanted[at] = value;
+        }
+        Some(wanted)
+    }
+
+    pub(super) fn into_target(
+        mut self,
+        scope: Scope<'_>,
+        now: Option<Row>,
+        wanted: Option<Row>,
+    ) -> Target {
+        let has_columns = !self.conflicts.is_empty();
+        let questions = self.conflicts.into_values().flatten();
+        let conflict =
+            self.conflict.or_else(|| has_columns.then(|| Conflict::Written(questions.collect())));
+        let is_own = scope.facts.has_own(&self.conflict_plans);
+        if conflict.is_some() && !is_own {
+            self.old_rows.retain(|row| row.is_whole && wanted.is_some());
+        }
+        let counters = self.answers.iter().filter(|(_, answer)| **answer == Resolution::Counter);
+        Target {
+            original: self.original,
+            damaged: self.damaged,
+            conflict: conflict.filter(|_| is_own),
+            removal: self.removal.filter(|_| wanted.is_none()),
+            old_rows: self.old_rows,
+            counters: counters.map(|(at, _)| *at).collect(),
+            answered: self.answers.into_keys().collect(),
+            is_reset_by_others: self.is_reset_by_others,
+            is_only_loaded: self.is_only_loaded && wanted.is_none(),
+            past: self.past,
+            ..Target::new(&scope.lineage.present().table, now, wanted)
+        }
+    }
+}

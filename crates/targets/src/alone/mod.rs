@@ -1,0 +1,165 @@
+//! Replays each row alone: skips the mistakes and what rescues have written, and applies the rest.
+//!
+//! `keyed` follows the rows that have a key in turn, and `life` the columns of each, also as a
+//! `counter`. `keyless` counts copies.
+
+mod counter;
+mod keyed;
+mod keyless;
+mod life;
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::Value;
+use binlog_catalog::internals::QualifiedName;
+use binlog_changes::equal_values::key_index;
+use binlog_task::Error;
+use binlog_undo::building_blocks::{Link, fit_columns};
+
+use self::keyed::KeyedRow;
+use self::keyless::Copies;
+use self::life::Scope;
+use crate::labels::LabelledChanges;
+use crate::labels::change::{Change, Role};
+use crate::labels::halves::Halves;
+use crate::target::{Fate, Obstacle, Target};
+
+/// Calls `each` with the target of every row in the history. The order is the same each time.
+pub(crate) fn for_each_target(
+    labelled: &mut LabelledChanges,
+    mut each: impl FnMut(Target) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let LabelledChanges { facts, lineages, altered, changes, halves, reasons } = labelled;
+    let mut targets = Vec::new();
+    let mut open: Option<OpenRow<'_>> = None;
+    changes.for_each(|change, is_first| {
+        if let Some(row) = open.take_if(|_| is_first) {
+            row.finish(&mut targets);
+        }
+        let scope = Scope { facts, lineage: &lineages[change.lineage] };
+        if change.role == Role::Untraceable {
+            targets.push(untraceable(scope, change, reasons));
+        } else {
+            let new = || OpenRow::new(scope, &change, halves, &altered[change.lineage]);
+            open.get_or_insert_with(new).add(change);
+        }
+        targets.drain(..).try_for_each(&mut each)
+    })?;
+    if let Some(row) = open {
+        row.finish(&mut targets);
+    }
+    targets.into_iter().try_for_each(each)
+}
+
+fn untraceable(scope: Scope<'_>, change: Change, reasons: &[String]) -> Target {
+    Target {
+        fate: Fate::Left(Obstacle::Definition(reasons[change.link as usize].clone())),
+        original: change.before,
+        damaged: change.after,
+        plans: change.plans,
+        ..Target::new(&scope.lineage.present().table, None, None)
+    }
+}
+
+#[expect(clippy::large_enum_variant, reason = "there is one at a time")]
+enum Replay<'a> {
+    Keyed(KeyedRow<'a>),
+    Keyless(Copies),
+}
+
+/// All that one transaction has done to a row.
+struct NetChange {
+    change: Change,
+    added_copies: i64,
+    links: Vec<Link>,
+}
+
+/// The row whose changes are arriving.
+struct OpenRow<'a> {
+    scope: Scope<'a>,
+    halves: &'a Halves,
+    altered: &'a BTreeSet<usize>,
+    replay: Replay<'a>,
+    last: Option<NetChange>,
+}
+
+impl<'a> OpenRow<'a> {
+    fn new(
+        scope: Scope<'a>,
+        first: &Change,
+        halves: &'a Halves,
+        altered: &'a BTreeSet<usize>,
+    ) -> Self {
+        let replay = match key_index(scope.table()) {
+            Some(_) => Replay::Keyed(KeyedRow::new(scope, first)),
+            None => Replay::Keyless(Copies::new(scope)),
+        };
+        OpenRow { scope, halves, altered, replay, last: None }
+    }
+
+    fn add(&mut self, change: Change) {
+        if let Replay::Keyless(copies) = &mut self.replay {
+            copies.note(&change);
+        }
+        let added_copies = i64::from(change.after.is_some()) - i64::from(change.before.is_some());
+        let links = self.halves.links(&change);
+        match &mut self.last {
+            Some(last)
+                if (last.change.position, last.change.role) == (change.position, change.role) =>
+            {
+                last.change.after = change.after;
+                last.change.plans.extend(change.plans);
+                last.change.is_copied |= change.is_copied;
+                last.added_copies += added_copies;
+                last.links.extend(links);
+            }
+            _ => {
+                self.end_transaction();
+                self.last = Some(NetChange { change, added_copies, links });
+            }
+        }
+    }
+
+    fn end_transaction(&mut self) {
+        let Some(NetChange { change, added_copies, mut links }) = self.last.take() else { return };
+        links.dedup();
+        let is_torn = self.halves.are_partly_labelled(&links);
+        match &mut self.replay {
+            Replay::Keyed(row) => row.add(change, links, is_torn),
+            Replay::Keyless(copies) => copies.add(&change, added_copies, links, is_torn),
+        }
+    }
+
+    fn finish(mut self, targets: &mut Vec<Target>) {
+        self.end_transaction();
+        match self.replay {
+            Replay::Keyed(row) => row.finish(targets),
+            Replay::Keyless(copies) => copies.finish(self.scope, targets),
+        }
+        for target in targets.iter_mut().filter(|target| target.fate != Fate::Stays) {
+            if let Err(reason) = fit(self.scope, self.altered, target) {
+                target.fate = Fate::Left(Obstacle::Definition(reason));
+            }
+        }
+    }
+}
+
+/// Checks that the table can hold the target.
+fn fit(scope: Scope<'_>, altered: &BTreeSet<usize>, target: &mut Target) -> Result<(), String> {
+    if scope.lineage.present().step.is_drop {
+        return Err(format!("{} is dropped", QualifiedName::of(&target.table)));
+    }
+    if altered.is_empty() && target.counters.is_empty() {
+        return Ok(());
+    }
+    for column in target.counters.iter().map(|at| &scope.table().columns[*at]) {
+        let sum = target.wanted.as_ref().and_then(|row| row[column.offset].as_ref());
+        if column.ty.is_integer() && matches!(sum, Some(Value::Decimal(_))) {
+            return Err(format!("the corrected counter does not fit the column {}", column.name));
+        }
+    }
+    let mut change = target.change();
+    fit_columns(&mut change, &Vec::from_iter(altered.iter().chain(&target.counters).copied()))?;
+    target.wanted = change.wanted;
+    Ok(())
+}

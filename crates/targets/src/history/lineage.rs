@@ -1,0 +1,354 @@
+//! Follows tables and columns through DDLs, by the names that the application uses. A table or a
+//! column that is dropped and created again is the same one.
+
+use std::collections::HashMap;
+
+use binlog_accidents::damage::{Damage, damaged_tables};
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::{Column, Ddl, SchemaChange, TableFilter, TableRef};
+use binlog_types::Zone;
+use binlog_types::{CommitTs, TableId};
+use binlog_undo::building_blocks::{LostPartitions, successors};
+
+use crate::facts::{Facts, PlanSet};
+
+/// Identifies a column in all versions of its table.
+pub(crate) type ColumnNumber = usize;
+
+/// All versions of one table.
+#[derive(Debug)]
+pub(crate) struct Lineage {
+    /// Never empty.
+    pub(crate) versions: Vec<Version>,
+    /// The last name of each column.
+    column_names: Vec<String>,
+    /// The version at the first change that an own plan labels.
+    first_own: Option<usize>,
+    /// The position of the last change that any plan labels.
+    last_label: Option<u64>,
+    /// No row was written since its CREATE TABLE.
+    pub(super) is_new_and_empty: bool,
+}
+
+/// A definition, and the DDL that has made it.
+#[derive(Debug)]
+pub(crate) struct Version {
+    pub(crate) table: TableRef,
+    /// For each column. `None`: a DDL is still adding or dropping it.
+    pub(crate) numbers: Vec<Option<ColumnNumber>>,
+    pub(crate) step: Step,
+}
+
+/// What a DDL has done to one table.
+#[derive(Debug, Default)]
+pub(crate) struct Step {
+    pub(crate) position: u64,
+    pub(crate) commit_ts: CommitTs,
+    pub(crate) zone: Option<Zone>,
+    pub(crate) effect: Effect,
+    pub(crate) is_drop: bool,
+    pub(crate) damage: Option<Damage>,
+    pub(crate) plans: PlanSet,
+    /// The position in [`Facts::copies`].
+    pub(crate) copy: Option<usize>,
+    /// Its definition has returned, and no revert has followed.
+    pub(crate) is_mistake: bool,
+}
+
+/// What becomes of the rows.
+#[derive(Debug, Default)]
+pub(crate) enum Effect {
+    #[default]
+    KeepsRows,
+    RemovesAll,
+    RemovesPartitions(LostPartitions),
+    /// The binlogs do not tell, for this reason.
+    Unknown(&'static str),
+}
+
+impl Version {
+    pub(crate) fn column(&self, number: ColumnNumber) -> Option<&Column> {
+        let offset = self.numbers.iter().position(|other| *other == Some(number))?;
+        self.table.table.columns.get(offset)
+    }
+
+    fn name_of(&self, number: ColumnNumber) -> Option<String> {
+        Some(format!("{}.{}", QualifiedName::of(&self.table), self.column(number)?.name))
+    }
+}
+
+impl Lineage {
+    fn new(table: &TableRef) -> Self {
+        let mut lineage = Lineage {
+            versions: Vec::new(),
+            column_names: Vec::new(),
+            first_own: None,
+            last_label: None,
+            is_new_and_empty: false,
+        };
+        lineage.add_version(table, &[], Step::default());
+        lineage
+    }
+
+    pub(crate) fn present(&self) -> &Version {
+        &self.versions[self.versions.len() - 1]
+    }
+
+    /// The positions of the present columns that the DDL of a version has dropped or narrowed.
+    pub(crate) fn harmed_columns(&self, version: usize) -> Vec<usize> {
+        let harmed = self.versions[version].step.damage.iter().flat_map(Damage::columns);
+        let position = |old: &Column| {
+            let before = &self.versions[version - 1];
+            let number = before.numbers[before.table.table.column(&old.name)?.offset]?;
+            Some(self.present().column(number)?.offset)
+        };
+        harmed.filter_map(position).collect()
+    }
+
+    /// The same for all DDLs whose columns have returned.
+    pub(crate) fn returned_columns(&self) -> Vec<usize> {
+        let undone = (0..self.versions.len()).filter(|at| self.versions[*at].step.copy.is_some());
+        undone.flat_map(|at| self.harmed_columns(at)).collect()
+    }
+
+    pub(crate) fn has_own_labels(&self) -> bool {
+        self.first_own.is_some()
+    }
+
+    pub(super) fn add_labels(&mut self, plans: &PlanSet, position: u64, facts: &Facts) {
+        if !plans.is_empty() {
+            self.last_label = Some(position);
+        }
+        if facts.has_own(plans) {
+            self.first_own.get_or_insert(self.versions.len() - 1);
+        }
+    }
+
+    /// The `DB.TABLE.COLUMN` of the present column `offset`, as in the list of incidents.
+    pub(crate) fn column_name(&self, offset: usize) -> String {
+        let mut since_mistake = self.versions[self.first_own.unwrap_or(0)..].iter();
+        let number = self.present().numbers[offset];
+        since_mistake.find_map(|version| version.name_of(number?)).unwrap_or_default()
+    }
+
+    /// Whether the present column `offset` was called `name` at any time.
+    pub(crate) fn had_name(&self, offset: usize, name: &str) -> bool {
+        let number = self.present().numbers[offset];
+        let mut names = self.versions.iter().filter_map(|version| version.name_of(number?));
+        names.any(|known| known.is_same_name(name))
+    }
+
+    /// `successors` has the new position of each column that the DDL has kept.
+    fn add_version(&mut self, table: &TableRef, successors: &[Option<usize>], step: Step) {
+        let columns = &table.table.columns;
+        let mut numbers = vec![None; columns.len()];
+        for (old, new) in successors.iter().enumerate() {
+            if let Some(new) = new.filter(|new| columns[*new].public) {
+                numbers[new] = self.present().numbers[old];
+            }
+        }
+        for (offset, column) in columns.iter().enumerate().filter(|(_, column)| column.public) {
+            let is_namesake = |number: &ColumnNumber| {
+                self.column_names[*number].is_same_name(&column.name)
+                    && !numbers.contains(&Some(*number))
+            };
+            let next = self.column_names.len();
+            let number = numbers[offset].or_else(|| (0..next).rfind(is_namesake)).unwrap_or(next);
+            numbers[offset] = Some(number);
+            self.column_names.resize(next.max(number + 1), String::new());
+            self.column_names[number].clone_from(&column.name);
+        }
+        self.versions.push(Version { table: table.clone(), numbers, step });
+    }
+}
+
+/// The followed tables. The maps lead to positions in `all`.
+#[derive(Debug, Default)]
+pub(crate) struct Lineages {
+    pub(crate) all: Vec<Lineage>,
+    /// `None`: a DDL has removed the rows with this id. A late commit into them changes no table.
+    by_id: HashMap<TableId, Option<usize>>,
+    /// The folded names that a DROP or a RENAME has set free, each with the position of that DDL.
+    vacated: HashMap<QualifiedName, (usize, u64)>,
+}
+
+/// A DDL at its position in the history.
+struct PlacedDdl<'a> {
+    ddl: &'a Ddl,
+    position: u64,
+    damages: HashMap<TableId, Damage>,
+    facts: &'a Facts,
+}
+
+impl PlacedDdl<'_> {
+    fn step(&self, before: &TableRef, effect: Effect) -> Step {
+        let PlacedDdl { ddl, facts, position, .. } = *self;
+        let id = before.table.id;
+        let damage = self.damages.get(&id).cloned();
+        let plans = facts.plans_with_ddl(ddl.job_id, before);
+        let copy = facts.copies.iter().position(|copy| (copy.job, copy.table) == (ddl.job_id, id));
+        let copy = copy.filter(|_| damage.is_some());
+        // `undo -with-ddl` has no plan, but says the same of its DDL.
+        let is_mistake = copy.is_some() && (plans.is_empty() || facts.any_counts(&plans));
+        let Ddl { commit_ts, ref zone, .. } = *ddl;
+        let zone = zone.clone();
+        Step { position, commit_ts, zone, effect, is_drop: false, damage, plans, copy, is_mistake }
+    }
+}
+
+impl Lineages {
+    /// Finds the lineage of a table. Begins one if the table has a label, or is asked for.
+    pub(super) fn find(
+        &mut self,
+        table: &TableRef,
+        has_label: bool,
+        facts: &Facts,
+    ) -> Option<usize> {
+        if let Some(known) = self.by_id.get(&table.table.id) {
+            return *known;
+        }
+        if !has_label && !facts.tables.contains(&QualifiedName::of(table).folded()) {
+            return None;
+        }
+        self.by_id.insert(table.table.id, Some(self.all.len()));
+        self.all.push(Lineage::new(table));
+        Some(self.all.len() - 1)
+    }
+
+    pub(super) fn add_ddl(&mut self, ddl: &Ddl, position: u64, facts: &Facts) {
+        let damaged = damaged_tables(ddl, &TableFilter::default()).into_iter();
+        let damages = damaged.map(|one| (one.before.table.id, one.damage)).collect();
+        let placed = &PlacedDdl { ddl, position, damages, facts };
+        for change in &ddl.changes {
+            self.add_change(change, placed);
+        }
+        for change in &ddl.changes {
+            if let SchemaChange::RenameTable { before, after } = change {
+                self.follow_swap(before, after, placed);
+            }
+        }
+    }
+
+    fn add_change(&mut self, change: &SchemaChange, ddl: &PlacedDdl<'_>) {
+        match change {
+            SchemaChange::CreateTable(table) => self.create(table, ddl),
+            SchemaChange::DropTable(table) => self.drop(table, ddl),
+            SchemaChange::DropDatabase { tables, .. } => {
+                tables.iter().for_each(|table| self.drop(table, ddl));
+            }
+            SchemaChange::AlterTable { before, after } => {
+                self.alter(before, after, Effect::KeepsRows, ddl);
+            }
+            SchemaChange::RenameTable { before, after } => {
+                if let Some(at) = self.alter(before, after, Effect::KeepsRows, ddl) {
+                    self.vacated.insert(QualifiedName::of(before).folded(), (at, ddl.position));
+                }
+            }
+            SchemaChange::TruncateTable { before, after } => {
+                self.alter(before, after, Effect::RemovesAll, ddl);
+                self.by_id.entry(before.table.id).and_modify(|known| *known = None);
+            }
+            SchemaChange::DropPartitions { before, after } => {
+                let lost = LostPartitions::new(before, &after.table, ddl.ddl.commit_ts);
+                self.alter(before, after, Effect::RemovesPartitions(lost), ddl);
+            }
+            SchemaChange::ExchangePartition { partitioned, plain } => {
+                self.exchange(partitioned, ddl);
+                self.exchange(plain, ddl);
+            }
+            SchemaChange::RecoverTable(table) => self.recover(table, ddl),
+            SchemaChange::CreateDatabase(_) | SchemaChange::AlterDatabase { .. } => {}
+        }
+    }
+
+    fn alter(
+        &mut self,
+        before: &TableRef,
+        after: &TableRef,
+        effect: Effect,
+        ddl: &PlacedDdl<'_>,
+    ) -> Option<usize> {
+        let mut step = ddl.step(before, effect);
+        let at = self.find(before, !step.plans.is_empty(), ddl.facts)?;
+        let lineage = &mut self.all[at];
+        // The list has no such DDL, so nobody could call it a mistake.
+        if lineage.is_new_and_empty && step.plans.is_empty() {
+            step.effect = Effect::KeepsRows;
+        }
+        lineage.add_labels(&step.plans, ddl.position, ddl.facts);
+        let kept = successors(&lineage.present().table.table, &after.table, Some(ddl.ddl));
+        lineage.add_version(after, &kept, step);
+        self.by_id.insert(after.table.id, Some(at));
+        Some(at)
+    }
+
+    fn drop(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
+        let Some(at) = self.alter(table, table, Effect::RemovesAll, ddl) else { return };
+        if let Some(dropped) = self.all[at].versions.last_mut() {
+            dropped.step.is_drop = true;
+        }
+        self.by_id.insert(table.table.id, None);
+        self.vacated.insert(QualifiedName::of(table).folded(), (at, ddl.position));
+    }
+
+    /// Lets `table` continue the lineage `at`. Only the names tell which column is which.
+    fn continue_as(&mut self, at: usize, table: &TableRef, effect: Effect, ddl: &PlacedDdl<'_>) {
+        let lineage = &mut self.all[at];
+        self.by_id.remove(&lineage.present().table.table.id);
+        self.by_id.insert(table.table.id, Some(at));
+        lineage.add_version(table, &[], ddl.step(table, effect));
+        lineage.is_new_and_empty = false;
+    }
+
+    fn create(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
+        if let Some((at, _)) = self.vacated.remove(&QualifiedName::of(table).folded())
+            && self.all[at].present().step.is_drop
+        {
+            self.continue_as(at, table, Effect::KeepsRows, ddl);
+            self.all[at].is_new_and_empty = true;
+        }
+    }
+
+    /// A copy that takes a table's name, as with gh-ost, has that table's rows and mistakes.
+    fn follow_swap(&mut self, copy: &TableRef, renamed: &TableRef, ddl: &PlacedDdl<'_>) {
+        let Some((at, left_at)) = self.vacated.remove(&QualifiedName::of(renamed).folded()) else {
+            return;
+        };
+        let of_copy = self.by_id.get(&copy.table.id).copied().flatten();
+        let old = &self.all[at];
+        let trade_names =
+            QualifiedName::of(&old.present().table).folded() == QualifiedName::of(copy).folded();
+        let are_two_tables = old.last_label > Some(left_at)
+            || of_copy.is_some_and(|other| other == at || self.all[other].last_label.is_some());
+        if trade_names || are_two_tables {
+            return;
+        }
+        if let Some(last) = self.all[at].versions.last_mut().filter(|last| last.step.is_drop) {
+            last.step.effect = Effect::Unknown("was dropped, and another table has taken its name");
+        }
+        self.continue_as(at, renamed, Effect::KeepsRows, ddl);
+    }
+
+    /// The plain table has a new id, so this goes by the name.
+    fn exchange(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
+        let has_name = |lineage: &Lineage| {
+            let Version { table: known, step, .. } = lineage.present();
+            !step.is_drop && QualifiedName::of(known) == QualifiedName::of(table)
+        };
+        if let Some(at) = self.all.iter().rposition(has_name) {
+            self.continue_as(at, table, Effect::Unknown("has exchanged a partition"), ddl);
+        }
+    }
+
+    /// After RECOVER or FLASHBACK, the DROP has never happened.
+    fn recover(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
+        self.by_id.remove(&table.table.id);
+        let is_same = |lineage: &Lineage| lineage.present().table.table.id == table.table.id;
+        let Some(at) = self.all.iter().rposition(is_same) else { return };
+        if let Some(last) = self.all[at].versions.last_mut() {
+            last.step = Step::default();
+        }
+        self.vacated.retain(|_, (lineage, _)| *lineage != at);
+        self.continue_as(at, table, Effect::KeepsRows, ddl);
+    }
+}

@@ -1,0 +1,208 @@
+//! Collects what has happened since the first mistake.
+//!
+//! `lineage` follows the tables through DDLs, and `old_rows` learns what these have removed. The
+//! row changes that pass the `sieve` wait in the `spool`, until the present columns are known.
+
+pub(crate) mod lineage;
+pub(crate) mod old_rows;
+mod sieve;
+pub(crate) mod spool;
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use binlog_catalog::internals::{DDL_UNDO_PREFIX, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark};
+use binlog_catalog::{Event, RowChange, SYSTEM_SCHEMAS, TableRef, Transaction};
+use binlog_task::Error;
+use binlog_types::{CommitTs, RecordId};
+use binlog_undo_ddl::DDL_UNDO_COPYING;
+
+use self::lineage::Lineages;
+use self::old_rows::{OldRows, Writer};
+use self::sieve::Sieve;
+use self::spool::{Author, Origin, Spool};
+use crate::facts::{Facts, PlanSet};
+
+/// Takes the events from before the first mistake of [`Facts::plans`] up to now.
+#[derive(Debug)]
+pub struct History {
+    pub(crate) facts: Arc<Facts>,
+    pub(crate) lineages: Lineages,
+    pub(crate) layouts: Vec<Layout>,
+    pub(crate) spool: Spool,
+    pub(crate) old_rows: OldRows,
+    pub(crate) runs: Vec<KnownRun>,
+    /// The position of the last transaction of any undo of a DDL.
+    pub(crate) last_ddl_undo: u64,
+    /// The position of the first one of each, by the id in its marks.
+    ddl_undos: HashMap<String, u64>,
+    /// The layouts of each lineage.
+    layouts_of: HashMap<usize, Vec<usize>>,
+    sieve: Sieve,
+    missing: BTreeSet<RecordId>,
+    /// These three describe the transaction whose chunks are arriving.
+    origin: Origin,
+    plans: PlanSet,
+    side_writer: Writer,
+}
+
+/// The columns of some images, and the version that their table had at the time.
+#[derive(Debug)]
+pub(crate) struct Layout {
+    pub(crate) table: TableRef,
+    pub(crate) lineage: usize,
+    pub(crate) version: usize,
+    pub(crate) first_commit_ts: CommitTs,
+}
+
+/// A [`Run`](crate::Run) of any plan.
+#[derive(Debug)]
+pub(crate) struct KnownRun {
+    id: String,
+    pub(crate) shared: PlanSet,
+    /// Whether all is still known from which it has computed its targets.
+    pub(crate) is_explained: bool,
+    is_seen: bool,
+}
+
+impl History {
+    /// Starts without events.
+    pub fn new(facts: Facts) -> Self {
+        let facts = Arc::new(facts);
+        let own = facts.own.iter().map(|plan| &facts.plans[*plan]);
+        History {
+            lineages: Lineages::default(),
+            layouts: Vec::new(),
+            spool: Spool::new(&facts.memory),
+            old_rows: OldRows::new(&facts),
+            runs: known_runs(&facts),
+            last_ddl_undo: 0,
+            ddl_undos: HashMap::new(),
+            layouts_of: HashMap::new(),
+            sieve: Sieve::default(),
+            missing: own.flat_map(|plan| &plan.transactions).copied().collect(),
+            origin: Origin::default(),
+            plans: PlanSet::new(),
+            side_writer: Writer::User,
+            facts,
+        }
+    }
+
+    /// Adds the next event. Transactions must have the marks of undos.
+    ///
+    /// # Errors
+    /// If temporary files cannot be written.
+    pub fn add_event(&mut self, event: &Event) -> Result<(), Error> {
+        match event {
+            Event::Ddl(ddl) => {
+                self.origin = Origin { position: self.origin.position + 1, ..Origin::default() };
+                self.lineages.add_ddl(ddl, self.origin.position, &self.facts);
+                self.old_rows.add_ddl(ddl);
+                Ok(())
+            }
+            Event::Transaction(txn) => {
+                self.begin(txn);
+                txn.changes.iter().try_for_each(|change| self.add_change(change))
+            }
+        }
+    }
+
+    /// A transaction of an own plan that has not come.
+    pub fn missing_transaction(&self) -> Option<RecordId> {
+        self.missing.first().copied()
+    }
+
+    /// Whether a transaction of the run `id` has come.
+    pub fn has_run(&self, id: &str) -> bool {
+        self.runs.iter().any(|run| run.is_seen && run.id == id)
+    }
+
+    /// The position at which the undo of a DDL has begun to write.
+    pub(crate) fn start_of_undo(&self, copy: usize) -> u64 {
+        let id = format!("{DDL_UNDO_PREFIX}{}", self.facts.copies[copy].commit_ts);
+        self.ddl_undos.get(&id).copied().unwrap_or(u64::MAX)
+    }
+
+    fn begin(&mut self, txn: &Transaction) {
+        let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
+        if record == self.origin.record {
+            return;
+        }
+        let position = self.origin.position + 1;
+        self.missing.remove(&record);
+        self.plans = self.facts.plans_with(record);
+        self.side_writer = Writer::User;
+        let mut author = Author::Application;
+        for mark in UndoMark::of(txn) {
+            if let Some(run) = self.runs.iter().position(|run| run.id == mark.id) {
+                self.runs[run].is_seen = true;
+                if !matches!(author, Author::Run(first) if first < run) {
+                    author = Author::Run(run);
+                }
+            } else if mark.id.starts_with(DDL_UNDO_PREFIX) {
+                author = Author::DdlUndo;
+                self.last_ddl_undo = position;
+                self.ddl_undos.entry(mark.id.to_owned()).or_insert(position);
+                let is_copying = mark.state == DDL_UNDO_COPYING;
+                self.side_writer = if is_copying { Writer::Copier } else { Writer::Mover };
+            } else if author == Author::Application {
+                author = Author::Undo;
+            }
+        }
+        self.origin = Origin { position, record, author };
+    }
+
+    fn add_change(&mut self, change: &RowChange) -> Result<(), Error> {
+        let table = &change.table;
+        if OldRows::is_side_table(table) {
+            return self.old_rows.add(change, self.side_writer);
+        }
+        let has_label = !self.plans.is_empty() && is_users(table);
+        let Some(at) = self.lineages.find(table, has_label, &self.facts) else { return Ok(()) };
+        let lineage = &mut self.lineages.all[at];
+        lineage.add_labels(&self.plans, self.origin.position, &self.facts);
+        lineage.is_new_and_empty = false;
+        let version = lineage.versions.len() - 1;
+
+        let known = self.layouts_of.entry(at).or_default();
+        let is_same = |layout: &usize| {
+            let layout = &self.layouts[*layout];
+            layout.version == version && Arc::ptr_eq(&layout.table.table, &table.table)
+        };
+        let layout = known.iter().copied().rfind(is_same).unwrap_or(self.layouts.len());
+        if layout == self.layouts.len() {
+            known.push(layout);
+            let first_commit_ts = self.origin.record.commit_ts;
+            self.layouts.push(Layout {
+                table: table.clone(),
+                lineage: at,
+                version,
+                first_commit_ts,
+            });
+        }
+        let is_first_layout = version == 0 && known.len() == 1;
+        if is_first_layout && !self.sieve.passes(layout, change, has_label, &self.facts) {
+            return Ok(());
+        }
+        self.spool.add(self.origin, layout, &change.kind)
+    }
+}
+
+fn is_users(table: &TableRef) -> bool {
+    let mut others = SYSTEM_SCHEMAS.iter().chain([&REPARO_SCHEMA]);
+    !others.any(|schema| schema.eq_ignore_ascii_case(&table.schema))
+        && !table.schema.starts_with(SCRATCH_PREFIX)
+}
+
+fn known_runs(facts: &Facts) -> Vec<KnownRun> {
+    let mut runs = Vec::new();
+    for (at, plan) in facts.plans.iter().chain(&facts.settled).enumerate() {
+        for run in &plan.runs {
+            let shared = facts.plans_where(|other| run.shared.contains(&other.id));
+            let has_plans = at < facts.plans.len() && shared.len() == run.shared.len();
+            let is_explained = has_plans && (!run.lacks_answers || plan.is_reverted);
+            runs.push(KnownRun { id: run.id.clone(), shared, is_explained, is_seen: false });
+        }
+    }
+    runs
+}

@@ -1,0 +1,79 @@
+//! Leaves out the kept changes that cannot matter, so that a busy table does not fill the disk.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{RowChange, TableRef};
+use binlog_changes::equal_values::key_index;
+use binlog_undo::building_blocks::Identity;
+use fixedbitset::FixedBitSet;
+
+use super::spool::images;
+use crate::facts::Facts;
+
+/// With a million followed rows, one in 64 others passes.
+const FILTER_BITS: usize = 64 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Sieve {
+    /// A bit for the hash of each row of which a change has passed.
+    followed: FixedBitSet,
+    hasher: RandomState,
+    /// By layout.
+    tables: HashMap<usize, SievedTable>,
+}
+
+#[derive(Debug)]
+struct SievedTable {
+    identity: Identity,
+    /// The columns by which a row may stand in the way of another one.
+    constrained: Vec<usize>,
+}
+
+impl Sieve {
+    /// Whether a change may matter. This holds only for a table's first layout in the history,
+    /// because a DDL may label any row, or give it another key.
+    pub(super) fn passes(
+        &mut self,
+        layout: usize,
+        change: &RowChange,
+        has_label: bool,
+        facts: &Facts,
+    ) -> bool {
+        self.followed.grow(FILTER_BITS.min(facts.memory.max_bytes).max(1));
+        let table = self.tables.entry(layout).or_insert_with(|| SievedTable {
+            identity: Identity::new(&change.table.table, facts.compares_bytes),
+            constrained: constrained_columns(&change.table, facts),
+        });
+        let [before, after] = images(&change.kind);
+        let mut passes = match before.zip(after) {
+            Some((old, new)) => table.constrained.iter().any(|at| old.get(*at) != new.get(*at)),
+            // It may be the other half of the update of a key.
+            None => true,
+        };
+        let keys = [before, after].map(|image| image.map(|row| table.identity.key(row)));
+        passes |= has_label || keys[0] != keys[1];
+        for key in keys.iter().flatten() {
+            let bit = self.hasher.hash_one(key) as usize % self.followed.len();
+            passes |= self.followed.contains(bit);
+            self.followed.set(bit, passes);
+        }
+        passes
+    }
+}
+
+fn constrained_columns(named: &TableRef, facts: &Facts) -> Vec<usize> {
+    let table = &*named.table;
+    let unique = table.indexes.iter().filter(|one| one.unique && Some(*one) != key_index(table));
+    let mut offsets = Vec::from_iter(unique.flat_map(|one| &one.columns).map(|part| part.offset));
+    let name = QualifiedName::of(named).folded();
+    for key in facts.foreign_keys.iter().filter(|one| one.key.child.folded() == name) {
+        let columns = key.key.columns.iter().filter_map(|one| table.column(&one.child));
+        offsets.extend(columns.map(|column| column.offset));
+    }
+    if offsets.iter().any(|at| table.columns[*at].is_generated()) {
+        return (0..table.columns.len()).collect();
+    }
+    offsets
+}

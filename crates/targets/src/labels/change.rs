@@ -1,0 +1,158 @@
+//! A change of one row, with its role. The changes are sorted by row, and then by time.
+
+use binlog_catalog::Row;
+use binlog_changes::codec::{
+    put_optional_row, put_u8, put_u32, put_u64, take_optional_row, take_u8, take_u32, take_u64,
+};
+use binlog_changes::{MemoryLimits, Sorter};
+use binlog_task::Error;
+use binlog_types::{CommitTs, RecordId, StartTs};
+use binlog_undo::building_blocks::{Link, damaged};
+use bytes::Bytes;
+
+use crate::facts::PlanSet;
+use crate::target::OldRow;
+
+/// What a change means for the target.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    #[default]
+    Kept,
+    /// Kept, and made by a plain undo.
+    Repair,
+    Mistake,
+    /// A mistake that fills a table in the place of its dropped rows.
+    Load,
+    /// What a mistaken DDL has done to the row.
+    Loss,
+    /// A rescue has written it.
+    Rescue,
+    /// The same, but a part of the reasons is no longer known.
+    SettledRescue,
+    /// The undo of a DDL has moved it out of a side table.
+    Return,
+    /// A kept DROP or TRUNCATE. It has no images.
+    Removal,
+    /// A labelled DDL has harmed the columns that have a value in `before`, or else the whole row.
+    /// This only passes the labels on, also to a row that was away.
+    Harm,
+    /// A mistake that cannot be followed to the present table.
+    Untraceable,
+}
+
+const ROLES: [Role; 11] = [
+    Role::Kept,
+    Role::Repair,
+    Role::Mistake,
+    Role::Load,
+    Role::Loss,
+    Role::Rescue,
+    Role::SettledRescue,
+    Role::Return,
+    Role::Removal,
+    Role::Harm,
+    Role::Untraceable,
+];
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Change {
+    pub(crate) lineage: usize,
+    pub(crate) position: u64,
+    pub(crate) record: RecordId,
+    pub(crate) role: Role,
+    /// The plans that label it, also reverted ones. For a settled rescue: those that it knew.
+    pub(crate) plans: PlanSet,
+    /// See [`Halves`](super::halves::Halves). For an untraceable change: the number of the reason.
+    pub(crate) link: Link,
+    /// Whether a side table has had the row. `waiting` says where it still is.
+    pub(crate) is_copied: bool,
+    pub(crate) waiting: Option<OldRow>,
+    pub(crate) before: Option<Row>,
+    pub(crate) after: Option<Row>,
+}
+
+#[derive(Debug)]
+pub(crate) struct SortedChanges {
+    entries: Sorter,
+    buffer: Vec<u8>,
+}
+
+impl SortedChanges {
+    pub(super) fn new(memory: &MemoryLimits) -> Self {
+        SortedChanges { entries: Sorter::new(memory), buffer: Vec::new() }
+    }
+
+    /// Adds `change` with these images in the place of its own.
+    pub(super) fn add(
+        &mut self,
+        key: &[u8],
+        change: &Change,
+        images: [Option<&Row>; 2],
+    ) -> Result<(), Error> {
+        let out = &mut self.buffer;
+        out.clear();
+        out.extend((change.lineage as u32).to_be_bytes());
+        out.extend(key);
+        out.extend(change.position.to_be_bytes());
+        let key_length = out.len();
+        put_u64(out, change.record.commit_ts.raw());
+        put_u64(out, change.record.start_ts.raw());
+        put_u8(out, change.role as u8);
+        put_u32(out, change.plans.len() as u32);
+        change.plans.iter().for_each(|plan| put_u32(out, *plan as u32));
+        put_u64(out, change.link);
+        put_u8(out, change.is_copied.into());
+        put_u8(out, change.waiting.is_some().into());
+        if let Some(OldRow { copy, number, is_whole, is_untried }) = change.waiting {
+            put_u32(out, copy as u32);
+            put_u64(out, number);
+            out.extend([is_whole, is_untried].map(u8::from));
+        }
+        images.into_iter().for_each(|image| put_optional_row(out, image));
+        let (key, value) = out.split_at(key_length);
+        Ok(self.entries.add(key, value)?)
+    }
+
+    /// `each` also learns whether the change is the first of its row.
+    pub(crate) fn for_each(
+        &mut self,
+        mut each: impl FnMut(Change, bool) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let mut last_row = Vec::new();
+        self.entries.for_each(|key, value| {
+            let (row, change) =
+                decode(key, &mut Bytes::copy_from_slice(value)).ok_or_else(damaged)?;
+            let is_first = row != last_row;
+            row.clone_into(&mut last_row);
+            each(change, is_first)
+        })
+    }
+}
+
+fn decode<'a>(key: &'a [u8], input: &mut Bytes) -> Option<(&'a [u8], Change)> {
+    let (row, position) = key.split_last_chunk()?;
+    let commit_ts = CommitTs::new(take_u64(input)?);
+    let change = Change {
+        lineage: u32::from_be_bytes(*row.first_chunk()?) as usize,
+        position: u64::from_be_bytes(*position),
+        record: RecordId { commit_ts, start_ts: StartTs::new(take_u64(input)?) },
+        role: *ROLES.get(usize::from(take_u8(input)?))?,
+        plans: (0..take_u32(input)?)
+            .map(|_| Some(take_u32(input)? as usize))
+            .collect::<Option<_>>()?,
+        link: take_u64(input)?,
+        is_copied: take_u8(input)? == 1,
+        waiting: match take_u8(input)? {
+            0 => None,
+            _ => Some(OldRow {
+                copy: take_u32(input)? as usize,
+                number: take_u64(input)?,
+                is_whole: take_u8(input)? == 1,
+                is_untried: take_u8(input)? == 1,
+            }),
+        },
+        before: take_optional_row(input)?,
+        after: take_optional_row(input)?,
+    };
+    Some((row, change))
+}

@@ -1,0 +1,341 @@
+//! Gives each change of a history its role, and sorts the changes by row.
+//!
+//! `parts` chooses the changes of `-table` and `-where`, also by `likely_keys`. `conversion` gives
+//! the images their present columns. `sorting` files each `change` under its key, and `halves`
+//! notes which of them may be one update.
+
+pub(crate) mod change;
+mod conversion;
+pub(crate) mod halves;
+mod likely_keys;
+pub(crate) mod parts;
+mod sorting;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{ChangeKind, Column};
+use binlog_task::Error;
+use binlog_types::RecordId;
+use binlog_undo::building_blocks::Identity;
+
+use self::change::{Change, Role, SortedChanges};
+use self::conversion::{Conversion, Route};
+use self::halves::Halves;
+use self::parts::Choice;
+use self::sorting::{Place, Sorting, why_untraceable};
+use crate::facts::{Facts, PlanSet};
+use crate::history::lineage::{Effect, Lineage};
+use crate::history::old_rows::CopiedRow;
+use crate::history::spool::{Author, SpooledChange, images};
+use crate::history::{History, KnownRun, Layout};
+use crate::target::OldRow;
+
+/// What the user must know about whole tables.
+#[derive(Debug, Default)]
+pub struct Remarks {
+    /// What a part leaves out, and what kept DDLs do to the rows.
+    pub notes: BTreeSet<String>,
+    /// Why rows may differ from what they should be, although they reach their targets.
+    pub doubts: BTreeSet<String>,
+    /// The tables whose old rows the binlogs lack. Only the undo of their DDL can judge these.
+    pub unjudged: BTreeSet<QualifiedName>,
+    /// `-table` and `-where` select no change of an own plan.
+    pub has_empty_part: bool,
+}
+
+/// The result of this step.
+#[derive(Debug)]
+pub(crate) struct LabelledChanges {
+    pub(crate) facts: Arc<Facts>,
+    pub(crate) lineages: Vec<Lineage>,
+    /// For each lineage, the columns in which an old value may not fit.
+    pub(crate) altered: Vec<BTreeSet<usize>>,
+    pub(crate) changes: SortedChanges,
+    pub(crate) halves: Halves,
+    /// Why changes are untraceable.
+    pub(crate) reasons: Vec<String>,
+}
+
+/// Makes changes of the rows of one side table.
+struct LossReader {
+    lineage: usize,
+    /// The version that the DDL has made.
+    version: usize,
+    before: Conversion,
+    /// `None`: the DDL has removed whole rows.
+    after: Option<Conversion>,
+}
+
+struct Labeller<'a> {
+    sorting: Sorting<'a>,
+    layouts: &'a [Layout],
+    runs: &'a [KnownRun],
+    /// For each layout.
+    conversions: Vec<Conversion>,
+    /// By plan.
+    choices: BTreeMap<usize, Choice>,
+    /// The last transaction, and the plans that have it.
+    members: (RecordId, PlanSet),
+    /// The layouts with own mistakes, and the position of the first mistaken delete in each.
+    own_layouts: BTreeMap<usize, Option<u64>>,
+}
+
+pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), Error> {
+    let facts = Arc::clone(&history.facts);
+    let mut remarks = Remarks::default();
+    let choices = choose_parts(&mut history, &mut remarks)?;
+    let (readers, unjudged) = loss_readers(&history);
+    let conversions = history.layouts.iter().map(|one| conversion_of(&history, one)).collect();
+
+    let History { lineages, layouts, runs, mut spool, mut old_rows, last_ddl_undo, .. } = history;
+    let lineages = lineages.all;
+    let identity = |one: &Lineage| Identity::new(&one.present().table.table, facts.compares_bytes);
+    let mut labeller = Labeller {
+        sorting: Sorting {
+            facts: &facts,
+            lineages: &lineages,
+            identities: lineages.iter().map(identity).collect(),
+            changes: SortedChanges::new(&facts.memory),
+            halves: Halves::new(facts.is_captured),
+            reasons: Vec::new(),
+        },
+        layouts: &layouts,
+        runs: &runs,
+        conversions,
+        choices,
+        members: Default::default(),
+        own_layouts: BTreeMap::new(),
+    };
+    // First, so that each comes before all else at the position of its DDL.
+    old_rows.for_each(|row| match readers.get(&row.place.copy) {
+        Some(reader) => labeller.add_loss(reader, &row),
+        None => Ok(()),
+    })?;
+    spool.for_each(|change| labeller.add(&change))?;
+    labeller.add_remarks(&unjudged, last_ddl_undo, &mut remarks);
+
+    let mut altered = vec![BTreeSet::new(); lineages.len()];
+    let of_layouts = layouts.iter().map(|one| one.lineage).zip(&labeller.conversions);
+    for (lineage, conversion) in
+        of_layouts.chain(readers.values().map(|one| (one.lineage, &one.before)))
+    {
+        altered[lineage].extend(&conversion.altered);
+    }
+    let Sorting { changes, mut halves, reasons, .. } = labeller.sorting;
+    halves.finish();
+    Ok((LabelledChanges { facts, lineages, altered, changes, halves, reasons }, remarks))
+}
+
+fn choose_parts(
+    history: &mut History,
+    remarks: &mut Remarks,
+) -> Result<BTreeMap<usize, Choice>, Error> {
+    let facts = Arc::clone(&history.facts);
+    let mut choices = BTreeMap::new();
+    for (at, plan) in facts.plans.iter().enumerate() {
+        let Some(part) = plan.part.as_ref().filter(|_| !plan.transactions.is_empty()) else {
+            continue;
+        };
+        let mut choice = parts::choose(history, plan, part)?;
+        if facts.own.contains(&at) {
+            remarks.has_empty_part |= choice.changes.is_clear();
+            remarks.notes.extend(choice.notes.drain(..));
+        }
+        choices.insert(at, choice);
+    }
+    Ok(choices)
+}
+
+/// Rows skip the mistaken DDLs. Those of a dropped table also skip what builds its successor, such
+/// as replayed migrations, until the rescue begins.
+fn route(history: &History, lineage: usize, start: usize) -> Route<'_> {
+    let lineage = &history.lineages.all[lineage];
+    let mut away_until = 0;
+    let skipped = lineage.versions.iter().enumerate().map(|(at, version)| {
+        let step = &version.step;
+        if at > start && step.is_mistake && step.is_drop {
+            away_until = away_until.max(step.copy.map_or(0, |copy| history.start_of_undo(copy)));
+        }
+        step.is_mistake || step.position < away_until
+    });
+    Route { lineage, start, skipped: skipped.collect() }
+}
+
+fn conversion_of(history: &History, layout: &Layout) -> Conversion {
+    let table = &layout.table.table;
+    let find = |column: &Column| {
+        table.columns.iter().find(|one| one.id == column.id).or_else(|| table.column(&column.name))
+    };
+    Conversion::new(&route(history, layout.lineage, layout.version), find)
+}
+
+/// Returns the readers by their copies, and the lineages that have none because one is missing.
+fn loss_readers(history: &History) -> (BTreeMap<usize, LossReader>, BTreeSet<usize>) {
+    let mut readers = BTreeMap::new();
+    let mut unjudged = BTreeSet::new();
+    for (at, lineage) in history.lineages.all.iter().enumerate() {
+        for (version, made) in lineage.versions.iter().enumerate() {
+            let Some(copy) = made.step.copy else { continue };
+            let reader = LossReader::new(history, at, version, copy);
+            let is_usable = reader.as_ref().is_none_or(|one| one.is_usable(history, copy));
+            if !is_usable || !history.old_rows.has_all_of(copy) {
+                unjudged.insert(at);
+            }
+            readers.extend(reader.map(|reader| (copy, reader)));
+        }
+    }
+    readers.retain(|_, reader| !unjudged.contains(&reader.lineage));
+    (readers, unjudged)
+}
+
+impl LossReader {
+    fn new(history: &History, lineage: usize, version: usize, copy: usize) -> Option<Self> {
+        let side = &history.old_rows.fillings.get(&copy)?.table.table;
+        let find = |column: &Column| side.column(&column.name);
+        let mut route = route(history, lineage, version - 1);
+        let before = Conversion::new(&route, find);
+        let keeps_rows =
+            !route.lineage.versions[version].step.damage.as_ref()?.columns().is_empty();
+        route.skipped[version] = false;
+        let after = keeps_rows.then(|| Conversion::new(&route, find));
+        Some(LossReader { lineage, version, before, after })
+    }
+
+    fn place(&self) -> Place<'_> {
+        Place {
+            version: self.version - 1,
+            conversion: &self.before,
+            is_left_out: false,
+            before: None,
+        }
+    }
+
+    fn is_usable(&self, history: &History, copy: usize) -> bool {
+        let lineage = &history.lineages.all[self.lineage];
+        // A binlog does not tell whether a commit during the DDL went into a lost partition.
+        let may_be_copied = |layout: &Layout| {
+            matches!(lineage.versions[self.version].step.effect, Effect::RemovesPartitions(_))
+                && (layout.lineage, layout.version) == (self.lineage, self.version)
+                && layout.first_commit_ts <= history.facts.copies[copy].moment
+        };
+        !self.before.lacks_room
+            && self.after.as_ref().is_none_or(|after| !after.has_other_key)
+            && why_untraceable(lineage, self.place()).is_none()
+            && !history.layouts.iter().any(may_be_copied)
+    }
+}
+
+impl Labeller<'_> {
+    fn add_loss(&mut self, reader: &LossReader, row: &CopiedRow) -> Result<(), Error> {
+        let step = &self.sorting.lineages[reader.lineage].versions[reader.version].step;
+        let place = OldRow { is_whole: reader.after.is_none(), ..row.place };
+        let change = Change {
+            lineage: reader.lineage,
+            position: step.position,
+            record: RecordId { commit_ts: step.commit_ts, ..RecordId::default() },
+            // After a revert, the DDL follows as a kept one.
+            role: Role::Loss,
+            plans: step.plans.clone(),
+            link: 0,
+            is_copied: true,
+            waiting: (row.is_waiting && step.is_mistake).then_some(place),
+            before: Some(
+                reader.before.apply(&row.values, reader.after.is_some() && !step.is_mistake),
+            ),
+            after: reader.after.as_ref().map(|after| after.apply(&row.values, true)),
+        };
+        self.sorting.add(change, Place { before: Some(&row.values), ..reader.place() })
+    }
+
+    fn add(&mut self, spooled: &SpooledChange) -> Result<(), Error> {
+        let SpooledChange { origin, kind, .. } = spooled;
+        let facts = self.sorting.facts;
+        if self.members.0 != origin.record {
+            self.members = (origin.record, facts.plans_with(origin.record));
+        }
+        let layout = &self.layouts[spooled.layout];
+        let (role, plans) = self.role_of(spooled, layout);
+        if role == Role::Mistake && facts.has_own(&plans) {
+            let first_delete = self.own_layouts.entry(spooled.layout).or_default();
+            if matches!(kind, ChangeKind::Delete(_)) {
+                first_delete.get_or_insert(origin.position);
+            }
+        }
+        let conversion = &self.conversions[spooled.layout];
+        let [before, after] = images(kind);
+        let is_left_out = role == Role::Kept && facts.any_counts(&self.members.1);
+        let change = Change {
+            lineage: layout.lineage,
+            position: origin.position,
+            record: origin.record,
+            role,
+            plans,
+            before: before.map(|before| match (role, after) {
+                (Role::Mistake, Some(after)) => conversion.apply_to_overwritten(before, after),
+                _ => conversion.apply(before, role != Role::Mistake),
+            }),
+            after: after.map(|after| conversion.apply(after, true)),
+            ..Change::default()
+        };
+        self.sorting.add(change, Place { version: layout.version, conversion, is_left_out, before })
+    }
+
+    fn role_of(&self, change: &SpooledChange, layout: &Layout) -> (Role, PlanSet) {
+        let facts = self.sorting.facts;
+        let mut plans = self.members.1.clone();
+        plans.retain(|plan| {
+            self.choices.get(plan).is_none_or(|one| one.changes.contains(change.number))
+        });
+        let is_load = |plan: &usize| {
+            !facts.plans[*plan].ddls.is_empty() && matches!(change.kind, ChangeKind::Insert(_))
+        };
+        // Loaded rows are better than none, so they stay until the old ones can return.
+        let earlier = &self.sorting.lineages[layout.lineage].versions[..=layout.version];
+        let is_blocked = |plan: &usize| {
+            let drop =
+                earlier.iter().rfind(|one| one.step.is_drop && one.step.plans.contains(plan));
+            drop.is_none_or(|drop| drop.step.copy.is_none())
+        };
+        plans.retain(|plan| !is_load(plan) || !is_blocked(plan));
+        let role = match change.origin.author {
+            _ if facts.any_counts(&plans) && plans.iter().all(is_load) => Role::Load,
+            _ if facts.any_counts(&plans) => Role::Mistake,
+            Author::Application => Role::Kept,
+            Author::Undo => Role::Repair,
+            Author::DdlUndo => Role::Return,
+            Author::Run(run) if self.runs[run].is_explained => Role::Rescue,
+            Author::Run(run) => return (Role::SettledRescue, self.runs[run].shared.clone()),
+        };
+        (role, plans)
+    }
+
+    fn add_remarks(&self, unjudged: &BTreeSet<usize>, last_ddl_undo: u64, remarks: &mut Remarks) {
+        let lineages = self.sorting.lineages;
+        let own = unjudged.iter().map(|at| &lineages[*at]).filter(|one| one.has_own_labels());
+        remarks.unjudged.extend(own.map(|one| QualifiedName::of(&one.present().table)));
+        for (at, first_delete) in &self.own_layouts {
+            let Layout { table, lineage, version, .. } = &self.layouts[*at];
+            let notes = self.conversions[*at].notes.iter();
+            remarks.notes.extend(notes.map(|note| format!("NOTE: {note}")));
+            let old = QualifiedName::of(table);
+            let name = QualifiedName::of(&lineages[*lineage].present().table);
+            if old != name {
+                remarks.notes.insert(format!("NOTE: {old} is now called {name}"));
+            }
+            if !unjudged.contains(lineage) || first_delete.is_none_or(|at| at > last_ddl_undo) {
+                continue;
+            }
+            let steps = lineages[*lineage].versions[..=*version].iter().map(|one| &one.step);
+            let damages = steps.filter(|step| step.is_mistake).flat_map(|step| &step.damage);
+            for column in damages.flat_map(|damage| damage.columns()) {
+                remarks.doubts.insert(format!(
+                    "rows that return to {name} may lack their old values of {}, because the \
+                     binlogs lack the side table of that DDL",
+                    column.name
+                ));
+            }
+        }
+    }
+}

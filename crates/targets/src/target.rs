@@ -1,0 +1,271 @@
+//! What a row is, what it should be, and what stands in the way.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use binlog_catalog::{Row, Table, TableRef};
+use binlog_types::{CommitTs, local_time};
+use binlog_undo::building_blocks::Link;
+use binlog_undo::{Guard, GuardedChange};
+
+use crate::facts::PlanSet;
+
+/// A row with a key, or some equal rows without one. All images have the present columns, and are
+/// `None` while the row does not exist.
+#[derive(Clone, Debug)]
+pub struct Target {
+    /// The present definition.
+    pub table: TableRef,
+    /// At the end of the history.
+    pub now: Option<Row>,
+    /// Without the mistakes. What has a conflict is as the kept change has left it.
+    pub wanted: Option<Row>,
+    /// Before the first mistake.
+    pub original: Option<Row>,
+    /// After the last mistake.
+    pub damaged: Option<Row>,
+    /// More than 1 only without a key.
+    pub copies: u64,
+    /// How the row gets from `now` to `wanted`.
+    pub fate: Fate,
+    /// Why `wanted` still has a mistake of an own plan.
+    pub conflict: Option<Conflict>,
+    /// Why a row that a mistake has deleted would be gone anyway.
+    pub removal: Option<Removal>,
+    /// The rows of side tables that are needless once the row is as wanted.
+    pub old_rows: Vec<OldRow>,
+    /// The positions of the columns whose conflicts an answer has resolved.
+    pub answered: Vec<usize>,
+    /// Those of them that are counters.
+    pub counters: Vec<usize>,
+    /// A kept change has happened to write the target.
+    pub is_reset_by_others: bool,
+    /// A load has inserted the row, and the old table lacked it.
+    pub is_only_loaded: bool,
+    /// Rows with a common link may be the halves of an update.
+    pub links: Vec<Link>,
+    /// The plans with labels in the row.
+    pub plans: PlanSet,
+    pub(crate) past: Past,
+}
+
+/// What the check of the rows together must know of one row's history. Times are positions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Past {
+    /// From the first mistake until the row was last as wanted.
+    pub(crate) wrong: Option<RangeInclusive<u64>>,
+    /// A mistake has deleted the row, and no kept change has written it since.
+    pub(crate) was_away: bool,
+    /// A kept change has removed or replaced this half of an update, or the other half is kept.
+    pub(crate) is_torn: bool,
+    pub(crate) deletion: Option<Deletion>,
+    /// The target that cannot be there, and since when another row has its key.
+    pub(crate) displaced: Option<(Row, u64)>,
+}
+
+/// The kept delete of a row.
+#[derive(Clone, Debug)]
+pub(crate) struct Deletion {
+    pub(crate) row: Row,
+    pub(crate) position: u64,
+    /// The row may live on under another key.
+    pub(crate) may_move: bool,
+}
+
+/// What happens to a row next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// It is as wanted.
+    Stays,
+    /// The guarded writer changes it.
+    Write,
+    /// It has no history besides a DDL, so the undo of that DDL moves it out of its side table.
+    Move,
+    /// It cannot change.
+    Left(Obstacle),
+}
+
+/// Why a row cannot change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum Obstacle {
+    Definition(String),
+    OtherHalf,
+    ValueTaken { index: String, holder: String },
+    NoParent { key: String, parent: String },
+    HasChild { key: String, child: String },
+}
+
+/// A kept change that does not fit the history without the mistakes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum Conflict {
+    Written(Vec<Question>),
+    Deleted(Vec<Question>),
+    KeyTaken,
+    InsertInUse,
+    Moved,
+    EqualRow,
+}
+
+/// A column with a conflict that an answer would resolve.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Question {
+    /// `DB.TABLE.COLUMN`, as at the mistake.
+    pub column: String,
+    /// Otherwise only `-keep-newer` helps.
+    pub may_be_counter: bool,
+}
+
+/// A kept change that would have removed a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Removal {
+    /// The delete of its parent.
+    Cascade,
+    /// A DROP or a TRUNCATE.
+    Ddl(CommitTs),
+}
+
+/// A row that waits in a side table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OldRow {
+    /// The position in [`Facts::copies`](crate::Facts::copies).
+    pub copy: usize,
+    /// Its number there.
+    pub number: u64,
+    /// Otherwise it has only some columns of a row that the DDL has left in its table.
+    pub is_whole: bool,
+    /// Nothing has refused it, or holds it back.
+    pub is_untried: bool,
+}
+
+impl Target {
+    pub(crate) fn new(table: &TableRef, now: Option<Row>, wanted: Option<Row>) -> Self {
+        let is_there = is_as_wanted(&table.table, now.as_ref(), wanted.as_ref());
+        Target {
+            table: table.clone(),
+            now,
+            wanted,
+            original: None,
+            damaged: None,
+            copies: 1,
+            fate: if is_there { Fate::Stays } else { Fate::Write },
+            conflict: None,
+            removal: None,
+            old_rows: Vec::new(),
+            answered: Vec::new(),
+            counters: Vec::new(),
+            is_reset_by_others: false,
+            is_only_loaded: false,
+            links: Vec::new(),
+            plans: PlanSet::new(),
+            past: Past::default(),
+        }
+    }
+
+    /// The change from `now` to `wanted`.
+    pub fn change(&self) -> GuardedChange {
+        let is_update = self.now.is_some() && self.wanted.is_some();
+        GuardedChange {
+            table: self.table.clone(),
+            expected: self.now.clone(),
+            wanted: self.wanted.clone(),
+            copies: self.copies,
+            guard: if is_update { Guard::Columns } else { Guard::Row },
+        }
+    }
+
+    /// An image with the row's key.
+    pub fn any_image(&self) -> Option<&Row> {
+        let images = [&self.original, &self.damaged, &self.wanted, &self.now];
+        images.into_iter().flatten().next().or(self.past.deletion.as_ref().map(|one| &one.row))
+    }
+
+    /// Why the row is not free of its mistakes after the rescue. `None`: it is.
+    pub fn why_left(&self) -> Option<String> {
+        match &self.fate {
+            Fate::Left(obstacle) => Some(obstacle.to_string()),
+            _ => self.conflict.as_ref().map(ToString::to_string),
+        }
+    }
+
+    /// The columns about which only the user can decide.
+    pub fn questions(&self) -> &[Question] {
+        match &self.conflict {
+            Some(Conflict::Written(questions) | Conflict::Deleted(questions)) => questions,
+            _ => &[],
+        }
+    }
+}
+
+/// The positions of the writable columns in which `row` lacks a known value of `wanted`.
+pub(crate) fn differences<'a>(
+    table: &'a Table,
+    row: &'a Row,
+    wanted: &'a Row,
+) -> impl Iterator<Item = usize> + 'a {
+    (0..table.columns.len()).filter(|&at| {
+        wanted[at].is_some() && row[at] != wanted[at] && table.columns[at].is_writable()
+    })
+}
+
+pub(crate) fn is_as_wanted(table: &Table, row: Option<&Row>, wanted: Option<&Row>) -> bool {
+    match (row, wanted) {
+        (Some(row), Some(wanted)) => differences(table, row, wanted).next().is_none(),
+        _ => row.is_none() && wanted.is_none(),
+    }
+}
+
+impl Obstacle {
+    /// Whether the cause may lie in another row that is left.
+    pub fn only_follows(&self) -> bool {
+        matches!(self, Obstacle::OtherHalf | Obstacle::NoParent { .. })
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::Definition(reason) => f.write_str(reason),
+            Obstacle::OtherHalf => f.write_str(
+                "it may be one half of an update, and the other half has changed since, is left, \
+                 or is not selected",
+            ),
+            Obstacle::ValueTaken { index, holder } => {
+                write!(f, "{holder} has its value in the unique key {index}")
+            }
+            Obstacle::NoParent { key, parent } => {
+                write!(f, "its foreign key {key} needs {parent}, which does not return")
+            }
+            Obstacle::HasChild { key, child } => {
+                write!(f, "{child} refers to it, by the foreign key {key}")
+            }
+        }
+    }
+}
+
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Conflict::Written(questions) if !questions.is_empty() => {
+                let columns = Vec::from_iter(questions.iter().map(|one| one.column.as_str()));
+                return write!(f, "other transactions have changed {} since", columns.join(", "));
+            }
+            Conflict::Written(_) => "it has a conflict that another rescue must answer",
+            Conflict::Deleted(_) => "another transaction has deleted it with its wrong values",
+            Conflict::KeyTaken => "another row has its key",
+            Conflict::InsertInUse => "it would not exist, but another transaction has updated it",
+            Conflict::Moved => "another transaction may have made another row of it",
+            Conflict::EqualRow => "an equal row was inserted since, which may be a repair by hand",
+        })
+    }
+}
+
+impl fmt::Display for Removal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Removal::Cascade => f.write_str("the DELETE of their parents"),
+            Removal::Ddl(at) => write!(f, "the DROP or TRUNCATE of {}", local_time(at.ts())),
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Runs the steps from a history to its targets.
+
+use std::sync::Arc;
+
+use binlog_task::Error;
+use binlog_task::output::masks::Masks;
+
+use crate::facts::Facts;
+use crate::history::History;
+use crate::labels::{LabelledChanges, Remarks};
+use crate::target::Target;
+use crate::together::Decisions;
+use crate::{alone, labels, together};
+
+/// The rows of the own plans, and those of other plans that have only waited for them.
+#[derive(Debug)]
+pub struct Targets {
+    /// What holds for whole tables.
+    pub remarks: Remarks,
+    labelled: LabelledChanges,
+    decisions: Decisions,
+}
+
+impl Targets {
+    /// `masks` apply to the rows that an obstacle names.
+    ///
+    /// # Errors
+    /// If temporary files fail, or the condition of a part does not fit its table.
+    pub fn of(history: History, masks: &Masks) -> Result<Self, Error> {
+        let (mut labelled, remarks) = labels::label(history)?;
+        let decisions = together::decide(&mut labelled, masks)?;
+        Ok(Targets { remarks, labelled, decisions })
+    }
+
+    /// What the history was given.
+    pub fn facts(&self) -> Arc<Facts> {
+        Arc::clone(&self.labelled.facts)
+    }
+
+    /// Whether some rows may have to change in one transaction.
+    pub fn may_have_units(&self) -> bool {
+        together::may_have_units(&self.labelled)
+    }
+
+    /// Calls `each` for every row, by table and key. This can be repeated.
+    ///
+    /// # Errors
+    /// Those of `each`, and if temporary files cannot be read.
+    pub fn for_each(
+        &mut self,
+        mut each: impl FnMut(Target) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let facts = self.facts();
+        let mut count = 0;
+        alone::for_each_target(&mut self.labelled, |target| {
+            count += 1;
+            self.decisions.apply(count - 1, target, &facts).map_or(Ok(()), &mut each)
+        })
+    }
+}

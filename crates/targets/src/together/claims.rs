@@ -1,0 +1,213 @@
+//! What each row has, wants or gives up, of the values that other rows may care about. Sorting
+//! brings the claims on one value together.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::ops::RangeInclusive;
+
+use binlog_catalog::Row;
+use binlog_changes::Sorter;
+use binlog_task::Error;
+use binlog_types::TableId;
+use binlog_undo::building_blocks::{damaged, unique_values};
+
+use crate::facts::Facts;
+use crate::labels::parts::{comparable_values, is_named};
+use crate::plan::Reference;
+use crate::target::{Fate, Target};
+
+/// What ties rows together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tie {
+    Halves,
+    /// The position among the indexes of the table.
+    Unique(u32),
+    /// The position in [`Facts::foreign_keys`].
+    ForeignKey(u32),
+}
+
+/// How a row stands to a value. The claims are sorted in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stance {
+    /// A parent that another row keeps from its key, or a half that is torn from the other one.
+    Lost,
+    Keeps,
+    GivesUp,
+    Had,
+    Wants,
+    /// The other three are those of children.
+    Refers,
+    WillRefer,
+    StopsReferring,
+}
+
+const STANCES: [Stance; 8] = [
+    Stance::Lost,
+    Stance::Keeps,
+    Stance::GivesUp,
+    Stance::Had,
+    Stance::Wants,
+    Stance::Refers,
+    Stance::WillRefer,
+    Stance::StopsReferring,
+];
+
+#[derive(Clone, Debug)]
+pub(super) struct Claim {
+    pub(super) tie: Tie,
+    pub(super) stance: Stance,
+    pub(super) row: u32,
+    /// When a kept change has deleted or displaced a parent, or when a child was wrong.
+    pub(super) time: Option<RangeInclusive<u64>>,
+    /// A cascade can start at this parent, or take this child.
+    pub(super) may_cascade: bool,
+}
+
+pub(super) struct Claims<'a> {
+    facts: &'a Facts,
+    references: Vec<Reference>,
+    /// For each table, the references of which it is the parent, and the child.
+    ends: HashMap<TableId, [Vec<usize>; 2]>,
+    sorted: Sorter,
+}
+
+impl<'a> Claims<'a> {
+    pub(super) fn new(facts: &'a Facts) -> Self {
+        let references = facts.foreign_keys.iter().map(|one| Reference::from(&one.key)).collect();
+        Claims { facts, references, ends: HashMap::new(), sorted: Sorter::new(&facts.memory) }
+    }
+
+    pub(super) fn add(&mut self, row: u32, target: &Target) -> Result<(), Error> {
+        let claim = |tie, stance| Claim { tie, stance, row, time: None, may_cascade: false };
+        let stance = match target.fate {
+            _ if target.past.is_torn => Stance::Lost,
+            Fate::Stays => Stance::Had,
+            _ => Stance::GivesUp,
+        };
+        let mut claims =
+            Vec::from_iter(target.links.iter().map(|link| (*link, claim(Tie::Halves, stance))));
+
+        let [now, wanted, past] = [&target.now, &target.wanted, &target.damaged].map(|image| {
+            let values = |row| unique_values(&target.table.table, row, self.facts.compares_bytes);
+            image.as_ref().map(values).unwrap_or_default()
+        });
+        for ((index, hash), stance) in stances(&now, &wanted, &past) {
+            claims.push((hash, claim(Tie::Unique(index as u32), stance)));
+        }
+        self.add_references(row, target, &mut claims);
+        claims.iter().try_for_each(|(value, claim)| self.store(*value, claim))
+    }
+
+    fn add_references(&mut self, row: u32, target: &Target, claims: &mut Vec<(u64, Claim)>) {
+        let Target { table, past, .. } = target;
+        let references = &self.references;
+        let [as_parent, as_child] = self.ends.entry(table.table.id).or_insert_with(|| {
+            let all = || 0..references.len();
+            [
+                all().filter(|at| is_named(table, &references[*at].parent)).collect(),
+                all().filter(|at| is_named(table, &references[*at].child)).collect(),
+            ]
+        });
+        let value = |image: Option<&Row>, columns: &[String]| {
+            let mut hasher = DefaultHasher::new();
+            comparable_values(&table.table, image?, columns)?.hash(&mut hasher);
+            Some(hasher.finish())
+        };
+        let displaced = past.displaced.as_ref();
+        for &at in as_parent.iter() {
+            let tie = Tie::ForeignKey(at as u32);
+            let deletion = past.deletion.as_ref();
+            let removed = target.original.as_ref().or(target.damaged.as_ref());
+            let earlier = deletion.map(|one| &one.row).or(removed.filter(|_| past.wrong.is_some()));
+            let images =
+                [target.now.as_ref(), target.wanted.as_ref(), earlier, displaced.map(|one| &one.0)];
+            let [now, wanted, had, lost] =
+                images.map(|row| value(row, &references[at].parent_columns));
+            let time =
+                displaced.map(|one| one.1).or(deletion.map(|one| one.position)).map(|at| at..=at);
+            let may_cascade = deletion.map_or(past.was_away, |one| !one.may_move);
+            let had = had.filter(|_| lost.is_none());
+            let found = stances(now.as_slice(), wanted.as_slice(), had.as_slice());
+            for (hash, stance) in found.into_iter().chain(lost.map(|hash| (hash, Stance::Lost))) {
+                claims.push((hash, Claim { tie, stance, row, time: time.clone(), may_cascade }));
+            }
+        }
+        for &at in as_child.iter() {
+            let tie = Tie::ForeignKey(at as u32);
+            let images =
+                [target.now.as_ref(), target.wanted.as_ref().or(displaced.map(|one| &one.0))];
+            let [now, wanted] = images.map(|row| value(row, &references[at].child_columns));
+            let may_cascade = past.was_away && self.facts.foreign_keys[at].on_delete == "CASCADE";
+            for (hash, stance) in stances(now.as_slice(), wanted.as_slice(), &[]) {
+                let stance = match stance {
+                    Stance::Keeps => Stance::Refers,
+                    Stance::Wants => Stance::WillRefer,
+                    _ => Stance::StopsReferring,
+                };
+                claims.push((
+                    hash,
+                    Claim { tie, stance, row, time: past.wrong.clone(), may_cascade },
+                ));
+            }
+        }
+    }
+
+    fn store(&mut self, value: u64, claim: &Claim) -> Result<(), Error> {
+        let (kind, number) = match claim.tie {
+            Tie::Halves => (0, 0),
+            Tie::Unique(index) => (1, index),
+            Tie::ForeignKey(key) => (2, key),
+        };
+        let key = [&[kind][..], &number.to_be_bytes(), &value.to_be_bytes(), &[claim.stance as u8]];
+        let mut rest = [&claim.row.to_be_bytes()[..], &[claim.may_cascade.into()]].concat();
+        if let Some(time) = &claim.time {
+            rest.extend([time.start().to_be_bytes(), time.end().to_be_bytes()].as_flattened());
+        }
+        Ok(self.sorted.add(&key.concat(), &rest)?)
+    }
+
+    /// `each` also learns whether the claim is the first on its value.
+    pub(super) fn for_each(&mut self, mut each: impl FnMut(Claim, bool)) -> Result<(), Error> {
+        let mut last_value = Vec::new();
+        self.sorted.for_each(|key, rest| {
+            let (value, claim) = decode(key, rest).ok_or_else(damaged)?;
+            each(claim, value != last_value);
+            value.clone_into(&mut last_value);
+            Ok(())
+        })
+    }
+}
+
+fn stances<T: Copy + PartialEq>(now: &[T], wanted: &[T], earlier: &[T]) -> Vec<(T, Stance)> {
+    let mut found: Vec<(T, Stance)> = Vec::new();
+    for value in now.iter().chain(wanted).chain(earlier) {
+        let stance = match (now.contains(value), wanted.contains(value)) {
+            (true, true) => Stance::Keeps,
+            (true, false) => Stance::GivesUp,
+            (false, true) => Stance::Wants,
+            (false, false) => Stance::Had,
+        };
+        if !found.contains(&(*value, stance)) {
+            found.push((*value, stance));
+        }
+    }
+    found
+}
+
+fn decode<'a>(key: &'a [u8], rest: &[u8]) -> Option<(&'a [u8], Claim)> {
+    let (stance, value) = key.split_last()?;
+    let (kind, number) = value.split_first()?;
+    let number = u32::from_be_bytes(*number.first_chunk()?);
+    let (row, rest) = rest.split_first_chunk()?;
+    let (may_cascade, time) = rest.split_first()?;
+    let time = time.first_chunk().zip(time.last_chunk());
+    let claim = Claim {
+        tie: *[Tie::Halves, Tie::Unique(number), Tie::ForeignKey(number)]
+            .get(usize::from(*kind))?,
+        stance: *STANCES.get(usize::from(*stance))?,
+        row: u32::from_be_bytes(*row),
+        time: time.map(|(start, end)| u64::from_be_bytes(*start)..=u64::from_be_bytes(*end)),
+        may_cascade: *may_cascade == 1,
+    };
+    Some((value, claim))
+}

@@ -1,0 +1,157 @@
+//! Checks the targets against each other: unique values, foreign keys, and the halves of updates.
+//!
+//! A row that is in the way has got there since the mistake, so the history has it. Each row states
+//! its `claims`, and the `graph` decides.
+
+mod claims;
+mod graph;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_changes::equal_values::key_index;
+use binlog_task::Error;
+use binlog_task::output::masks::Masks;
+use binlog_task::output::row_text::key_text;
+use fixedbitset::FixedBitSet;
+
+use self::claims::{Claims, Tie};
+use self::graph::{Blocker, Graph};
+use crate::alone::for_each_target;
+use crate::facts::Facts;
+use crate::history::lineage::Lineage;
+use crate::labels::LabelledChanges;
+use crate::labels::parts::is_named;
+use crate::target::{Fate, Obstacle, Removal, Target};
+
+/// So many rows that are in the way are named with their keys.
+const MAX_NAMES: usize = 100_000;
+
+/// What the other rows mean for each row.
+#[derive(Debug, Default)]
+pub(crate) struct Decisions {
+    graph: Graph,
+    names: HashMap<u32, String>,
+}
+
+/// Whether rows may have to change in one transaction, or in a certain order.
+pub(crate) fn may_have_units(labelled: &LabelledChanges) -> bool {
+    let mut tables = labelled.lineages.iter().map(|one| &*one.present().table.table);
+    let has_split_rows = |one: &Lineage| {
+        key_index(&one.present().table.table).is_none() && !one.returned_columns().is_empty()
+    };
+    !labelled.halves.is_empty()
+        || labelled.lineages.iter().any(has_split_rows)
+        || tables.any(|table| {
+            table.indexes.iter().any(|one| one.unique && Some(one) != key_index(table))
+        })
+}
+
+pub(crate) fn decide(labelled: &mut LabelledChanges, masks: &Masks) -> Result<Decisions, Error> {
+    let has = |name| labelled.lineages.iter().any(|one| is_named(&one.present().table, name));
+    let mut keys = labelled.facts.foreign_keys.iter();
+    if !keys.any(|one| has(&one.key.parent) && has(&one.key.child)) && !may_have_units(labelled) {
+        return Ok(Decisions::default());
+    }
+    let mut graph = graph_of(labelled, FixedBitSet::new())?;
+    if !graph.cascaded.is_clear() {
+        // These rows no longer want what they have claimed.
+        graph = graph_of(labelled, graph.cascaded)?;
+    }
+    let blockers = graph.left.ones().filter_map(|row| graph.blockers.get(&(row as u32)));
+    let mut names: HashMap<u32, String> =
+        blockers.take(MAX_NAMES).map(|one| (one.row, String::new())).collect();
+    if !names.is_empty() {
+        let mut row = 0;
+        for_each_target(labelled, |target| {
+            names.entry(row).and_modify(|name| *name = target.name(masks));
+            row += 1;
+            Ok(())
+        })?;
+    }
+    Ok(Decisions { graph, names })
+}
+
+fn graph_of(labelled: &mut LabelledChanges, cascaded: FixedBitSet) -> Result<Graph, Error> {
+    let facts = Arc::clone(&labelled.facts);
+    let mut claims = Claims::new(&facts);
+    let mut graph = Graph::default();
+    graph.cascaded = cascaded;
+    let mut row = 0;
+    for_each_target(labelled, |mut target| {
+        if graph.cascaded.contains(row) {
+            remove_by_cascade(&mut target);
+        }
+        for (set, is_member) in [
+            (&mut graph.own, facts.has_own(&target.plans)),
+            (&mut graph.changing, target.fate != Fate::Stays),
+            (&mut graph.left, matches!(target.fate, Fate::Left(_))),
+            (&mut graph.needed, false),
+            (&mut graph.cascaded, target.removal == Some(Removal::Cascade)),
+        ] {
+            set.grow((row + 1).next_power_of_two());
+            set.set(row, is_member);
+        }
+        let too_many = |_| Error::Config("the history has too many rows: give -table".to_owned());
+        claims.add(row.try_into().map_err(too_many)?, &target)?;
+        row += 1;
+        Ok(())
+    })?;
+    claims.for_each(|claim, is_first| graph.add(claim, is_first))?;
+    graph.decide();
+    Ok(graph)
+}
+
+fn remove_by_cascade(target: &mut Target) {
+    let displaced = target.past.displaced.take().map(|(row, _)| row);
+    target.original = target.wanted.take().or(displaced);
+    target.conflict = None;
+    target.removal = Some(Removal::Cascade);
+    target.fate = if target.now.is_some() { Fate::Write } else { Fate::Stays };
+}
+
+impl Decisions {
+    /// Corrects the target with this number. `None`: this rescue has nothing to do with the row.
+    pub(crate) fn apply(&self, row: usize, mut target: Target, facts: &Facts) -> Option<Target> {
+        if self.graph.cascaded.contains(row) {
+            remove_by_cascade(&mut target);
+        }
+        if let Some(blocker) = self.graph.blockers.get(&(row as u32)) {
+            target.fate = Fate::Left(self.obstacle(row, *blocker, &target, facts));
+        }
+        let has_waited = self.graph.own.contains(row) && target.fate == Fate::Write;
+        (has_waited || facts.has_own(&target.plans)).then_some(target)
+    }
+
+    fn obstacle(&self, row: usize, blocker: Blocker, target: &Target, facts: &Facts) -> Obstacle {
+        let other = self.names.get(&blocker.row).map_or("another row", String::as_str).to_owned();
+        match blocker.tie {
+            Tie::Halves => Obstacle::OtherHalf,
+            Tie::Unique(at) => {
+                let index = target.table.table.indexes[at as usize].name.clone();
+                Obstacle::ValueTaken { index, holder: other }
+            }
+            Tie::ForeignKey(at) => {
+                let key = facts.foreign_keys[at as usize].key.name.clone();
+                match self.graph.needed.contains(row) {
+                    true => Obstacle::HasChild { key, child: other },
+                    false => Obstacle::NoParent { key, parent: other },
+                }
+            }
+        }
+    }
+}
+
+impl Target {
+    /// The table and the key.
+    pub fn name(&self, masks: &Masks) -> String {
+        let table = &self.table.table;
+        let key = |row| key_text(table.key_columns().as_deref(), table, row, masks);
+        format!(
+            "{} {}",
+            QualifiedName::of(&self.table),
+            self.any_image().map(key).unwrap_or_default()
+        )
+    }
+}

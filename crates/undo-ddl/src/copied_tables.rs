@@ -1,0 +1,150 @@
+//! The side tables as a rescue sees them. It writes the old rows that have a history of their own,
+//! and takes these out of the undo's way.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::internals::{DDL_UNDO_PREFIX, QualifiedName, SCRATCH_PREFIX};
+use binlog_catalog::{Row, Table, Value};
+use binlog_database::Session;
+use binlog_database::names::mysql_table;
+use binlog_sink::BEGIN_SQL;
+use binlog_task::Error;
+use binlog_task::advice::flashback::full_name;
+use binlog_task::bookkeeping::own_tables::mark_statement;
+use binlog_types::{CommitTs, JobId, TableId};
+
+use crate::journal::{JOURNAL, NEW_IDS};
+use crate::server::{failed, parse, text_rows, unreadable};
+use crate::side_table::{ROW, RowState, STATE, WRITTEN, among};
+
+/// A table whose old rows are copied, and whose definition has begun to return.
+#[derive(Clone, Debug)]
+pub struct CopiedTable {
+    /// The DDL.
+    pub job: JobId,
+    /// Its position in the binlogs.
+    pub commit_ts: CommitTs,
+    /// The table before the DDL.
+    pub table: TableId,
+    /// The side table. It is dropped once it is empty.
+    pub side: QualifiedName,
+    /// How many rows it has got.
+    pub rows: u64,
+    /// Whole rows are as of this moment.
+    pub moment: CommitTs,
+    /// By the old ids.
+    pub new_ids: BTreeMap<i128, i128>,
+}
+
+/// What a side table knows of a row besides its values.
+#[derive(Clone, Copy, Debug)]
+pub struct SideRow {
+    /// Its primary key.
+    pub number: u64,
+    /// No commit during the DDL has put its values in doubt.
+    pub is_plain: bool,
+}
+
+impl SideRow {
+    /// Reads an image from the binlogs. `None`: this is no side table.
+    pub fn of(table: &Table, row: &Row) -> Option<Self> {
+        let value = |name| row.get(table.column(name)?.offset)?.as_ref();
+        let text = |name| match value(name) {
+            Some(Value::Text(text)) => &text[..],
+            _ => &[],
+        };
+        let Value::Int(number) = value(ROW)? else { return None };
+        let is_plain =
+            text(STATE) == RowState::Waiting.text().as_bytes() && text(WRITTEN).is_empty();
+        Some(SideRow { number: number.unsigned_abs(), is_plain })
+    }
+}
+
+impl CopiedTable {
+    /// Reads them from the journal.
+    ///
+    /// # Errors
+    /// If the database fails.
+    pub async fn read_all(session: &mut Session) -> Result<Vec<Self>, Error> {
+        let columns = "job_id, table_id, side_schema, side_table, copied_rows, followed_ts";
+        let rows =
+            JOURNAL.select(session, columns, "WHERE stage IN ('returning', 'complete')").await;
+        let mut all = Vec::new();
+        for [job, table, schema, name, rows, moment] in text_rows(rows.map_err(failed)?)? {
+            all.push(CopiedTable {
+                job: JobId(parse(&job)?),
+                commit_ts: CommitTs::new(parse(
+                    split_name(&name).ok_or_else(|| unreadable(&name))?.0,
+                )?),
+                table: TableId(parse(&table)?),
+                side: QualifiedName::new(&schema, &name),
+                rows: parse(&rows)?,
+                moment: CommitTs::new(parse(&moment)?),
+                new_ids: BTreeMap::new(),
+            });
+        }
+        let pairs = NEW_IDS.select(session, "ddl_ts, table_name, old_id, new_id", "").await;
+        for [ddl, name, old, new] in text_rows(pairs.map_err(failed)?)? {
+            let ddl = CommitTs::new(parse(&ddl)?);
+            // The pair has the table's later name, and that of a side table may be cut.
+            let likeness = |copy: &&mut CopiedTable| {
+                let table = split_name(&copy.side.table).unwrap_or_default().1;
+                let own = full_name(&copy.side.database, table);
+                (own == name, own.bytes().zip(name.bytes()).take_while(|(a, b)| a == b).count())
+            };
+            if let Some(copy) =
+                all.iter_mut().filter(|one| one.commit_ts == ddl).max_by_key(likeness)
+            {
+                copy.new_ids.insert(parse(&old)?, parse(&new)?);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Removes rows that need not return. Their numbers must ascend.
+    ///
+    /// # Errors
+    /// If the database fails.
+    pub async fn discard(&self, session: &mut Session, rows: &[u64]) -> Result<(), Error> {
+        let side = self.begin(session).await?;
+        let deleted = session.execute(&format!("DELETE FROM {side} WHERE {}", among(rows))).await;
+        let sql = format!(
+            "UPDATE {} SET revision = revision + 1, returned_rows = returned_rows + {deleted}, \
+             reported_rows = reported_rows + {deleted} WHERE job_id = {} AND table_id = {}; COMMIT",
+            JOURNAL.quoted(session),
+            self.job.0,
+            self.table.0,
+            deleted = deleted.map_err(failed)?
+        );
+        session.execute(&sql).await.map(drop).map_err(failed)
+    }
+
+    /// Keeps the steps of a rescue from moving these rows. Their numbers must ascend.
+    ///
+    /// # Errors
+    /// If the database fails.
+    pub async fn hold(
+        &self,
+        session: &mut Session,
+        rows: &[u64],
+        is_held: bool,
+    ) -> Result<(), Error> {
+        let side = self.begin(session).await?;
+        let state = if is_held { RowState::Held } else { RowState::Conflict };
+        let sql = format!("UPDATE {side} SET {} WHERE {}; COMMIT", state.sql(), among(rows));
+        session.execute(&sql).await.map(drop).map_err(failed)
+    }
+
+    /// Returns the quoted name of the side table.
+    async fn begin(&self, session: &mut Session) -> Result<String, Error> {
+        let id = format!("{DDL_UNDO_PREFIX}{}", self.commit_ts);
+        let mark = mark_statement(session, &id, "ddl", &id, self.commit_ts);
+        session.execute(&format!("{BEGIN_SQL}; {mark}")).await.map_err(failed)?;
+        Ok(mysql_table(&self.side.database, &self.side.table))
+    }
+}
+
+/// The commit_ts and the table in the name of a side table.
+fn split_name(side: &str) -> Option<(&str, &str)> {
+    side.strip_prefix(SCRATCH_PREFIX)?.split_once('_')
+}

@@ -1,0 +1,77 @@
+//! Puts changes that somebody else has decided on into units, and into their order.
+
+use binlog_changes::MemoryLimits;
+use binlog_task::{Context, Error};
+use binlog_types::CommitTs;
+
+use super::builder::UndoBuilder;
+use super::plan::UndoPlan;
+use super::schedule::Origin;
+use super::selector::UndoScope;
+use super::split_updates::Link;
+use super::units::{Edges, Units};
+use crate::report::Conflict;
+use crate::sql::guarded_change::{GuardedChange, Phase};
+
+/// Takes the change of a row, and the links that tie it to others.
+pub type EachChange<'a> = dyn FnMut(GuardedChange, &[Link]) -> Result<(), Error> + 'a;
+
+/// Describes changes that do not come from the undo's own planner.
+#[derive(Clone, Copy, Debug)]
+pub struct GivenChanges<'a> {
+    /// They expect the rows as of this moment.
+    pub seen_through: CommitTs,
+    /// Whether any of them may have a link or a unique value.
+    pub may_have_units: bool,
+    /// The cluster ignores the collations of its columns.
+    pub compares_bytes: bool,
+    /// Memory for each sort.
+    pub memory: &'a MemoryLimits,
+}
+
+impl GivenChanges<'_> {
+    /// `list` must give the same changes each time, at most one for each row.
+    ///
+    /// # Errors
+    /// Those of `list`, and if temporary files fail.
+    pub fn plan(
+        self,
+        context: &Context,
+        mut list: impl FnMut(&mut EachChange<'_>) -> Result<(), Error>,
+    ) -> Result<UndoPlan, Error> {
+        let mut edges = Edges::new(self.memory);
+        let mut row = 0;
+        if self.may_have_units {
+            list(&mut |change, links| {
+                row += 1;
+                edges.add_links(row, links)?;
+                edges.add_values(row, &change, self.compares_bytes)
+            })?;
+        }
+        let mut units = Units::of_edges(edges, self.compares_bytes)?;
+
+        let mut builder = UndoBuilder::new(UndoScope::default(), self.memory.clone());
+        builder.rules.options = context.undo;
+        builder.rules.options.by_column = true;
+        let mut plan = builder.finish(self.seen_through, &context.masks)?;
+        let mut row = 0;
+        list(&mut |change, _| {
+            row += 1;
+            match units.place(row, &change) {
+                Ok(placement) => {
+                    *plan.report_mut().row_count(&change.table, change.phase()) += change.copies;
+                    plan.keyless.has_deletes |= change.phase() == Phase::Delete
+                        && change.table.table.key_columns().is_none();
+                    plan.schedule.add(row, Origin::default(), change, placement)
+                }
+                Err(skip) => {
+                    let conflict = Conflict::from_change(&change, skip.reason(), &context.masks);
+                    plan.report_mut().add_conflict(conflict, &change);
+                    Ok(())
+                }
+            }
+        })?;
+        plan.add_notes();
+        Ok(plan)
+    }
+}
