@@ -32,6 +32,7 @@ mod recipe;
 mod record;
 mod replay;
 mod replicate;
+mod rescue_oracle;
 mod results;
 mod runner;
 mod saving_site;
@@ -75,6 +76,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let mut trials = vec![Trial::test("generator::seeds_repeat_and_differ", repeats)];
     let resumes = || results::only_a_later_run_repeats_a_failure().map_err(failure);
     trials.push(Trial::test("results::only_a_later_run_repeats_a_failure", resumes));
+    trials.extend(rescue_oracle::trials_without_a_cluster()?);
     trials.extend(undo_oracle::trials_without_a_cluster()?);
     trials.extend(upkeep_oracle::trials_without_a_cluster());
     for mode in Mode::ALL {

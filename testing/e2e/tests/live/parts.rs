@@ -58,6 +58,13 @@ fn seeded_tests(mode: Mode) -> Vec<SeededTest> {
             judge: Judge::InUsualSite(upkeep_oracle::seeds_in_tidb),
         },
         SeededTest {
+            name: "rescue_oracle",
+            needs: FOREIGN_KEYS,
+            seeds: 0..70,
+            seeds_in_a_part: 35,
+            judge: Judge::InUsualSite(crate::rescue_oracle::seeds_in_tidb),
+        },
+        SeededTest {
             name: "rescue_seeds",
             needs: FOREIGN_KEYS,
             seeds: shop::SEEDS,

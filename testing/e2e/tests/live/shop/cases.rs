@@ -85,7 +85,8 @@ pub(super) fn formats(site: &mut Site) -> Result<()> {
                     id < 4; DO SLEEP(3); UPDATE t SET n = n + 1 WHERE id = 4";
     let mut case = Case::new(site, tables, accident)?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "96 rows came back in this run, and 4 are left")?;
+    case.run(&command, 1, "96 rows came back in this run, and 3 are left")?;
+    ensure!(case.user.transcript.contains("that may be chance"), case.user.transcript);
     for returned in [3, 0] {
         case.run(
             &format!("{command} -counters shop.t.n"),
@@ -118,7 +119,7 @@ pub(super) fn formats(site: &mut Site) -> Result<()> {
     let claim = std::fs::read_to_string(testdata_dir().join("formats/rescue-1-claim.sql"))?;
     case.client.run_script(&format!("DELETE FROM shop.t;\n{claim}"))?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "the rescue of 7x2-whole-0a1b2c3d has some of these transactions")
+    case.run(&command, 0, "The incident is undone: 101 rows")
 }
 
 pub(super) fn special_definitions(site: &mut Site) -> Result<()> {
@@ -226,7 +227,7 @@ pub(super) fn keyless_dump(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, &format!("{dump}; {application}"))?;
     let command = case.newest("")? + " -yes";
     for _ in 0..2 {
-        case.run(&command, 1, "perhaps 102 inserts of the application")?;
+        case.run(&command, 1, "perhaps 2 inserts of the application")?;
         case.expect("SELECT COUNT(*), SUM(v) FROM t", "100 5050")?;
         let saved = case.sql("SELECT * FROM tidb_binlog_reparo.rescue_rows_1")?;
         ensure!(saved.contains("`v` = 777"), saved);
@@ -323,7 +324,7 @@ pub(super) fn columns_and_then_a_schema_load(site: &mut Site) -> Result<()> {
 }
 
 /// Only the binlogs have the old values of the deleted and of the updated rows. The row that the
-/// application writes in between is left and saved, because its binlog shows the damaged values.
+/// application writes in between returns, too, although its binlog shows the damaged values.
 pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
     let tables = "
         CREATE TABLE t (id INT PRIMARY KEY, price DECIMAL(9, 2), city VARCHAR(9), n INT);
@@ -337,8 +338,8 @@ pub(super) fn rows_and_then_their_columns(site: &mut Site) -> Result<()> {
     case.run(&commands[0], 1, "would give city the old values")?;
     case.run(&format!("{} -yes", commands[0]), 0, "It had `city` varchar(9)")?;
     ensure!(!case.user.transcript.contains("is narrower"), case.user.transcript);
-    case.run(&format!("{} -yes", commands[1]), 1, "99 rows came back in this run, and 1 are")?;
-    case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "99 99 1")
+    case.run(&format!("{} -yes", commands[1]), 0, "The incident is undone: 100 rows")?;
+    case.expect("SELECT SUM(price = id + 0.49), SUM(city = id), SUM(n) FROM t", "100 100 1")
 }
 
 /// The application writes an order as soon as it finds a customer again.
@@ -397,10 +398,7 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
     // No other choice may refund these two again.
     case.run(&format!("{command} -counters shop.riders.cents -yes"), 1, "Nothing was changed")?;
     let one = case.newest(&fees.replace("kind", "rider = 3 AND kind"))?;
-    case.run(&format!("{one} -counters shop.riders.cents -yes"), 1, "some of these transactions")?;
-    let claims = "SELECT COUNT(*) FROM tidb_binlog_reparo.rescue_rows_1 WHERE incident = 0 AND \
-                  state = 'claimed' AND row_hash REGEXP '^[0-9]+-[0-9]+$' AND reason LIKE '%x2-%'";
-    case.expect(claims, "2")?;
+    case.run(&format!("{one} -counters shop.riders.cents -yes"), 0, "is undone: 0 rows")?;
     let command = case.newest(fees)?;
     let fees_left = "SELECT COUNT(*) FROM shop.charges WHERE kind = 'fee'";
     case.kill_at_a_change(&format!("{command} -yes -batch 2 -rate 1"), fees_left)?;

@@ -51,7 +51,7 @@ pub(super) fn two_narrowed_columns(site: &mut Site) -> Result<()> {
     case.expect(&format!("SELECT DISTINCT _reparo_written FROM {side_table}"), frozen.trim())?;
 
     case.sql("UPDATE t SET b = 'new' WHERE id = 2")?;
-    case.run(&format!("{command} -keep-newer shop.t.a"), 0, "The incident is undone: 2 rows")?;
+    case.run(&format!("{command} -keep-newer shop.t.a"), 0, "The incident is undone: 0 rows")?;
     case.expect("SHOW TABLES; SELECT a, b FROM t WHERE id < 4", "t OLD old-b OLD new old-a old-b")
 }
 

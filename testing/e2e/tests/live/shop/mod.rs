@@ -9,6 +9,7 @@ mod clean_ups;
 mod findings;
 mod ledger;
 mod repeats;
+mod several;
 pub(crate) mod upgrade;
 mod user;
 
@@ -36,14 +37,24 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 46] = [
+pub(crate) const TESTS: [(&str, Test); 56] = [
+    ("rescue_of_three_incidents_as_one", several::three_as_one),
+    ("rescue_and_revert_of_a_busy_counter", several::busy_counter),
+    ("rescue_of_a_late_load", several::late_load),
+    ("rescue_notes_an_older_orphan", several::older_orphan),
+    ("rescue_names_the_row_in_its_way", several::taken_path),
+    ("rescue_returns_no_child_of_a_deleted_parent", several::children_of_a_deleted_parent),
+    ("rescue_of_a_flush_and_a_drop", several::flush_and_drop),
+    ("rescue_of_an_incident_before_a_left_row", several::older_than_a_left_row),
+    ("rescue_asks_for_the_grants_of_a_view", several::grants_for_a_view),
+    ("rescue_stops_one_that_has_lost_its_lock", several::lost_lock),
     ("rescue_of_too_wide_a_purge", clean_ups::too_wide_a_purge),
     ("rescue_of_another_part_after_a_wrong_one", repeats::wrong_part),
     ("rescue_counts_once_after_a_reversal", repeats::counter_after_a_reversal),
     ("rescue_of_a_ttl_after_a_reversal", repeats::ttl_after_a_reversal),
-    ("rescue_refuses_a_load_after_a_reversal", repeats::load_after_a_reversal),
+    ("rescue_of_a_load_after_a_revert", repeats::load_after_a_reversal),
     ("rescue_is_killed_after_a_reversal", repeats::kill_after_a_reversal),
-    ("rescue_leaves_a_counter_that_is_partly_back", repeats::counter_partly_back),
+    ("rescue_corrects_a_counter_that_is_partly_back", repeats::counter_partly_back),
     ("rescue_of_two_parts_without_a_key", repeats::parts_without_a_key),
     ("rescue_of_equal_rows_after_a_reversal", repeats::equal_rows_after_a_reversal),
     ("rescue_returns_no_used_row_twice", repeats::used_rows_without_a_key),

@@ -72,11 +72,12 @@ pub(super) fn counter_partly_back(site: &mut Site) -> Result<()> {
     rescue(&mut case, "-table shop.t -where 'id = 1 AND n = 700'")?;
     case.sql("UPDATE t SET n = n - 30 WHERE id < 3")?;
     let whole = case.newest("")? + " -yes -counters shop.t.n";
-    case.run(&whole, 1, "99 rows came back in this run, and 1 are left")?;
-    // Taking only the second update back would now damage row 3 again.
     let narrower = case.newest("-table shop.t -where 'id = 3 AND n = 700'")?;
-    case.run(&format!("{narrower} -yes -counters shop.t.n"), 1, "0 rows came back")?;
-    case.expect("SELECT n FROM t WHERE id < 4", "570 470 500")
+    case.run(&whole, 0, "The incident is undone: 100 rows")?;
+    // Taking only the second update back must not damage row 3 again.
+
+    case.run(&format!("{narrower} -yes -counters shop.t.n"), 0, "is undone: 0 rows")?;
+    case.expect("SELECT n FROM t WHERE id < 4", "470 470 500")
 }
 
 /// Both rescues take a copy of the same damaged row.
@@ -117,7 +118,7 @@ pub(super) fn hidden_rescue_without_a_key(site: &mut Site) -> Result<()> {
     case.run(&format!("{whole} -table shop.lost -where 'n <= 2'"), 0, "is undone: 2 rows")?;
     case.run(&format!("{whole} -table shop.added -where 'n = 1'"), 0, "is undone: 1 rows")?;
     case.sql("DELETE FROM lost WHERE n = 2; INSERT added VALUES (1)")?;
-    case.run(&whole, 0, "3 rows were back already")?;
+    case.run(&whole, 0, "is undone: 197 rows")?;
     case.expect("SELECT n FROM added", "1")?;
     case.expect("SELECT n FROM lost WHERE n < 5 ORDER BY n", "1 3 4")
 }
@@ -174,18 +175,19 @@ pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
     case.expect("SELECT COUNT(*), SUM(id) FROM t", "100 5050")
 }
 
-/// The dump has only rows that the table lacked, so the reversal can insert them again.
+/// The dump has only rows that the table lacked.
 pub(super) fn load_after_a_reversal(site: &mut Site) -> Result<()> {
     let create = "CREATE TABLE t (id INT PRIMARY KEY)";
     let dump = format!("DROP TABLE t; {create}; INSERT t {NUMBERS} SELECT -i FROM n");
     let mut case = Case::new(site, &format!("{create}; INSERT t $ROWS i FROM n"), &dump)?;
     let command = case.newest("")? + " -yes";
-    for (advice, rows) in [("To insert the loaded rows", "200 0"), ("First repeat", "100 5050")] {
-        let answer = case.user.run(&command)?;
-        ensure!(answer.code == Some(1) && answer.text.contains(advice), case.user.transcript);
-        case.run(printed_command(&answer.text, "reparo undo", "-of-undo")?, 0, "")?;
-        case.expect("SELECT COUNT(*), SUM(id) FROM t", rows)?;
-    }
+    let verdict = case.user.run(&command)?.text;
+    case.run(
+        &format!("{} -yes", printed_command(&verdict, "reparo rescue", "-revert")?),
+        0,
+        "200 rows",
+    )?;
+    case.expect("SELECT COUNT(*), SUM(id) FROM t", "100 -5050")?;
     case.run(&command, 1, "perhaps 100 inserts of the application")?;
     case.expect("SELECT COUNT(*), SUM(id) FROM t", "100 5050")
 }
