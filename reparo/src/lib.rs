@@ -39,9 +39,9 @@ mod terminal;
 
 pub use binlog_changes::MemoryLimits;
 pub use binlog_inspect::{
-    Activity, ActivitySettings, BackupWindow, DdlSummary, DiffReport, DiffSettings, FollowedKey,
-    LookSettings, LookSummary, TransactionSummary, Window, deletes_rows, end_of_interval,
-    start_of_interval,
+    Activity, ActivitySettings, BackupWindow, ChangeFormat, DdlSummary, DiffReport, DiffSettings,
+    FollowedKey, LookSettings, LookSummary, TransactionSummary, Window, deletes_rows,
+    end_of_interval, start_of_interval,
 };
 pub use binlog_restore::{
     BackupReport, BackupSettings, CopiedTable, DestinationSettings, DrillReport, DrillSettings,
@@ -55,7 +55,6 @@ pub use binlog_task::advice::loss::Loss;
 pub use binlog_task::backup_to_load::BackupToLoad;
 pub use binlog_task::bookkeeping::action_log::{ActionsSettings, actions};
 pub use binlog_task::error::undo::UndoError;
-pub use binlog_task::output::change_output::ChangeFormat;
 pub use binlog_task::output::text::Format;
 pub use binlog_task::reading::counts::{Counts, RowCounts};
 pub use binlog_task::reading::progress_bar::with_progress;

@@ -3,13 +3,12 @@
 use std::path::Path;
 
 use binlog_catalog::Event;
-use binlog_inspect::{Activity, Authorship};
+use binlog_inspect::{Activity, Authorship, OwnUndos, SeenEvent};
 use binlog_range::{RangeFeed, RangeSettings, Source};
 use binlog_task::advice::shell::{Subcommand, shell_command};
 use binlog_task::reading::summary::Summary;
 use binlog_task::request::settings::require_keys;
 use binlog_task::request::{Histogram, Request};
-use binlog_task::selection::own_undo::{OwnUndos, SeenEvent};
 use binlog_task::{Context, Error};
 use binlog_types::{Range, RecordId};
 use binlog_undo::UndoPlan;

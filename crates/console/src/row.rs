@@ -6,10 +6,9 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_inspect::deletes_rows;
+use binlog_inspect::{SeenEvent, deletes_rows};
 use binlog_monitor::page::{Tone, badge};
 use binlog_task::advice::shell::Subcommand;
-use binlog_task::selection::own_undo::SeenEvent;
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};

@@ -7,10 +7,10 @@ use anyhow::ensure;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
+use binlog_inspect::SeenEvent;
 use binlog_monitor::page::Tone;
 use binlog_task::advice::shell::Subcommand;
 use binlog_task::reading::counts::RowCounts;
-use binlog_task::selection::own_undo::SeenEvent;
 use binlog_types::RecordId;
 use maud::{Markup, html};
 

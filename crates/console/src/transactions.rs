@@ -8,11 +8,11 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_accidents::Detector;
 use binlog_catalog::Event;
+use binlog_inspect::SeenEvent;
 use binlog_monitor::page::{Tone, badge};
 use binlog_task::advice::shell::Subcommand;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::request::Histogram;
-use binlog_task::selection::own_undo::SeenEvent;
 use binlog_types::{CommitTs, Range, RecordId};
 use maud::{Markup, html};
 

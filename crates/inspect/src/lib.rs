@@ -7,11 +7,16 @@
 //! - [`activity()`]: what changed when, and what looks like an accident.
 //! - [`diff()`]: how rows differ between two moments.
 //! - [`window()`]: what can be restored.
+//!
+//! `change_output` writes the changes of a look or a diff. [`OwnUndos`] tells the transactions of
+//! undos from those of the application.
 
 mod activity;
+mod change_output;
 mod diff;
 pub mod incidents;
 mod look;
+mod own_undos;
 mod requests;
 mod statement_text;
 mod window;
@@ -21,7 +26,9 @@ pub use activity::{
     Activity, ActivitySettings, Authorship, DdlSummary, LoggedStatement, TransactionSummary,
     UpdateGroup, activity, deletes_rows, who_ran,
 };
+pub use change_output::ChangeFormat;
 pub use diff::{DiffReport, DiffSettings, diff};
 pub use look::{FollowedKey, LookSettings, LookSummary, bytes_text, find_changes, look};
+pub use own_undos::{OwnUndos, SeenEvent};
 pub use requests::{activity_settings, look_settings};
 pub use window::{BackupWindow, Window, window};

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{ChangeKind, Event, Row, RowChange, Table, Transaction};
 use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes, RowKey, fold_text};
-use binlog_task::output::change_output::{self, ChangeFormat, Rows};
 use binlog_task::output::masks::{EventMask, Masks};
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_task::reading::read_events::read_batches;
@@ -17,6 +16,8 @@ use binlog_task::selection::condition::Condition;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, Error};
 use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, local_time};
+
+use crate::change_output::{self, ChangeFormat, Rows};
 
 /// The most keys of one row to look up in the index. With more keys, the reader stops filtering by
 /// key.

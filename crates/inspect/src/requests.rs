@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use binlog_range::RangeSettings;
 use binlog_task::Error;
-use binlog_task::output::change_output::ChangeFormat;
 use binlog_task::request::{Histogram, Request};
 
 use crate::activity::ActivitySettings;
+use crate::change_output::ChangeFormat;
 use crate::look::{FollowedKey, LookSettings};
 
 /// Returns the settings that show all selected changes of `range`.

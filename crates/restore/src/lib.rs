@@ -15,6 +15,7 @@ mod drill;
 #[cfg(test)]
 #[path = "../../../fuzz/drive.rs"]
 mod drive;
+mod own_tables;
 mod restore;
 mod table_copy;
 #[cfg(test)]

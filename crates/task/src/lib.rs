@@ -8,8 +8,8 @@
 //! [`request`].
 //!
 //! A task gets events from [`reading`], filters them with [`selection`], and prints rows through
-//! [`output`]. [`bookkeeping`] defines its tables in a destination, and [`advice`] builds the
-//! commands that its report suggests.
+//! [`output`]. [`bookkeeping`] defines the shared tables in a destination, and [`advice`] builds
+//! the commands that its report suggests.
 
 pub mod advice;
 pub mod backup_to_load;

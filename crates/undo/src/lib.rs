@@ -8,9 +8,11 @@
 //! values, so it never overwrites a change that the binlogs do not show.
 //!
 //! `reading` feeds the binlogs to `planning`, which decides about each row and each unit. `script`
-//! writes the plan as SQL, and `database` runs it. Both get their statements from `sql`.
+//! writes the plan as SQL, and `database` runs it. Both get their statements from `sql`. `cascades`
+//! finds the rows that foreign keys changed together with the selected ones.
 
 pub mod building_blocks;
+mod cascades;
 mod database;
 #[cfg(test)]
 #[path = "../../../fuzz/drive.rs"]
@@ -34,9 +36,9 @@ use database::progress::nothing_changed;
 use database::{EarlierRun, UndoInDatabase};
 use reading::{SelectedChanges, read_changes};
 
-pub use planning::builder::UndoBuilder;
-
+pub use cascades::Cascades;
 pub use database::guarded_run::{GuardedRun, RunSettings};
+pub use planning::builder::UndoBuilder;
 pub use planning::given_changes::{EachChange, GivenChanges};
 pub use planning::plan::UndoPlan;
 pub use planning::rows::changes_unique_key;

@@ -3,16 +3,14 @@
 use binlog_database::Destination;
 use binlog_task::Context;
 use binlog_task::advice::common_flags::CommonFlags;
+use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::shell::{Subcommand, Target, shell_command};
 use binlog_task::advice::suggestions::of_selection;
 use binlog_task::request::{Request, UndoRequest};
 use binlog_types::CommitTs;
 
 use super::settings::UndoSettings;
-
 use crate::planning::plan::UndoPlan;
-use binlog_task::advice::flashback::full_name;
-use binlog_task::advice::suggestions::take_undo_back;
 
 /// Returns the command that takes back the run `id` of `plan` in the source cluster.
 pub(crate) fn take_back_command(
@@ -36,6 +34,20 @@ pub(crate) fn take_back_command(
         request,
         &server.to_string(),
     )
+}
+
+/// Returns the command that reverts the undo `undo.undo_id`, which began after `start`. `server` is
+/// the undo's database, as `USER@HOST:PORT`.
+fn take_undo_back(
+    common: &CommonFlags,
+    start: CommitTs,
+    undo: UndoRequest,
+    server: &str,
+) -> String {
+    let mut request = Request { undo, ..of_selection(common) };
+    request.bounds.start_datetime = start.to_string();
+    let target = Target::Database(format!("mysql://{server}"));
+    shell_command(&Subcommand::Undo(target), &request, common)
 }
 
 /// Returns the command of the running undo, which also selects the tables with the full names
@@ -79,4 +91,25 @@ pub(crate) fn undo_with_tables(
     let command = shell_command(&Subcommand::Undo(target), &request, common);
     let is_dry_run_in_database = settings.dry_run && settings.database.is_some();
     if is_dry_run_in_database { format!("{command} -dry-run") } else { command }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_that_takes_back_has_the_released_text() {
+        let common = &CommonFlags { source: "-from d".to_owned(), ..CommonFlags::default() };
+        let moment = CommitTs::new(7);
+        let mut request = UndoRequest {
+            undo_id: Some("x".to_owned()),
+            batch_rows: Some(5),
+            ..UndoRequest::default()
+        };
+        request.options.by_column = true;
+        assert_eq!(
+            take_undo_back(common, moment, request, "u@h:1"),
+            "reparo undo -from d -start 7 -of-undo x -into mysql://u@h:1 -batch 5 -by-column"
+        );
+    }
 }

@@ -6,7 +6,6 @@ use binlog_range::{CheckedRange, RangeSettings, ReadBytes, RowKey, Selection};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::error::undo::UndoError;
 use binlog_task::reading::read_events::read_events;
-use binlog_task::selection::cascades::{CascadeCheck, Cascades};
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::selection::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
@@ -21,6 +20,7 @@ use super::planning::selector::{Selector, UndoScope};
 use super::planning::split_updates::Pairing;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
+use crate::cascades::{CascadeCheck, Cascades};
 
 /// Limits the size of a request. With more transactions, the undo asks for their whole range.
 const MAX_LOOKUPS: usize = 2000;

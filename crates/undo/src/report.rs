@@ -11,10 +11,10 @@ use binlog_task::advice::suggestions;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 use binlog_task::reading::counts::RowCounts;
-use binlog_task::selection::cascades::LeftCascades;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 
+use crate::cascades::LeftCascades;
 use crate::sql::guarded_change::{GuardedChange, Phase};
 
 pub(super) const MAX_LINES: usize = 100;

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::{Destination, MySqlDestination};
+use binlog_inspect::ChangeFormat;
 use binlog_restore::DestinationSettings;
 use binlog_task::Error;
 use binlog_task::advice::common_flags::UNKNOWN_SERVER;
-use binlog_task::output::change_output::ChangeFormat;
 use binlog_task::output::text::Format;
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};

@@ -3,13 +3,13 @@
 
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::shell::{Subcommand, Target, shell_command};
-use binlog_task::advice::suggestions::undo_target;
 use binlog_task::request::Request;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{Range, RecordId};
 
 use super::groups::UpdateGroup;
 use super::report::Activity;
+use super::undo_commands::undo_target;
 
 impl Activity {
     /// The tables that the updates of `group` cascade to.

@@ -4,8 +4,8 @@
 //! `reading` decides what the pumps count.
 //! `counting` fills the `report` with the rows of each `interval`, and `accidents` finds out which
 //! mistakes are already undone. `groups` sorts updates by their changed columns. `remedies` gives
-//! each open mistake its command, and `authors` finds out who made it. `printing` and `chart` show
-//! the report.
+//! each open mistake one of the `undo_commands`, and `authors` finds out who made it. `printing`
+//! and `chart` show the report.
 
 pub(crate) mod accidents;
 mod authors;
@@ -19,6 +19,7 @@ mod reading;
 mod remedies;
 mod report;
 mod settings;
+mod undo_commands;
 
 #[cfg(test)]
 mod tests;
@@ -26,8 +27,8 @@ mod tests;
 use binlog_range::CheckedRange;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::reading::summary::Summary;
-use binlog_task::selection::cascades::Cascades;
 use binlog_task::{Context, Error};
+use binlog_undo::Cascades;
 
 pub use self::authors::{Authorship, LoggedStatement, who_ran};
 pub use self::counting::deletes_rows;

@@ -10,7 +10,6 @@ use binlog_accidents::Undone;
 use binlog_accidents::incidents::Incident;
 use binlog_render::csv_field;
 use binlog_task::Error;
-use binlog_task::advice::suggestions;
 use binlog_task::reading::counts::RowCounts;
 use binlog_types::{Ts, local_time, utc};
 
@@ -20,6 +19,7 @@ use super::chart::interval_time;
 use super::groups::UpdateGroup;
 use super::remedies::Remedy;
 use super::report::{Activity, DdlSummary, TransactionSummary};
+use super::undo_commands;
 use crate::incidents::{search_start, title};
 
 const MAX_BAR_CHARS: u64 = 40;
@@ -205,7 +205,7 @@ impl Activity {
 
     fn write_template(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "No open accident was found.")?;
-        match suggestions::undo_template(&self.common_flags) {
+        match undo_commands::undo_template(&self.common_flags) {
             Some(undo) => write!(f, " To undo another transaction:\n    {undo}"),
             None => Ok(()),
         }

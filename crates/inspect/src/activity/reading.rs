@@ -6,7 +6,6 @@ use binlog_accidents::incidents::Finder;
 use binlog_catalog::Event;
 use binlog_range::{CheckedRange, Counting};
 use binlog_task::reading::read_events::read_and_count;
-use binlog_task::selection::own_undo::OwnUndos;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range};
 
@@ -16,6 +15,7 @@ use super::interval::counted_interval;
 use super::report::Activity;
 use super::settings::ActivitySettings;
 use crate::incidents::{SEARCH_MILLIS, search, warning_of_swap};
+use crate::own_undos::OwnUndos;
 
 /// A pump reads about this much to send a single transaction.
 const BLOCK_BYTES: u64 = 1 << 20;

@@ -10,6 +10,7 @@ use super::accidents::{self, MAX_ACCIDENTS};
 use super::authors::{Authorship, Search, SlowLog};
 use super::groups::UpdateGroup;
 use super::report::{Activity, TransactionSummary};
+use super::undo_commands;
 
 /// Something that looks like a mistake, and that is not undone.
 pub(super) struct Remedy {
@@ -30,9 +31,9 @@ impl Activity {
         };
         let accident = self.accidents.iter().find(is_its_update).unwrap_or(accident);
         if !accident.kind.can_be_undone() {
-            return suggestions::for_accident(&self.common_flags, accident);
+            return undo_commands::for_accident(&self.common_flags, accident);
         }
-        suggestions::for_accident(&self.flags_with_cascades(accident.record.commit_ts), accident)
+        undo_commands::for_accident(&self.flags_with_cascades(accident.record.commit_ts), accident)
     }
 
     /// Returns the command that takes the updates of `group` back.
@@ -47,7 +48,9 @@ impl Activity {
         }
         match self.accidents_in(group)[..] {
             [accident] if group.transactions == 1 => self.command_for(accident),
-            _ => suggestions::undo_changed(&self.common_flags, table_flag, columns, *first, *last),
+            _ => {
+                undo_commands::undo_changed(&self.common_flags, table_flag, columns, *first, *last)
+            }
         }
     }
 
@@ -148,7 +151,7 @@ impl Activity {
     fn remedy_for_delete(&self, delete: &TransactionSummary) -> Remedy {
         let TransactionSummary { commit_ts, rows, tables, .. } = delete;
         let time = local_time(commit_ts.ts());
-        let undo = suggestions::undo(&self.flags_with_cascades(*commit_ts), delete.record());
+        let undo = undo_commands::undo(&self.flags_with_cascades(*commit_ts), delete.record());
         let restore = || suggestions::restore(&self.common_flags, *commit_ts, None);
         Remedy {
             commit_ts: *commit_ts,

@@ -10,8 +10,8 @@ use binlog_range::ReadBytes;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::summary::Summary;
-use binlog_task::selection::cascades::Cascades;
 use binlog_types::{CommitTs, RecordId, StartTs};
+use binlog_undo::Cascades;
 
 use super::authors::Authorship;
 use super::groups::UpdateGroup;

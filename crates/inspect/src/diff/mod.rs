@@ -12,7 +12,6 @@ use binlog_catalog::{ChangeKind, Chunk, Event, RowChange, Transaction};
 use binlog_changes::{Image, MemoryLimits, NetChange, NetChangeBuilder, TableVersions};
 use binlog_range::{CheckedRange, RangeSettings};
 use binlog_task::advice::loss::Loss;
-use binlog_task::output::change_output::{self, ChangeFormat, Rows};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_task::output::text::Format;
@@ -23,6 +22,8 @@ use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, local_time};
 use binlog_undo::{FollowedTables, UndoReport, changes_unique_key};
+
+use crate::change_output::{self, ChangeFormat, Rows};
 
 /// What to compare, and how to show it.
 #[derive(Clone, Debug)]

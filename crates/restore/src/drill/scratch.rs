@@ -8,8 +8,8 @@ use binlog_database::names::backtick;
 use binlog_database::{Destination, MAX_IDLE_SECONDS, Session, definitions};
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::{DRILL, DRILL_LOCK};
 
+use crate::own_tables::{DRILL, DRILL_LOCK};
 use crate::restore::table::RestoreTable;
 
 #[derive(Debug)]

@@ -13,11 +13,11 @@ use binlog_database::{Destination, MAX_IDLE_SECONDS, OwnTable, Session, lock_fil
 use binlog_disk::FileLock;
 use binlog_snapshot::{LOAD_TABLES, SCHEMA};
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::{
-    ACTIONS, DRILL, DRILL_LOCK, LOCK_TIMEOUT_SECONDS, RESTORE, TABLE_POSITIONS, UNDO, lock_server,
-};
+use binlog_task::bookkeeping::own_tables::{ACTIONS, LOCK_TIMEOUT_SECONDS, UNDO, lock_server};
 use binlog_types::{ClusterId, CommitTs};
 use tokio::time::{Instant, sleep};
+
+use crate::own_tables::{DRILL, DRILL_LOCK, RESTORE, TABLE_POSITIONS};
 
 pub(crate) use self::row::RestoreRow;
 pub use self::row::Stage;

@@ -124,7 +124,7 @@ impl CommonFlags {
 
     /// Returns the flags for a command that must select only its own `-table`, to which the filters
     /// of the configuration file would add. A database may need the rest of that file.
-    pub(super) fn without_file_filters(&self) -> Self {
+    pub fn without_file_filters(&self) -> Self {
         let mut common = self.clone();
         if self.file_selects_tables {
             common.inherited.retain(|flag| flag.name != "config");

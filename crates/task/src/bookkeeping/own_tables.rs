@@ -1,22 +1,13 @@
-//! Everything that reparo keeps in a destination: the tables of the schema `tidb_binlog_reparo`,
-//! and its locks.
+//! The tables and the lock that several commands use in a destination.
 //!
-//! The schema also holds the checkpoint of a restore's sink, and the progress of a backup's load in
-//! [`binlog_snapshot::LOAD_TABLES`].
+//! Their schema, `tidb_binlog_reparo`, also holds the tables of single commands, the checkpoint of
+//! a restore's sink, and the progress of a backup's load in [`binlog_snapshot::LOAD_TABLES`].
 
 use binlog_database::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_snapshot::SCHEMA;
 use binlog_types::CommitTs;
 
 use crate::error::Error;
-
-/// The last restore.
-pub const RESTORE: OwnTable = OwnTable::new(
-    SCHEMA,
-    "restore",
-    "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, finished INT NOT NULL, through_ts BIGINT \
-     NOT NULL, after_ts BIGINT, first_ts BIGINT, holes MEDIUMTEXT",
-);
 
 /// Each undo in this database. `id` must be the first column, because `-of-undo` looks for it in
 /// the binlogs.
@@ -30,39 +21,9 @@ pub const UNDO: OwnTable = OwnTable::new(
      skipped_changes BIGINT UNSIGNED NOT NULL, take_back MEDIUMTEXT NOT NULL",
 );
 
-/// The rows that an undo has removed or left while a unit spanned transactions. The suffix of the
-/// name is the format version.
-pub const UNDO_ROWS: OwnTable = OwnTable::new(
-    SCHEMA,
-    "undo_rows_1",
-    "undo_id VARCHAR(64), state VARCHAR(8), step BIGINT UNSIGNED, plan_row BIGINT UNSIGNED NOT \
-     NULL, table_name VARCHAR(129) NOT NULL, copies BIGINT UNSIGNED NOT NULL, statement LONGTEXT \
-     NOT NULL, PRIMARY KEY (undo_id, state, step)",
-)
-.with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
-
 /// The action log.
 pub const ACTIONS: OwnTable =
     OwnTable::new(SCHEMA, "actions", "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL");
-
-/// The tables that a restore into the source cluster has chosen.
-pub const SELECTION: OwnTable =
-    OwnTable::new(SCHEMA, "selection", "id INT PRIMARY KEY, selection LONGTEXT NOT NULL");
-
-/// The commit_ts up to which each table of the source cluster is restored. The suffix of the name
-/// is the format version.
-pub const TABLE_POSITIONS: OwnTable = OwnTable::new(
-    SCHEMA,
-    "table_positions_1",
-    "table_id BIGINT PRIMARY KEY, through_ts BIGINT UNSIGNED",
-);
-
-/// The scratch databases of a drill.
-pub const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(64) PRIMARY KEY")
-    .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
-
-/// The lock that a drill holds on its server.
-pub const DRILL_LOCK: &str = "tidb_binlog_reparo_drill";
 
 /// How long to wait for the lock. After a restore was killed, the server releases its lock with a
 /// short delay.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use binlog_database::Destination;
 use binlog_range::RangeSettings;
 use binlog_task::advice::common_flags::CommonFlags;
-use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
 use binlog_task::{Context, Error};
 use parking_lot::Mutex;
 
@@ -17,6 +16,7 @@ use super::part_check::PartCheck;
 use super::part_writer::PartWriter;
 use super::progress::UndoProgress;
 use super::row_ids::RowIds;
+use super::side_table::UNDO_ROWS;
 use super::undo_table::UndoTable;
 use crate::next_command::take_back_command;
 use crate::planning::parts::SplitOptions;

@@ -28,7 +28,6 @@ use std::sync::Arc;
 
 use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
-use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
 use binlog_task::error::undo::UndoError;
 use binlog_task::source_cluster::is_source;
 use binlog_task::{Context, Error};
@@ -41,7 +40,7 @@ use self::part_check::{Findings, PartCheck};
 use self::part_writer::PartWriter;
 use self::progress::{UndoProgress, nothing_changed, selection_text};
 use self::row_ids::RowIds;
-use self::side_table::SideTable;
+use self::side_table::{SideTable, UNDO_ROWS};
 use self::undo_table::{TakenBack, UndoTable};
 use super::planning::digest::planner_of;
 use super::planning::parts::SplitOptions;

@@ -10,10 +10,9 @@
 
 use std::ops::Range;
 
-use binlog_database::Session;
+use binlog_database::{OwnTable, Session};
 use binlog_snapshot::SCHEMA;
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::UNDO_ROWS;
 
 use super::differences::{ReadMode, failed, fetch_numbers};
 use super::obstacles::{Exclusions, Obstacle};
@@ -21,6 +20,17 @@ use crate::planning::parts::{Part, Piece};
 use crate::planning::schedule::{Label, StepKind};
 use crate::sql::guarded_change::{GuardedChange, Phase};
 use crate::sql::guarded_group::GuardedGroups;
+
+/// The rows that an undo has removed or left while a unit spanned transactions. The suffix of the
+/// name is the format version.
+pub(super) const UNDO_ROWS: OwnTable = OwnTable::new(
+    SCHEMA,
+    "undo_rows_1",
+    "undo_id VARCHAR(64), state VARCHAR(8), step BIGINT UNSIGNED, plan_row BIGINT UNSIGNED NOT \
+     NULL, table_name VARCHAR(129) NOT NULL, copies BIGINT UNSIGNED NOT NULL, statement LONGTEXT \
+     NOT NULL, PRIMARY KEY (undo_id, state, step)",
+)
+.with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
 
 /// Servers refuse statements that are too long.
 const MAX_STATEMENT_BYTES: usize = 256 << 10;

@@ -5,7 +5,6 @@ use binlog_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
 use binlog_task::Error;
 use binlog_task::advice::loss::Loss;
 use binlog_task::output::masks::Masks;
-use binlog_task::selection::cascades::CascadeCheck;
 use binlog_types::{CommitTs, RecordId};
 
 use super::changed_rows::{ChangedRows, SortedRows, StreamContext};
@@ -18,6 +17,7 @@ use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_r
 use super::tables::FollowedTables;
 use super::taken_values::{may_need_value, may_take_value};
 use super::wanted_rows::WantedRows;
+use crate::cascades::CascadeCheck;
 use crate::report::UndoReport;
 
 #[derive(Debug)]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::UndoMark;
 use binlog_catalog::{Ddl, RowChange, SYSTEM_SCHEMAS, TableFilter, Transaction};
 use binlog_task::Error;
 use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_task::selection::condition::Condition;
-use binlog_task::selection::own_undo::part_of_undo;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{Range, RecordId};
 
@@ -127,4 +127,17 @@ pub(crate) fn record_of(txn: &Transaction) -> RecordId {
 /// Whether the table belongs neither to TiDB nor to one of our programs.
 pub(crate) fn is_users(change: &RowChange) -> bool {
     !SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&change.table.schema))
+}
+
+/// A transaction of an undo, in the binlogs.
+struct UndoPart {
+    /// Whether the undo has ended with it.
+    is_last: bool,
+}
+
+/// Recognises a transaction of the undo `id`. Returns `None` for any other transaction. `txn` must
+/// be the first chunk of the transaction.
+fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
+    let mark = UndoMark::of(txn).find(|mark| mark.id == id)?;
+    Some(UndoPart { is_last: mark.state == "finished" })
 }

@@ -4,8 +4,9 @@
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::SELECTION;
 use serde_json::{Value, json};
+
+use crate::own_tables::SELECTION;
 
 const VERSION: u64 = 1;
 

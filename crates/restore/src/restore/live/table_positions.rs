@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, HashMap};
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};
 use binlog_task::Error;
-use binlog_task::bookkeeping::own_tables::TABLE_POSITIONS;
 use binlog_task::error::in_place::InPlaceError;
 use binlog_types::{CommitTs, TableId};
 
 use super::dropped::present_tables;
+use crate::own_tables::TABLE_POSITIONS;
 
 const ROWS_PER_STATEMENT: usize = 1000;
 

@@ -94,12 +94,13 @@ impl TextWriter {
         Ok(())
     }
 
-    pub(crate) fn write_line(&mut self, text: &str) -> Result<(), Error> {
+    /// Writes a line as it is. The caller applies the masks.
+    pub fn write_line(&mut self, text: &str) -> Result<(), Error> {
         writeln!(self.out, "{text}").map_err(|source| self.output_error(source))
     }
 
     /// Writes what is still in the buffer.
-    pub(crate) fn flush(&mut self) -> Result<(), Error> {
+    pub fn flush(&mut self) -> Result<(), Error> {
         self.out.flush().map_err(|source| self.output_error(source))
     }
 

@@ -9,14 +9,11 @@ mod writer;
 
 use std::path::Path;
 
+use binlog_task::output::text::{Format, TextWriter};
+use binlog_task::{Context, Error};
 use binlog_types::Range;
 
-use crate::context::Context;
-use crate::error::Error;
-use crate::output::text::{Format, TextWriter};
-
-pub(crate) use self::writer::ChangeWriter;
-pub use self::writer::Rows;
+pub(crate) use self::writer::{ChangeWriter, Rows};
 
 /// The form in which `look` and `diff` write changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +30,7 @@ pub enum ChangeFormat {
 ///
 /// # Errors
 /// If the output cannot be created, or already has these changes.
-pub fn open(
+pub(crate) fn open(
     format: ChangeFormat,
     path: &Path,
     rows: Rows,

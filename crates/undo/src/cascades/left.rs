@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
+use binlog_task::advice::flashback::full_name;
+use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::RecordId;
 
 use super::links::Certainty;
-use crate::advice::flashback::full_name;
-use crate::selection::transaction_id::TransactionId;
 
 /// More transactions than this do not fit into a printed command.
 const MAX_TRANSACTIONS: usize = 100;
 
 /// The unselected rows that a cascade has changed together with selected ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeftCascades {
+pub(crate) struct LeftCascades {
     tables: BTreeMap<String, LeftRows>,
     /// The other tables that the cascades of left-out parents can have changed.
     pub(super) related: BTreeSet<String>,
@@ -44,17 +44,17 @@ impl LeftCascades {
     }
 
     /// Whether there are no such rows.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.tables.is_empty()
     }
 
     /// The tables with left-out rows, as `DB.TABLE`.
-    pub fn names(&self) -> Vec<String> {
+    pub(crate) fn names(&self) -> Vec<String> {
         self.tables.keys().cloned().collect()
     }
 
     /// The tables that an undo from the same source should select, too.
-    pub fn tables(&self) -> Vec<String> {
+    pub(crate) fn tables(&self) -> Vec<String> {
         let captured = self.tables.iter().filter(|(_, rows)| !rows.is_uncaptured);
         let mut tables = self.related.clone();
         tables.extend(captured.map(|(name, _)| name.clone()));
@@ -62,13 +62,13 @@ impl LeftCascades {
     }
 
     /// The transactions with left-out rows. `None`: too many to name.
-    pub fn transactions(&self) -> Option<Vec<TransactionId>> {
+    pub(crate) fn transactions(&self) -> Option<Vec<TransactionId>> {
         let ids = self.transactions.iter().copied().map(TransactionId::Both);
         (self.transactions.len() <= MAX_TRANSACTIONS).then(|| ids.collect())
     }
 
     /// A sentence for the parents in each table, and one for its children.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (name, rows) in &self.tables {
             lines.extend(rows.has_parents.map(|certainty| describe_parents(name, certainty)));

@@ -10,19 +10,6 @@ use binlog_catalog::{Event, SchemaChange, TableFilter, Transaction};
 use binlog_pull::filter_event;
 use binlog_types::RecordId;
 
-/// A transaction of an undo, in the binlogs.
-pub struct UndoPart {
-    /// Whether the undo has ended with it.
-    pub is_last: bool,
-}
-
-/// Recognises a transaction of the undo `id`. Returns `None` for any other transaction. `txn` must
-/// be the first chunk of the transaction.
-pub fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
-    let mark = UndoMark::of(txn).find(|mark| mark.id == id)?;
-    Some(UndoPart { is_last: mark.state == "finished" })
-}
-
 /// Tells which events of a stream belong to an undo, and takes the marks out of them.
 #[derive(Debug)]
 pub struct OwnUndos {

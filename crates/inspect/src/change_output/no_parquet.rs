@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use binlog_task::Error;
+use binlog_task::output::masks::Masks;
 use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};
-use crate::error::Error;
-use crate::output::masks::Masks;
 
 pub(super) fn open(
     _: &Path,

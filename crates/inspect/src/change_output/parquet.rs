@@ -5,11 +5,11 @@ use std::path::Path;
 
 use binlog_catalog::Event;
 use binlog_render::parquet::{Content, Limits, Settings, Writer};
+use binlog_task::Error;
+use binlog_task::output::masks::{EventMask, Masks};
 use binlog_types::Range;
 
 use super::writer::{ChangeWriter, Rows};
-use crate::error::Error;
-use crate::output::masks::{EventMask, Masks};
 
 struct ParquetOutput {
     writer: Writer,

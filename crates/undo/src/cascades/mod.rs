@@ -15,6 +15,6 @@ mod parents;
 #[cfg(test)]
 mod tests;
 
-pub use check::CascadeCheck;
+pub(crate) use check::CascadeCheck;
 pub use known::Cascades;
-pub use left::LeftCascades;
+pub(crate) use left::LeftCascades;

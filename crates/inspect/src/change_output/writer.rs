@@ -1,20 +1,19 @@
 //! The trait through which `look` and `diff` write changes.
 
 use binlog_catalog::Event;
-
-use crate::error::Error;
-use crate::output::text::TextWriter;
+use binlog_task::Error;
+use binlog_task::output::text::TextWriter;
 
 /// Whether an output holds every change (`look`), or one net change per row (`diff`).
 #[derive(Clone, Copy, Debug)]
-pub enum Rows {
+pub(crate) enum Rows {
     /// Every change.
     Changes,
     /// One net change for each row.
     NetChanges,
 }
 
-pub trait ChangeWriter: Send {
+pub(crate) trait ChangeWriter: Send {
     /// Writes an event, and hides its masked values.
     fn write(&mut self, event: Event) -> Result<(), Error>;
 

@@ -15,7 +15,7 @@ use super::parents::Parents;
 
 /// Watches the changes of a range for cascades that the selection cuts.
 #[derive(Debug, Default)]
-pub struct CascadeCheck {
+pub(crate) struct CascadeCheck {
     cascades: Cascades,
     index: EndIndex,
     open: OpenTransaction,
@@ -42,12 +42,12 @@ struct OpenTransaction {
 
 impl CascadeCheck {
     /// Watches these foreign keys.
-    pub fn new(cascades: Cascades) -> Self {
+    pub(crate) fn new(cascades: Cascades) -> Self {
         CascadeCheck { index: EndIndex::new(&cascades.all), cascades, ..CascadeCheck::default() }
     }
 
     /// Call this for every change of every table, in the order of the stream.
-    pub fn add_change(&mut self, txn: &Transaction, change: &RowChange, is_selected: bool) {
+    pub(crate) fn add_change(&mut self, txn: &Transaction, change: &RowChange, is_selected: bool) {
         if self.cascades.all.is_empty() {
             return;
         }
@@ -85,7 +85,7 @@ impl CascadeCheck {
     }
 
     /// Ends the last transaction, and returns the rows that are left out.
-    pub fn finish(mut self) -> LeftCascades {
+    pub(crate) fn finish(mut self) -> LeftCascades {
         self.end_transaction();
         self.left
     }

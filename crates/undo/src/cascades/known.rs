@@ -7,10 +7,9 @@ use binlog_catalog::internals::{
     Cascade, QualifiedName, SqlName as _, reachable_cascades, related_tables,
 };
 use binlog_range::CheckedRange;
+use binlog_task::Error;
+use binlog_task::advice::flashback::full_name;
 use binlog_types::{CommitTs, Range};
-
-use crate::advice::flashback::full_name;
-use crate::error::Error;
 
 /// The foreign keys with CASCADE or SET NULL in a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

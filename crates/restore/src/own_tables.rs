@@ -1,0 +1,32 @@
+//! What restores and drills keep in a destination, besides the tables that
+//! [all commands share](binlog_task::bookkeeping::own_tables).
+
+use binlog_database::OwnTable;
+use binlog_snapshot::SCHEMA;
+
+/// The last restore.
+pub(crate) const RESTORE: OwnTable = OwnTable::new(
+    SCHEMA,
+    "restore",
+    "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, finished INT NOT NULL, through_ts BIGINT \
+     NOT NULL, after_ts BIGINT, first_ts BIGINT, holes MEDIUMTEXT",
+);
+
+/// The tables that a restore into the source cluster has chosen.
+pub(crate) const SELECTION: OwnTable =
+    OwnTable::new(SCHEMA, "selection", "id INT PRIMARY KEY, selection LONGTEXT NOT NULL");
+
+/// The commit_ts up to which each table of the source cluster is restored. The suffix of the name
+/// is the format version.
+pub(crate) const TABLE_POSITIONS: OwnTable = OwnTable::new(
+    SCHEMA,
+    "table_positions_1",
+    "table_id BIGINT PRIMARY KEY, through_ts BIGINT UNSIGNED",
+);
+
+/// The scratch databases of a drill.
+pub(crate) const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(64) PRIMARY KEY")
+    .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
+
+/// The lock that a drill holds on its server.
+pub(crate) const DRILL_LOCK: &str = "tidb_binlog_reparo_drill";
