@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use binlog_catalog::Event;
 use binlog_changes::MemoryLimits;
 use binlog_inspect::{
-    Activity, ActivitySettings, DiffReport, DiffSettings, LookSettings, LookSummary,
+    Activity, ActivityLimits, ActivitySettings, DiffReport, DiffSettings, LookSettings, LookSummary,
 };
 use binlog_restore::{
     BackupReport, BackupSettings, DrillReport, DrillSettings, Plan, ProveReport, ProveSettings,
@@ -16,7 +16,7 @@ use binlog_restore::{
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::summary::Summary;
-use binlog_task::selection::undo_options::UndoOptions;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_types::{ClockHandle, CommitTs, hide_values};
 use binlog_undo::{UndoPlan, UndoReport, UndoScope, UndoSettings};
@@ -48,14 +48,12 @@ pub(crate) fn context() -> Context {
     context
 }
 
-fn undo_context(options: UndoOptions) -> Result<Context, Error> {
+fn refuse_ddl(options: UndoOptions) -> Result<(), Error> {
     if options.with_ddl {
         let text = "the library does not undo a DDL: run `reparo undo -with-ddl`";
         return Err(Error::Config(text.to_owned()));
     }
-    let mut context = context();
-    context.undo = options;
-    Ok(context)
+    Ok(())
 }
 
 /// Restores a range into a database, or writes it as text.
@@ -116,9 +114,13 @@ pub async fn undo_with(
     options: UndoOptions,
     shutdown: impl Future<Output = ()>,
 ) -> Result<UndoReport, Error> {
-    let context = undo_context(options)?;
+    refuse_ddl(options)?;
+    let context = context();
     context
-        .run_until(shutdown, binlog_undo::undo(settings, &context, &mut ActionLog::new(None)))
+        .run_until(
+            shutdown,
+            binlog_undo::undo(settings, options, &context, &mut ActionLog::new(None)),
+        )
         .await
 }
 
@@ -136,8 +138,9 @@ pub async fn plan_undo_with(
     options: UndoOptions,
     shutdown: impl Future<Output = ()>,
 ) -> Result<UndoPlan, Error> {
-    let context = undo_context(options)?;
-    context.run_until(shutdown, binlog_undo::plan_undo(settings, &context)).await
+    refuse_ddl(options)?;
+    let context = context();
+    context.run_until(shutdown, binlog_undo::plan_undo(settings, options, &context)).await
 }
 
 /// Builds an [`UndoPlan`] from the events of the range and all later events.
@@ -197,7 +200,12 @@ pub async fn activity(
     shutdown: impl Future<Output = ()>,
 ) -> Result<Activity, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_inspect::activity(settings, &context)).await
+    context
+        .run_until(
+            shutdown,
+            binlog_inspect::activity(settings, ActivityLimits::default(), &context),
+        )
+        .await
 }
 
 /// Writes how rows differ between the start and the end of a range.

@@ -15,6 +15,7 @@ use binlog_task::advice::flashback::{advice_for_losses, announce_flashback};
 use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::summary::Summary;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
 use binlog_undo::{UndoReport, UndoSettings};
@@ -158,8 +159,10 @@ async fn run_task(
                  Restore them from a later full backup, or add -allow-doubts"
             );
         }
-        Task::Undo(settings) if context.undo.with_ddl => run_ddl_undo(settings, context).await?,
-        Task::Undo(settings) => run_undo(settings, context).await?,
+        Task::Undo(settings) if options.undo.with_ddl => {
+            run_ddl_undo(settings, options.undo, context).await?
+        }
+        Task::Undo(settings) => run_undo(settings, options.undo, context).await?,
         Task::Look(settings) => {
             let summary = binlog_inspect::look(settings, context).await?;
             let hint = match (summary.limit_reached, summary.shown) {
@@ -176,7 +179,7 @@ async fn run_task(
         }
         Task::Activity(settings) => {
             let mut output = ReportOutput::open(&log.format, &log.out)?;
-            let activity = binlog_inspect::activity(settings, context).await?;
+            let activity = binlog_inspect::activity(settings, options.activity, context).await?;
             output.write(&activity, || activity_json(&activity, &context.masks))?;
             writeln!(std::io::stderr(), "done{}", bytes_text(activity.bytes))?;
         }
@@ -229,9 +232,13 @@ async fn run_task(
     Ok(())
 }
 
-async fn run_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<()> {
+async fn run_undo(
+    settings: &UndoSettings,
+    options: UndoOptions,
+    context: &Context,
+) -> anyhow::Result<()> {
     let mut actions = ActionLog::new(settings.database.as_ref());
-    let result = binlog_undo::undo(settings, context, &mut actions).await;
+    let result = binlog_undo::undo(settings, options, context, &mut actions).await;
     let report = log_end(actions, result, undo_outcome).await?;
     writeln!(std::io::stderr(), "{report}")?;
     for line in advice_for_losses(&settings.range, &report.losses).await {
@@ -246,9 +253,14 @@ async fn run_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<
     Ok(())
 }
 
-async fn run_ddl_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<()> {
+async fn run_ddl_undo(
+    settings: &UndoSettings,
+    options: UndoOptions,
+    context: &Context,
+) -> anyhow::Result<()> {
     let mut actions = ActionLog::new(settings.database.as_ref().filter(|_| !settings.dry_run));
-    let result = Box::pin(binlog_undo_ddl::undo_ddl(settings, context, &mut actions)).await;
+    let result =
+        Box::pin(binlog_undo_ddl::undo_ddl(settings, options, context, &mut actions)).await;
     let report = log_end(actions, result, DdlUndoReport::action_outcome).await?;
     writeln!(std::io::stderr(), "{report}")?;
     anyhow::ensure!(

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use binlog_catalog::Event;
-use binlog_inspect::{Activity, Authorship, OwnUndos, SeenEvent};
+use binlog_inspect::{Activity, ActivityLimits, Authorship, OwnUndos, SeenEvent};
 use binlog_range::{RangeFeed, RangeSettings, Source};
 use binlog_task::advice::shell::{Subcommand, shell_command};
 use binlog_task::reading::summary::Summary;
@@ -60,7 +60,8 @@ impl<'a> Command<'a> {
     pub(crate) async fn activity(&self, histogram: Histogram) -> anyhow::Result<Activity> {
         let settings = binlog_inspect::activity_settings(histogram, self.range()?);
         let context = self.context();
-        Ok(Box::pin(binlog_inspect::activity(&settings, &context)).await?)
+        Ok(Box::pin(binlog_inspect::activity(&settings, ActivityLimits::default(), &context))
+            .await?)
     }
 
     /// Runs `reparo look`, and calls `each` for the events until it returns false.
@@ -113,7 +114,7 @@ impl<'a> Command<'a> {
         );
         require_keys(&settings.range, "undo")?;
         let context = self.context();
-        Ok(Box::pin(binlog_undo::plan_undo(&settings, &context)).await?)
+        Ok(Box::pin(binlog_undo::plan_undo(&settings, self.request.undo.options, &context)).await?)
     }
 
     pub(crate) fn range(&self) -> Result<RangeSettings, Error> {
@@ -123,7 +124,6 @@ impl<'a> Command<'a> {
     /// The context for a task. It is never cancelled: a query stops when its future is dropped.
     pub(crate) fn context(&self) -> Context {
         let mut context = Context::with_masks(self.console.masks.clone());
-        context.undo = self.request.undo.options;
         context.changed.clone_from(&self.request.changed);
         context.live.clone_from(&self.console.settings.live);
         context.inherited.clone_from(&self.console.settings.inherited);

@@ -7,6 +7,7 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_database::Destination;
 use binlog_rescue::{Cluster, DEFAULT_BATCH_ROWS, Listing, Request, RescueSettings, preview};
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 
@@ -74,6 +75,7 @@ fn settings(console: &Console, command: &Command<'_>) -> anyhow::Result<RescueSe
         keep_newer: Vec::new(),
         new_ids: Vec::new(),
         batch_rows: DEFAULT_BATCH_ROWS,
+        undo: UndoOptions::default(),
         memory: console.settings.memory.clone(),
     })
 }

@@ -23,8 +23,8 @@ mod window;
 
 pub use activity::interval::{end_of_interval, parse_interval, start_of_interval};
 pub use activity::{
-    Activity, ActivitySettings, Authorship, DdlSummary, LoggedStatement, TransactionSummary,
-    UpdateGroup, activity, deletes_rows, who_ran,
+    Activity, ActivityLimits, ActivitySettings, Authorship, DdlSummary, LoggedStatement,
+    TransactionSummary, UpdateGroup, activity, deletes_rows, who_ran,
 };
 pub use change_output::ChangeFormat;
 pub use diff::{DiffReport, DiffSettings, diff};

@@ -3,6 +3,7 @@
 use binlog_changes::MemoryLimits;
 use binlog_database::Destination;
 use binlog_range::RangeSettings;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::condition::Condition;
 
 /// The default of [`RescueSettings::batch_rows`].
@@ -27,6 +28,8 @@ pub struct RescueSettings {
     pub new_ids: Vec<String>,
     /// The rows of one transaction.
     pub batch_rows: usize,
+    /// The rate and the time zone for writing rows.
+    pub undo: UndoOptions,
     /// Memory for rows.
     pub memory: MemoryLimits,
     /// The user's command line, without the flags that choose and confirm an incident.

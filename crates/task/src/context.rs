@@ -1,5 +1,7 @@
-//! What a task needs besides its settings. New options go here, because a new field in a public
-//! settings struct would break the released API.
+//! What a task gets from the program that runs it.
+//!
+//! An option belongs here only if commands of different crates need it. Any other option is an
+//! argument of its task, because a new field in a settings struct would break the released API.
 
 use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
@@ -8,53 +10,33 @@ use tokio_util::sync::CancellationToken;
 use crate::advice::inherited_flags::InheritedFlags;
 use crate::backup_to_load::BackupToLoad;
 use crate::output::masks::Masks;
-
 use crate::selection::changed_columns::ChangedColumns;
-use crate::selection::undo_options::UndoOptions;
 
-/// The stop signal of one task, and the options that its settings lack.
+/// The stop signal of one task, and the options that several commands share.
 #[derive(Debug, Default)]
 pub struct Context {
     /// The escapes, NULL text and row limit of a full backup, from the `-backup-*` flags.
+    /// Restores, drills, rescues and undos of DDLs load backups.
     pub dump_form: DumpForm,
     /// Whether [`Format::Csv`](crate::output::text::Format::Csv) writes the spreadsheet-safe
     /// variant, `csv-excel`.
     pub is_csv_for_spreadsheets: bool,
-    /// How much `activity` spends on a large range.
-    pub activity: ActivityLimits,
-    /// The options of an undo.
-    pub undo: UndoOptions,
-
     /// The columns whose values the task must not show.
     pub masks: Masks,
     /// `-changed`: select only the updates of exactly these columns.
     pub changed: Option<ChangedColumns>,
     /// `-old-collations`: the source compares texts by their bytes.
     pub old_collations: bool,
-    /// `-live` of `activity`: the running TiDB that knows who ran a statement.
+    /// `-live`: the running TiDB. It knows who ran a statement, and suggested commands name it.
     pub live: Option<MySqlDestination>,
-    /// `-full-backup`: where an undo of a DDL finds the rows that TiKV no longer has.
+    /// `-full-backup`: where an undo of a DDL finds the rows that TiKV no longer has. Reports
+    /// name it when they suggest such an undo.
     pub full_backup: Option<BackupToLoad>,
     /// What the commands in the task's report take over from the running program.
     pub inherited: InheritedFlags,
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
     ready_to_stop: CancellationToken,
-}
-
-/// Beyond these limits, `activity` gives a coarser answer, and says so.
-#[derive(Clone, Copy, Debug)]
-pub struct ActivityLimits {
-    /// The binlogs that it reads although the pumps could count them.
-    pub max_read_bytes: u64,
-    /// The bars of all tables together. With more, the intervals get longer.
-    pub max_bars: usize,
-}
-
-impl Default for ActivityLimits {
-    fn default() -> Self {
-        ActivityLimits { max_read_bytes: 4 << 30, max_bars: usize::MAX }
-    }
 }
 
 impl Context {

@@ -22,5 +22,5 @@ pub mod request;
 pub mod selection;
 pub mod source_cluster;
 
-pub use context::{ActivityLimits, Context};
+pub use context::Context;
 pub use error::Error;

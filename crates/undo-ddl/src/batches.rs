@@ -82,7 +82,7 @@ pub(super) async fn for_each_batch(
         if let Some(time_left) = progress.update(position, || text.clone()) {
             tracing::info!("{text}{time_left}");
         }
-        if let Some(rate) = run.context.undo.rows_per_second {
+        if let Some(rate) = run.options.rows_per_second {
             sleep_until(started + Duration::from_secs(rows.len() as u64) / rate.get()).await;
         }
     }

@@ -38,6 +38,7 @@ use binlog_database::Destination;
 use binlog_task::advice::loss::ttl_warning;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_undo::UndoSettings;
 
@@ -60,6 +61,7 @@ pub use rows::is_orphan;
 /// any other error, it has not.
 pub async fn undo_ddl(
     settings: &UndoSettings,
+    options: UndoOptions,
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<DdlUndoReport, Error> {
@@ -67,7 +69,7 @@ pub async fn undo_ddl(
     tokio::select! {
         biased;
         () = context.stopped() => Err(DdlUndoError::Signal.into()),
-        report = Box::pin(check_and_undo(settings, None, context, log)) => report,
+        report = Box::pin(check_and_undo(settings, options, None, context, log)) => report,
     }
 }
 
@@ -77,14 +79,17 @@ pub async fn undo_ddl(
 /// The same.
 pub async fn undo_ddl_in_rescue(
     settings: &UndoSettings,
+    options: UndoOptions,
     step: &RescueStep,
     context: &Context,
 ) -> Result<DdlUndoReport, Error> {
-    Box::pin(check_and_undo(settings, Some(step), context, &mut ActionLog::new(None))).await
+    Box::pin(check_and_undo(settings, options, Some(step), context, &mut ActionLog::new(None)))
+        .await
 }
 
 async fn check_and_undo(
     settings: &UndoSettings,
+    options: UndoOptions,
     rescue: Option<&RescueStep>,
     context: &Context,
     log: &mut ActionLog,
@@ -101,7 +106,7 @@ async fn check_and_undo(
     }
     let found = Box::pin(search::find(&settings.range, *id)).await?;
     Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
-    let mut run = Run { rescue, ..Run::new(settings, context, server, found) };
+    let mut run = Run { rescue, ..Run::new(settings, options, context, server, found) };
     let mut tables = Box::pin(run.open_tables()).await?;
 
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));

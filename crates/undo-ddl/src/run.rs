@@ -11,6 +11,7 @@ use binlog_catalog::{Column, Ddl, Event, TableFilter, TableRef};
 use binlog_range::RangeSettings;
 use binlog_task::advice::flashback::full_name;
 use binlog_task::error::undo_ddl::DdlUndoError;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, local_time};
 use binlog_undo::UndoSettings;
@@ -27,6 +28,7 @@ use super::side_table::SideTable;
 
 pub(crate) struct Run<'a> {
     pub(super) settings: &'a UndoSettings,
+    pub(super) options: UndoOptions,
     pub(super) context: &'a Context,
     pub(super) rescue: Option<&'a RescueStep>,
     pub(super) server: Server,
@@ -134,12 +136,22 @@ impl TableUndo {
 impl<'a> Run<'a> {
     pub(super) fn new(
         settings: &'a UndoSettings,
+        options: UndoOptions,
         context: &'a Context,
         server: Server,
         found: FoundDdl,
     ) -> Self {
         let report = DdlUndoReport::new(&found.ddl, settings.dry_run);
-        Run { settings, context, rescue: None, server, ddl: found.ddl, report, binlogs_end: None }
+        Run {
+            settings,
+            options,
+            context,
+            rescue: None,
+            server,
+            ddl: found.ddl,
+            report,
+            binlogs_end: None,
+        }
     }
 
     /// Returns the tables that still need an undo. Changes nothing.

@@ -3,7 +3,7 @@
 use binlog_sink::zoned_columns;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_task::selection::undo_options::AppZone;
+use binlog_task::request::undo_options::AppZone;
 use binlog_undo::WriteZone;
 
 use super::run::{Run, TableUndo};
@@ -18,7 +18,7 @@ fn depends_on_zone(table: &TableUndo) -> bool {
 
 /// Fails if the zone matters, and the user has not named it.
 pub(super) async fn check_known(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
-    if run.context.undo.app_zone.is_some() {
+    if run.options.app_zone.is_some() {
         return Ok(());
     }
     let Some(table) = tables.iter().find(|table| depends_on_zone(table)) else { return Ok(()) };
@@ -30,7 +30,7 @@ pub(super) async fn check_known(run: &mut Run<'_>, tables: &[TableUndo]) -> Resu
 
 /// Runs a statement that changes the live table. The session is in UTC again afterwards.
 pub(super) async fn write(run: &mut Run<'_>, table: &TableUndo, sql: &str) -> Result<u64, Error> {
-    if run.context.undo.app_zone != Some(AppZone::Server) || !depends_on_zone(table) {
+    if run.options.app_zone != Some(AppZone::Server) || !depends_on_zone(table) {
         return run.server.execute(sql).await;
     }
     run.server.execute(WriteZone::Server.statement()).await?;

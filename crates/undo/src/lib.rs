@@ -31,6 +31,7 @@ mod text_row;
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::text;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use database::progress::nothing_changed;
 use database::{EarlierRun, UndoInDatabase};
@@ -54,8 +55,12 @@ pub use sql::write_zone::WriteZone;
 ///
 /// # Errors
 /// [`Error`] if the binlogs cannot be read.
-pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<UndoPlan, Error> {
-    Ok(Box::pin(read_changes(settings, &settings.range, &EarlierRun::default(), context))
+pub async fn plan_undo(
+    settings: &UndoSettings,
+    options: UndoOptions,
+    context: &Context,
+) -> Result<UndoPlan, Error> {
+    Ok(Box::pin(read_changes(settings, options, &settings.range, &EarlierRun::default(), context))
         .await?
         .plan)
 }
@@ -69,6 +74,7 @@ pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<Und
 /// SQL script, conflicts are not errors: they only appear in the report.
 pub async fn undo(
     settings: &UndoSettings,
+    options: UndoOptions,
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<UndoReport, Error> {
@@ -77,7 +83,7 @@ pub async fn undo(
         return Err(Error::Config(text.to_owned()));
     }
     let Some(database) = &settings.database else {
-        let mut plan = plan_undo(settings, context).await?;
+        let mut plan = plan_undo(settings, options, context).await?;
         if let Some(warning) = plan.size_warning() {
             tracing::warn!("{warning}");
         }
@@ -91,7 +97,7 @@ pub async fn undo(
         Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
     let earlier_run = undo.earlier_run();
     let range_settings = undo.range(&settings.range);
-    let selected = read_changes(settings, &range_settings, &earlier_run, context);
+    let selected = read_changes(settings, options, &range_settings, &earlier_run, context);
     let SelectedChanges { plan, range, cluster } =
         Box::pin(selected).await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;

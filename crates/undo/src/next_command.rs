@@ -1,11 +1,11 @@
 //! The commands that repeat the running undo with more tables, and that take it back.
 
 use binlog_database::Destination;
-use binlog_task::Context;
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::shell::{Subcommand, Target, shell_command};
 use binlog_task::advice::suggestions::of_selection;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::request::{Request, UndoRequest};
 use binlog_types::CommitTs;
 
@@ -51,11 +51,11 @@ fn take_undo_back(
 }
 
 /// Returns the command of the running undo, which also selects the tables with the full names
-/// `more_tables`.
+/// `more_tables`. It has no `-changed`.
 pub(crate) fn undo_with_tables(
     common: &CommonFlags,
     settings: &UndoSettings,
-    context: &Context,
+    options: UndoOptions,
     more_tables: &[String],
 ) -> String {
     let common = &common.with_tables(more_tables);
@@ -63,9 +63,8 @@ pub(crate) fn undo_with_tables(
         allow_gaps: settings.range.allow_gaps,
         transactions: settings.transactions.clone(),
         condition: settings.condition.clone(),
-        changed: context.changed.clone(),
         undo: UndoRequest {
-            options: context.undo,
+            options,
             overwrite_conflicts: settings.overwrite_conflicts,
             skip_conflicts: settings.skip_conflicts,
             // The new undo must see what this one has changed.

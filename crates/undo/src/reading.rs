@@ -6,8 +6,8 @@ use binlog_range::{CheckedRange, RangeSettings, ReadBytes, RowKey, Selection};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::error::undo::UndoError;
 use binlog_task::reading::read_events::read_events;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::transaction_id::TransactionId;
-use binlog_task::selection::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_types::{ClusterId, CommitTs, Range, SourceGap, StartTs};
 
@@ -36,11 +36,12 @@ pub(super) struct SelectedChanges {
 /// up to `settings.conflicts_through`, or else up to the newest one.
 pub(super) async fn read_changes(
     settings: &UndoSettings,
+    options: UndoOptions,
     range_settings: &RangeSettings,
     earlier_run: &EarlierRun,
     context: &Context,
 ) -> Result<SelectedChanges, Error> {
-    let UndoOptions { by_column, with_dependents, .. } = context.undo;
+    let UndoOptions { by_column, with_dependents, .. } = options;
     if earlier_run.planner == PlanVersion::NetChanges && (by_column || with_dependents) {
         return Err(UndoError::PlanChanged.into());
     }
@@ -67,8 +68,16 @@ pub(super) async fn read_changes(
     let cluster = &settings.range.cluster;
     let compares_bytes = context.old_collations
         || !cluster.pd_urls.is_empty() && binlog_cluster::compares_bytes(cluster.pd().await?).await;
-    let stream =
-        Stream { source: &source, range, tables, settings, earlier_run, context, compares_bytes };
+    let stream = Stream {
+        source: &source,
+        range,
+        tables,
+        settings,
+        options,
+        earlier_run,
+        context,
+        compares_bytes,
+    };
     let mut builder = Box::pin(stream.collect()).await?;
     builder.report.gaps.splice(..0, gaps);
     builder.selector.change_filter.check_changed()?;
@@ -81,7 +90,7 @@ pub(super) async fn read_changes(
     if !earlier_run.takes_nothing_back {
         require_changes(plan.report(), settings, unseen)?;
     }
-    plan.report_mut().cascade_advice = cascade_advice(plan.report(), settings, context);
+    plan.report_mut().cascade_advice = cascade_advice(plan.report(), settings, options);
     Ok(SelectedChanges { plan, range: source.range, cluster: feed.cluster() })
 }
 
@@ -91,6 +100,7 @@ struct Stream<'a> {
     range: Range,
     tables: TableFilter,
     settings: &'a UndoSettings,
+    options: UndoOptions,
     earlier_run: &'a EarlierRun,
     context: &'a Context,
     /// The source ignores the collations of its columns.
@@ -127,7 +137,7 @@ impl Stream<'_> {
     /// Asks for each transaction that may have a selected change. Empty: the undo needs all.
     fn selected_transactions(&self) -> Vec<Lookup> {
         // In an undo of an earlier release, the order of the steps may depend on other rows.
-        if self.context.undo.with_dependents || self.earlier_run.planner != PlanVersion::Units {
+        if self.options.with_dependents || self.earlier_run.planner != PlanVersion::Units {
             return Vec::new();
         }
         let commit = |through: CommitTs| {
@@ -171,11 +181,11 @@ impl Stream<'_> {
     }
 
     async fn builder(&self) -> Result<UndoBuilder, Error> {
-        let Stream { settings, context, .. } = self;
+        let Stream { settings, options, context, .. } = *self;
         let mut builder =
             UndoBuilder::with(self.earlier_run.planner, self.scope(), settings.memory.clone());
         builder.selector = self.selector();
-        builder.rules.options = context.undo;
+        builder.rules.options = options;
 
         builder.rules.checks_unique_values = settings.database.is_none();
         builder.rules.skip_conflicts = settings.skip_conflicts;
@@ -190,14 +200,13 @@ impl Stream<'_> {
                 builder.split_updates.pairing = Pairing::InTransaction;
             }
         }
-        if context.undo.with_dependents {
+        if options.with_dependents {
             let start = if builder.rules.has_units() {
                 DependentSearch::for_units
             } else {
                 DependentSearch::new
             };
-            let mut search =
-                start(self.selector(), context.undo.by_column, settings.memory.max_bytes);
+            let mut search = start(self.selector(), options.by_column, settings.memory.max_bytes);
             if self.compares_bytes {
                 search.ignore_collations();
             }
@@ -251,13 +260,11 @@ fn require_changes(
 fn cascade_advice(
     report: &UndoReport,
     settings: &UndoSettings,
-    context: &Context,
+    options: UndoOptions,
 ) -> Option<String> {
     let tables = Some(report.cascades.tables()).filter(|tables| !tables.is_empty())?;
     // The other tables do not have the columns of `-where` and `-changed`.
     let mut whole = UndoSettings { condition: None, ..settings.clone() };
-    let mut options = Context::default();
-    options.undo = context.undo;
     let what = match report.cascades.transactions() {
         Some(transactions) => {
             whole.transactions = transactions;
@@ -266,6 +273,6 @@ fn cascade_advice(
         None => "ALL changes of these tables in the range",
     };
     let command =
-        super::next_command::undo_with_tables(&report.common_flags, &whole, &options, &tables);
+        super::next_command::undo_with_tables(&report.common_flags, &whole, options, &tables);
     Some(format!("to undo {what}, with the cascades: {command}"))
 }

@@ -478,21 +478,20 @@ async fn purged_binlogs_are_a_gap_in_the_report() {
     };
     // The store also has no changes of any undo.
     let of_undo = UndoSettings { undo_id: Some("undo-1".to_owned()), ..settings.clone() };
-    let unknown = undo(&of_undo, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
+    let run = async |settings: &UndoSettings| {
+        undo(settings, UndoOptions::default(), &Context::default(), &mut ActionLog::new(None)).await
+    };
+    let unknown = run(&of_undo).await.unwrap_err();
     assert!(matches!(unknown, Error::Undo(UndoError::Unknown { .. })), "{unknown}");
-    let of_transaction =
-        UndoSettings { transactions: vec![TransactionId::Either(7)], ..settings.clone() };
-    let unknown =
-        undo(&of_transaction, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
+    let id = TransactionId::Either(7);
+    let of_transaction = UndoSettings { transactions: vec![id], ..settings.clone() };
+    let unknown = run(&of_transaction).await.unwrap_err();
     assert!(
-        matches!(
-            unknown,
-            Error::Undo(UndoError::UnknownTransaction { ts: TransactionId::Either(7) })
-        ),
+        matches!(unknown, Error::Undo(UndoError::UnknownTransaction { ts }) if ts == id),
         "{unknown}"
     );
 
-    let report = undo(&settings, &Context::default(), &mut ActionLog::new(None)).await.unwrap();
+    let report = run(&settings).await.unwrap();
     let [missing] = report.gaps.as_slice() else { panic!("{report}") };
     let range = missing.gap.range;
     assert_eq!((range.after.raw(), range.through.raw()), (0, 50));

@@ -107,6 +107,7 @@ impl RescueTask {
             keep_newer: flags.keep_newer.clone(),
             new_ids: flags.new_ids.clone(),
             batch_rows,
+            undo: options.undo,
             memory: invocation.memory()?,
             command: repeated_command(args, &[]),
             bare_command: repeated_command(args, &CHOICES),

@@ -2,11 +2,12 @@
 
 use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
+use binlog_inspect::ActivityLimits;
 use binlog_task::advice::inherited_flags::InheritedFlags;
 use binlog_task::backup_to_load::BackupToLoad;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::changed_columns::ChangedColumns;
-use binlog_task::selection::undo_options::UndoOptions;
-use binlog_task::{ActivityLimits, Context, Error};
+use binlog_task::{Context, Error};
 
 use super::invocation::parse_size;
 use super::output::Env;
@@ -18,7 +19,7 @@ use crate::flags::{AUTO, Flags};
 /// The text shows only a few thousand of them. Programs get the intervals that they ask for.
 const MAX_BARS_OF_TEXT: usize = 500_000;
 
-/// What the program needs besides a [`Task`](crate::Task). [`Context`] explains the fields.
+/// What the program needs besides a [`Task`](crate::Task). [`Context`] explains most fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunOptions {
     /// Tables in doubt do not make the restore fail.
@@ -61,8 +62,6 @@ impl RunOptions {
     pub(crate) fn context(&self) -> Context {
         let mut context = crate::library::context();
         context.dump_form = self.dump_form.clone();
-        context.undo = self.undo;
-        context.activity = self.activity;
         context.changed.clone_from(&self.changed);
         context.old_collations = self.old_collations;
         context.live.clone_from(&self.live);

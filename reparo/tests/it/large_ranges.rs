@@ -9,11 +9,11 @@ use binlog_catalog::encode::{delete_row, insert_row, prewrite_value, update_row}
 use binlog_catalog::meta::{database_json, database_object, table_json, table_key, table_object};
 use binlog_catalog::{CapturedTables, ColumnType, Database, Table, TableBuilder, TableList, Value};
 use binlog_index::{IndexDirectory, Indexer, Progress};
-use binlog_inspect::{Activity, ActivitySettings};
+use binlog_inspect::{Activity, ActivityLimits, ActivitySettings};
 use binlog_proto::PrewriteBody;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_storage::{Options, SchemaEntry, Store};
-use binlog_task::{ActivityLimits, Context};
+use binlog_task::Context;
 use binlog_testkit::S3Server;
 use binlog_types::{
     ClusterId, CommitTs, Fragment, NodeId, SchemaVersion, SystemClock, TableId, Ts,
@@ -142,9 +142,7 @@ async fn activity(range: RangeSettings, limits: ActivityLimits) -> Activity {
         csv_path: PathBuf::new(),
         svg_path: PathBuf::new(),
     };
-    let mut context = Context::default();
-    context.activity = limits;
-    Box::pin(binlog_inspect::activity(&settings, &context)).await.unwrap()
+    Box::pin(binlog_inspect::activity(&settings, limits, &Context::default())).await.unwrap()
 }
 
 const NO_READING: ActivityLimits = ActivityLimits { max_read_bytes: 0, max_bars: usize::MAX };

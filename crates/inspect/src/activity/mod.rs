@@ -34,13 +34,17 @@ pub use self::authors::{Authorship, LoggedStatement, who_ran};
 pub use self::counting::deletes_rows;
 pub use self::groups::UpdateGroup;
 pub use self::report::{Activity, DdlSummary, TransactionSummary};
-pub use self::settings::ActivitySettings;
+pub use self::settings::{ActivityLimits, ActivitySettings};
 
 /// Reads the range, and writes the files that the settings name.
 ///
 /// # Errors
 /// [`Error`] if the range cannot be read, or a file cannot be written.
-pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<Activity, Error> {
+pub async fn activity(
+    settings: &ActivitySettings,
+    limits: ActivityLimits,
+    context: &Context,
+) -> Result<Activity, Error> {
     let mut range = CheckedRange::open_with_gaps(&settings.range).await?;
     let captured = range.feed.captured_selection(range.range).await?;
     let mut activity = Activity {
@@ -54,7 +58,8 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
     };
     if !range.range.is_empty() {
         range.select_tables(settings.range.tables.clone().with_undo_marks());
-        activity = Box::pin(reading::read_range(activity, &mut range, settings, context)).await?;
+        activity =
+            Box::pin(reading::read_range(activity, &mut range, settings, limits, context)).await?;
         Box::pin(read_cascades(&mut activity, &range)).await;
         activity.find_authors(context).await;
     }

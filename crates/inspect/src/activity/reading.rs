@@ -13,8 +13,8 @@ use super::accidents;
 use super::groups::Grouping;
 use super::interval::counted_interval;
 use super::report::Activity;
-use super::settings::ActivitySettings;
-use crate::incidents::{SEARCH_MILLIS, search, warning_of_swap};
+use super::settings::{ActivityLimits, ActivitySettings};
+use crate::incidents::{SEARCH_MILLIS, search_within, warning_of_swap};
 use crate::own_undos::OwnUndos;
 
 /// A pump reads about this much to send a single transaction.
@@ -48,6 +48,7 @@ struct Reading<'a> {
     /// What each pass starts with.
     empty: Activity,
     range: &'a CheckedRange,
+    limits: ActivityLimits,
     context: &'a Context,
 }
 
@@ -56,13 +57,14 @@ pub(super) async fn read_range(
     empty: Activity,
     range: &mut CheckedRange,
     settings: &ActivitySettings,
+    limits: ActivityLimits,
     context: &Context,
 ) -> Result<Activity, Error> {
     let has_partial_counts = range.allow_partial_counts();
     let has_start = settings.range.bounds.after != CommitTs::ZERO;
     // The index of a pump knows neither the names from `-rename` nor the changed columns.
     let must_read = !settings.range.renames.is_empty() || empty.has_grouped && has_start;
-    let mut reading = Reading { empty, range, context };
+    let mut reading = Reading { empty, range, limits, context };
     let pass = if must_read {
         reading.pass(Method::Read).await?
     } else {
@@ -74,11 +76,11 @@ pub(super) async fn read_range(
     } else {
         let whole = range.range;
         let last_day = whole.through.ts().minus_millis(SEARCH_MILLIS).into();
-        if activity.bytes.skipped > context.activity.max_read_bytes && whole.after < last_day {
+        if activity.bytes.skipped > limits.max_read_bytes && whole.after < last_day {
             range.range.after = last_day;
             activity.summary.notes.push(ONLY_LAST_DAY.to_owned());
         }
-        let found = Box::pin(search(range, context)).await?;
+        let found = Box::pin(search_within(range, limits.max_read_bytes, context)).await?;
         add_incidents(&mut activity, &found.finder, range.range);
         range.range = whole;
     }
@@ -111,7 +113,7 @@ impl Reading<'_> {
         }
         let lacks_groups = *has_grouped && summary.counts.rows.updated > 0;
         let unread = bytes.skipped.min(pass.counted.saturating_mul(BLOCK_BYTES));
-        if (lacks_groups || has_partial_counts) && unread <= self.context.activity.max_read_bytes {
+        if (lacks_groups || has_partial_counts) && unread <= self.limits.max_read_bytes {
             return self.pass(Method::Read).await;
         }
         if has_partial_counts {
@@ -131,7 +133,7 @@ impl Reading<'_> {
 
     /// Starts again with longer intervals while there are too many bars.
     async fn pass(&mut self, method: Method) -> Result<Pass, Error> {
-        let max_bars = self.context.activity.max_bars;
+        let max_bars = self.limits.max_bars;
         while let Some(longer) = LONGER_INTERVALS.iter().find(|one| **one > self.empty.interval) {
             let pass = Box::pin(self.read(method.clone(), max_bars)).await?;
             if pass.activity.bars <= max_bars {

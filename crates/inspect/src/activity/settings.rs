@@ -19,3 +19,18 @@ pub struct ActivitySettings {
     /// A new file for a chart of the tables with the most changes. Empty: none.
     pub svg_path: PathBuf,
 }
+
+/// Beyond these limits, `activity` gives a coarser answer, and says so.
+#[derive(Clone, Copy, Debug)]
+pub struct ActivityLimits {
+    /// The binlogs that it reads although the pumps could count them.
+    pub max_read_bytes: u64,
+    /// The bars of all tables together. With more, the intervals get longer.
+    pub max_bars: usize,
+}
+
+impl Default for ActivityLimits {
+    fn default() -> Self {
+        ActivityLimits { max_read_bytes: 4 << 30, max_bars: usize::MAX }
+    }
+}

@@ -39,7 +39,16 @@ pub struct Search {
 /// # Errors
 /// If the range cannot be read.
 pub async fn search(range: &CheckedRange, context: &Context) -> Result<Search, Error> {
-    let small_bytes = SMALL_RANGE_BYTES.min(context.activity.max_read_bytes);
+    search_within(range, SMALL_RANGE_BYTES, context).await
+}
+
+/// Like [`search`], but reads a small range whole only if that adds at most `max_read_bytes`.
+pub(crate) async fn search_within(
+    range: &CheckedRange,
+    max_read_bytes: u64,
+    context: &Context,
+) -> Result<Search, Error> {
+    let small_bytes = SMALL_RANGE_BYTES.min(max_read_bytes);
     let mut times = Vec::new();
     let mut margin_millis = 0;
     loop {

@@ -152,7 +152,9 @@ impl DdlUndos {
         }
         self.step.goal = goal;
         let settings = settings_of(cluster, &undo.mistake)?;
-        undo.outcome = Some(match undo_ddl_in_rescue(&settings, &self.step, context).await {
+        let result =
+            undo_ddl_in_rescue(&settings, cluster.settings.undo, &self.step, context).await;
+        undo.outcome = Some(match result {
             Ok(mut report) => {
                 self.returned_rows += report.returned_rows;
                 self.warnings.append(&mut report.warnings);
@@ -210,7 +212,8 @@ pub(crate) async fn dry_run(
     context: &Context,
 ) -> Result<DdlUndoReport> {
     let settings = UndoSettings { dry_run: true, ..settings_of(cluster, ddl)? };
-    Ok(undo_ddl_in_rescue(&settings, &RescueStep::default(), context).await?)
+    Ok(undo_ddl_in_rescue(&settings, cluster.settings.undo, &RescueStep::default(), context)
+        .await?)
 }
 
 fn settings_of(cluster: &Cluster, ddl: &DdlMistake) -> Result<UndoSettings> {

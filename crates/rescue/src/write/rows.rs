@@ -179,6 +179,7 @@ impl Writer<'_> {
             seen_through: *through,
             may_have_units: targets.may_have_units(),
             compares_bytes: facts.compares_bytes,
+            options: self.cluster.settings.undo,
             memory: &facts.memory,
         };
         let is_skipped = |target: &Target| {

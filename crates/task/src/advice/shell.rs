@@ -7,8 +7,8 @@ use binlog_cli::shell_word;
 use binlog_types::CommitTs;
 
 use crate::advice::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
+use crate::request::undo_options::AppZone;
 use crate::request::{Histogram, Request};
-use crate::selection::undo_options::AppZone;
 
 /// In a report, these flags come first, in this order.
 const REPORT_ORDER: [&str; 13] = [

@@ -1,7 +1,11 @@
 //! The errors of all commands.
 //!
 //! This file defines [`Error`], `messages` has its texts, and `conversions` maps the errors of
-//! lower crates to it. `undo` and `in_place` define two nested error types.
+//! lower crates to it. `undo`, `undo_ddl` and `in_place` define the nested error types.
+//!
+//! [`Error`] is the released `binlog_reparo::Error`, and released functions of this crate and of
+//! the commands' crates return it. So it must be defined below all commands, together with the
+//! types of its variants. A command outside of the library needs no variant here.
 
 mod conversions;
 pub mod in_place;

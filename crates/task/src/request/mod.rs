@@ -6,6 +6,7 @@
 
 pub mod settings;
 pub mod tables;
+pub mod undo_options;
 
 use std::time::Duration;
 
@@ -13,11 +14,11 @@ use binlog_range::BoundsSettings;
 use binlog_types::CommitTs;
 
 use self::tables::TableRequest;
+use self::undo_options::{AppZone, UndoOptions};
 use crate::error::Error;
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::condition::Condition;
 use crate::selection::transaction_id::TransactionId;
-use crate::selection::undo_options::{AppZone, UndoOptions};
 
 /// The changes that a user selects. The default selects all. A task ignores the fields that do not
 /// apply to it.
@@ -85,8 +86,7 @@ impl Request {
 /// How an undo treats later changes, and how it commits.
 #[derive(Clone, Debug, Default)]
 pub struct UndoRequest {
-    /// The options that `UndoSettings` has no fields for. The caller copies them to
-    /// `Context::undo`.
+    /// The options that the caller passes to the undo beside its `UndoSettings`.
     pub options: UndoOptions,
     /// Also undo rows that changed again later.
     pub overwrite_conflicts: bool,

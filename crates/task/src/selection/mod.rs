@@ -1,11 +1,9 @@
 //! Which changes of a range the user means: by transaction, or by a condition on their rows.
 //!
 //! `transaction_id` parses `-txn`, `changed_columns` parses `-changed`, and `condition` evaluates
-//! `-where`. `change_filter` applies them to each change. `undo_options` can narrow an undo to
-//! columns, or extend it to dependents.
+//! `-where`. `change_filter` applies them to each change.
 
 pub mod change_filter;
 pub mod changed_columns;
 pub mod condition;
 pub mod transaction_id;
-pub mod undo_options;

@@ -52,7 +52,8 @@ impl PartWriter {
     ) -> Result<(), Error> {
         let written = async {
             if has_parts {
-                self.commit_parts(context.undo.rows_per_second, row_ids).await
+                let rows_per_second = self.plan.lock().rules.options.rows_per_second;
+                self.commit_parts(rows_per_second, row_ids).await
             } else {
                 self.commit(None, row_ids).await
             }

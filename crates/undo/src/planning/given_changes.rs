@@ -1,6 +1,7 @@
 //! Puts changes that somebody else has decided on into units, and into their order.
 
 use binlog_changes::MemoryLimits;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_types::CommitTs;
 
@@ -25,6 +26,8 @@ pub struct GivenChanges<'a> {
     pub may_have_units: bool,
     /// The cluster ignores the collations of its columns.
     pub compares_bytes: bool,
+    /// The rate and the time zone for writing them.
+    pub options: UndoOptions,
     /// Memory for each sort.
     pub memory: &'a MemoryLimits,
 }
@@ -51,7 +54,7 @@ impl GivenChanges<'_> {
         let mut units = Units::of_edges(edges, self.compares_bytes)?;
 
         let mut builder = UndoBuilder::new(UndoScope::default(), self.memory.clone());
-        builder.rules.options = context.undo;
+        builder.rules.options = self.options;
         builder.rules.options.by_column = true;
         let mut plan = builder.finish(self.seen_through, &context.masks)?;
         let mut row = 0;

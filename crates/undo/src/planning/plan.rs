@@ -7,7 +7,7 @@ use binlog_changes::{MemoryLimits, NetChange};
 use binlog_sink::zoned_columns;
 use binlog_task::Error;
 use binlog_task::advice::loss::ttl_warning;
-use binlog_task::selection::undo_options::AppZone;
+use binlog_task::request::undo_options::AppZone;
 use binlog_types::TableId;
 
 use super::changed_rows::{ChangedRows, DecidedRow};

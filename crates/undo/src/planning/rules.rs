@@ -1,6 +1,6 @@
 //! What decides about a row, besides its history.
 
-use binlog_task::selection::undo_options::UndoOptions;
+use binlog_task::request::undo_options::UndoOptions;
 
 /// The ways to plan. An interrupted undo knows only how many of its steps are done. So it must
 /// resume with the planner that began it.

@@ -2,7 +2,7 @@
 
 use binlog_catalog::{Chunk, Row, Transaction, flag};
 use binlog_task::output::masks::Masks;
-use binlog_task::selection::undo_options::UndoOptions;
+use binlog_task::request::undo_options::UndoOptions;
 use binlog_testkit::FarServer;
 use binlog_types::StartTs;
 use proptest::prelude::*;

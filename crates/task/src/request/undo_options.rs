@@ -1,4 +1,5 @@
-//! The options of an undo that `UndoSettings` lacks. A new field there would break the public API.
+//! How to take changes back. Undos of rows, undos of DDLs and rescues follow these options, and
+//! suggested commands have them as flags.
 
 use std::num::NonZeroU32;
 
