@@ -168,7 +168,7 @@ mod tests {
         ];
         let condition = shell_word("id = 'yes'");
         assert_eq!(
-            repeated_command(&args.map(Into::into)),
+            repeated_command(&args.map(Into::into), &[]),
             format!("reparo rescue -live mysql://u@h:1 -where {condition}")
         );
     }
