@@ -326,12 +326,12 @@ fn a_reversal_reopens_an_incident_until_its_next_rescue_has_finished() {
         (["rescue-10x1", "rescued", ""], RescueState::Finished),
         (["b3", "finished", "after 30, changes of the undo run-1"], RescueState::Reverted),
     ] {
-        let row = mark.map(|text| Some(binlog_catalog::Value::Text(text.into())));
+        let row = mark.map(|text| Some(Value::Text(text.into())));
         rescues.add(&Transaction {
             start_ts: Default::default(),
             commit_ts: CommitTs::ZERO,
             schema_version: Default::default(),
-            chunk: binlog_catalog::Chunk::WHOLE,
+            chunk: Chunk::WHOLE,
             changes: vec![RowChange { table: table.clone(), kind: ChangeKind::Insert(row.into()) }],
         });
         assert_eq!(rescues.states("10x1").last(), Some(&expected), "{mark:?}");
