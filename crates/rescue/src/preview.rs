@@ -44,7 +44,7 @@ pub async fn preview(
     let waiting = waiting.filter(|undo| undo.other_plan.is_some());
     lines.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
 
-    let mut questions = Questions { command: request.command.clone(), ..Questions::default() };
+    let mut questions = Questions::new(&request.command, &cluster.settings.counters);
     if request.is_revert() || request.incidents.iter().any(|incident| incident.ddls.is_empty()) {
         lines.push(match &request.plans[..] {
             _ if request.is_revert() => "The plan, which repeats the mistake:".to_owned(),

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, bail, ensure};
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
-use binlog_database::definitions::ForeignKeyActions;
 use binlog_range::{CheckedRange, Error as RangeError, Selection};
 use binlog_targets::{Facts, History, Plan, Targets};
 use binlog_task::Context;
@@ -40,6 +39,29 @@ pub(crate) async fn read(
     through: CommitTs,
     context: &Context,
 ) -> Result<Reading> {
+    let mut renamed = Names::new();
+    let (history, lacks_relatives) = loop {
+        let found = Box::pin(read_history(cluster, plans, own, &renamed, through, context)).await?;
+        match found.0.missing_tables() {
+            missing if missing.is_empty() => break found,
+            missing => renamed.extend(missing),
+        }
+    };
+    let has_unseen_run = history.unseen_runs().any(|run| plans.undo(&run.id).is_some());
+    let targets = Targets::of(history, &context.masks)?;
+    ensure!(!targets.remarks.has_empty_part, "-table and -where select no row of this incident");
+    Ok(Reading { targets, through, has_unseen_run, lacks_relatives })
+}
+
+/// Also returns [`Reading::lacks_relatives`].
+async fn read_history(
+    cluster: &mut Cluster,
+    plans: &mut Plans,
+    own: &[usize],
+    renamed: &Names,
+    through: CommitTs,
+    context: &Context,
+) -> Result<(History, bool)> {
     let mut facts = Facts { memory: cluster.settings.memory.clone(), ..Facts::default() };
     if !cluster.session.is_sqlite() {
         facts.foreign_keys = cluster.session.enforced_foreign_keys().await?;
@@ -47,8 +69,8 @@ pub(crate) async fn read(
         let pd = cluster.settings.range.cluster.pd().await?;
         facts.compares_bytes = context.old_collations || binlog_cluster::compares_bytes(pd).await;
     }
-    let related = related_plans(&plans.all, own, &facts.foreign_keys);
-    facts.tables = with_relatives(tables_of(&plans.all, &related), &facts.foreign_keys);
+    let related = related_plans(&plans.all, own, &facts);
+    facts.tables = &facts.with_relatives(&tables_of(&plans.all, &related)) | renamed;
     let opened = Box::pin(open(cluster, &plans.all, [own, &related], &facts, through)).await?;
     let Opened { source, tables, lacks_relatives } = opened;
     facts.is_captured = source.feed.is_captured();
@@ -64,8 +86,6 @@ pub(crate) async fn read(
         facts.own.extend(own.contains(&at).then_some(facts.plans.len()));
         facts.plans.push(plans.all[at].clone());
     }
-    let runs = facts.plans.iter().flat_map(|plan| &plan.runs).filter(|run| !run.lacks_answers);
-    let begun = Vec::from_iter(runs.filter_map(|run| plans.undo(&run.id)));
 
     let mut history = History::new(facts);
     let selection = Selection { tables, ..Selection::default() };
@@ -80,31 +100,21 @@ pub(crate) async fn read(
     if let Some(missing) = history.missing_transaction() {
         bail!("this source lacks the transaction {} of the plan: check -from", missing.commit_ts);
     }
-    let has_unseen_run = begun.iter().any(|undo| !history.has_run(&undo.id));
-    let targets = Targets::of(history, &context.masks)?;
-    ensure!(!targets.remarks.has_empty_part, "-table and -where select no row of this incident");
-    Ok(Reading { targets, through, has_unseen_run, lacks_relatives })
+    Ok((history, lacks_relatives))
 }
 
 fn tables_of(all: &[Plan], positions: &[usize]) -> Names {
     positions.iter().flat_map(|at| &all[*at].tables).map(QualifiedName::folded).collect()
 }
 
-/// Adds the parents and the children.
-fn with_relatives(tables: Names, keys: &[ForeignKeyActions]) -> Names {
-    let pairs = keys.iter().map(|one| [one.key.parent.folded(), one.key.child.folded()]);
-    let touching = pairs.filter(|pair| pair.iter().any(|name| tables.contains(name)));
-    touching.flatten().chain(tables.clone()).collect()
-}
-
 /// The plans whose mistakes or writes may lie between those of the own ones. All others have ended
 /// before, or have other databases. The name of a table does not tell, because it may have changed.
-fn related_plans(all: &[Plan], own: &[usize], keys: &[ForeignKeyActions]) -> Vec<usize> {
+fn related_plans(all: &[Plan], own: &[usize], facts: &Facts) -> Vec<usize> {
     let mut related = own.to_vec();
     loop {
         let plans = || related.iter().map(|at| &all[*at]);
         let start = plans().map(|plan| plan.first).min();
-        let tables = with_relatives(tables_of(all, &related), keys);
+        let tables = facts.with_relatives(&tables_of(all, &related));
         let is_near =
             |name: &QualifiedName| tables.iter().any(|one| one.database == name.folded().database);
         let is_related = |other: &Plan| {

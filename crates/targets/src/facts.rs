@@ -45,6 +45,14 @@ impl Facts {
         shared.find(|id| self.plans.iter().all(|plan| plan.id != **id)).map(String::as_str)
     }
 
+    /// Adds the parents and the children to folded names.
+    pub fn with_relatives(&self, tables: &BTreeSet<QualifiedName>) -> BTreeSet<QualifiedName> {
+        let pairs =
+            self.foreign_keys.iter().map(|one| [one.key.parent.folded(), one.key.child.folded()]);
+        let touching = pairs.filter(|pair| pair.iter().any(|name| tables.contains(name)));
+        touching.flatten().chain(tables.clone()).collect()
+    }
+
     /// The ids of the own plans, and of those among `plans` that count.
     pub fn shared_ids(&self, plans: &PlanSet) -> BTreeSet<String> {
         let counted = plans.iter().filter(|plan| self.counts(**plan));
@@ -86,9 +94,14 @@ impl Facts {
         fits: impl Fn(&Answer) -> bool,
     ) -> Option<Resolution> {
         let involved = || plans.iter().map(|plan| &self.plans[*plan]);
+        // The parts of an incident label the same mistake.
+        let incidents = |counts: &dyn Fn(&Plan) -> bool| {
+            BTreeSet::from_iter(involved().filter(|plan| counts(plan)).map(|plan| &plan.incident))
+        };
         let binds = |answer: &&Answer| {
             answer.through.is_none_or(|end| commit_ts <= end)
-                && involved().all(|plan| answer.counted.contains(&plan.id) != plan.is_reverted)
+                && incidents(&|plan| answer.counted.contains(&plan.id))
+                    == incidents(&|plan| !plan.is_reverted)
                 && fits(answer)
         };
         let binding = involved().flat_map(|plan| &plan.answers).filter(binds);

@@ -49,7 +49,7 @@ pub struct Target {
     pub(crate) past: Past,
 }
 
-/// What the check of the rows together must know of one row's history. Times are positions.
+/// What the check of the rows together must know of one row's history. Times are TSOs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Past {
     /// From the first mistake until the row was last as wanted.
@@ -58,7 +58,13 @@ pub(crate) struct Past {
     pub(crate) was_away: bool,
     /// A kept change has removed or replaced this half of an update, or the other half is kept.
     pub(crate) is_torn: bool,
+    /// The last kept change.
+    pub(crate) written_at: u64,
+    /// The row before its first kept update.
+    pub(crate) before_updates: Option<Row>,
     pub(crate) deletion: Option<Deletion>,
+    /// The end of the last row that has had this key before.
+    pub(crate) predecessor: Option<Deletion>,
     /// The target that cannot be there, and since when another row has its key.
     pub(crate) displaced: Option<(Row, u64)>,
 }
@@ -67,7 +73,8 @@ pub(crate) struct Past {
 #[derive(Clone, Debug)]
 pub(crate) struct Deletion {
     pub(crate) row: Row,
-    pub(crate) position: u64,
+    /// Its whole transaction. The cascade misses a child that returns meanwhile.
+    pub(crate) time: RangeInclusive<u64>,
     /// The row may live on under another key.
     pub(crate) may_move: bool,
 }

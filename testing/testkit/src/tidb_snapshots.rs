@@ -160,6 +160,10 @@ impl<T: Fn(Ts, &str) -> String> Proxy<T> {
         if sql.contains(PRESENT_TS) {
             return Ok(sql.replace(PRESENT_TS, &(self.oracle)().to_string()));
         }
+        // MariaDB has no ids of tables and partitions.
+        if sql.contains("tidb_partition_id") {
+            return Ok("SELECT 0 LIMIT 0".to_owned());
+        }
         let Some(value) = sql.strip_prefix(SET_SNAPSHOT) else {
             let translated = session.snapshot.map(|snapshot| (self.translate)(snapshot, sql));
             return Ok(translated.unwrap_or_else(|| sql.to_owned()));

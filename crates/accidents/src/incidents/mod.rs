@@ -29,7 +29,7 @@ pub use self::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
 use self::migrations::Migrations;
 pub use self::migrations::parts_of;
 use self::outline::OpenOutline;
-pub use self::outline::{Effect, Verb};
+pub use self::outline::{Effect, Verb, is_scratch};
 use self::peaks::Minutes;
 pub use self::recent::RecentIncidents;
 use self::rescues::Rescues;

@@ -136,7 +136,7 @@ impl OpenOutline {
 }
 
 /// Whether a table belongs to TiDB, to our programs, to gh-ost or to pt-online-schema-change.
-pub(super) fn is_scratch(name: &QualifiedName) -> bool {
+pub fn is_scratch(name: &QualifiedName) -> bool {
     const SUFFIXES: [&str; 5] = ["_gho", "_ghc", "_del", "_new", "_old"];
     let is_of_a_tool =
         name.table.starts_with('_') && SUFFIXES.iter().any(|suffix| name.table.ends_with(suffix));

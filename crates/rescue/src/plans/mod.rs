@@ -12,6 +12,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use anyhow::{Context as _, Result};
 use binlog_accidents::incidents::{RESCUE_PREFIX, RescueState};
+use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_database::{Session, literal};
 use binlog_targets::Plan;
 use binlog_task::bookkeeping::own_tables::mark_statement;
@@ -25,7 +26,7 @@ const ROWS_PER_INSERT: usize = 2000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Plans {
-    /// A stored plan lacks its transactions, until [`Plans::load_transactions`].
+    /// A stored plan with tables lacks its transactions, until [`Plans::load_transactions`].
     pub(crate) all: Vec<Plan>,
     undos: Vec<PastUndo>,
     /// The ids of the runs that this command has found interrupted.
@@ -52,8 +53,15 @@ impl Plans {
             all.iter().flat_map(|plan| &plan.runs).map(|run| &run.id).collect();
         let mut older = released::plans(&undos, &released::read_claims(session).await?);
         older.retain(|plan| plan.runs.iter().all(|run| !known.contains(&run.id)));
+        released::add_references(session, &mut older).await?;
         all.append(&mut older);
-        Ok(Plans { all, undos, stored, stopped: BTreeSet::new() })
+        let mut plans = Plans { all, undos, stored, stopped: BTreeSet::new() };
+        for at in 0..plans.all.len() {
+            if plans.all[at].tables.is_empty() {
+                plans.load_transactions(session, at).await?;
+            }
+        }
+        Ok(plans)
     }
 
     /// Reads the plans once no earlier command can change a row any more.
@@ -192,9 +200,16 @@ impl Plans {
         let may_reopen = |plan: &Plan| {
             let is_unknown = plan.transactions.is_empty() && !self.stored.contains_key(&plan.id);
             plan.is_reverted && (plan.incident == incident || is_unknown)
+                || plan.incident == incident && !is_unknown && self.has_undone_ddl_after(plan.first)
         };
         mark.is_some_and(|mark| mark.state == RescueState::Finished.text())
             && !self.all.iter().any(|plan| is_newer(plan) || may_reopen(plan))
+    }
+
+    /// Rows that 0.3.0 has brought back before a column lack their values of it.
+    fn has_undone_ddl_after(&self, first: CommitTs) -> bool {
+        let mut ddls = self.undos.iter().filter_map(|undo| undo.id.strip_prefix(DDL_UNDO_PREFIX));
+        ddls.any(|commit_ts| commit_ts.parse().is_ok_and(|at| CommitTs::new(at) > first))
     }
 
     pub(crate) fn is_reverted(&self, incident: &str) -> bool {
@@ -224,14 +239,18 @@ impl Plans {
     }
 }
 
-/// A plan for each transaction of `range` that has one.
+/// The first plan of each transaction of `range` that has one.
 pub(crate) async fn owners(
     session: &mut Session,
     range: Range,
 ) -> Result<HashMap<RecordId, String>> {
     let condition =
         format!("commit_ts > {} AND commit_ts <= {} ORDER BY plan", range.after, range.through);
-    let stored = transactions_where(session, &condition).await?;
+    let mut stored = transactions_where(session, &condition).await?;
+    // A later condition can only choose among the transactions of one plan, so the largest is first.
+    let mut sizes = HashMap::<String, usize>::new();
+    stored.iter().for_each(|(_, plan)| *sizes.entry(plan.clone()).or_default() += 1);
+    stored.sort_by_key(|(_, plan)| sizes[plan]);
     Ok(stored.into_iter().chain(released::read_claims(session).await?).collect())
 }
 

@@ -8,7 +8,8 @@ use anyhow::Result;
 use binlog_accidents::incidents::{Incident, RELEASED_RUN, RESCUE_PREFIX};
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::Session;
-use binlog_targets::{Part, Plan, Run};
+use binlog_database::definitions::all_foreign_keys;
+use binlog_targets::{Part, Plan, Reference, Run};
 use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts};
 
 use super::tables::RESCUE_ROWS;
@@ -56,6 +57,18 @@ pub(super) fn plans(undos: &[PastUndo], claims: &Claims) -> Vec<Plan> {
         add_corrections(&mut plans, incident, undos);
     }
     plans
+}
+
+/// A part has taken the children of its rows along, by foreign keys that it has not stored.
+pub(super) async fn add_references(session: &mut Session, plans: &mut [Plan]) -> Result<()> {
+    let parts = Vec::from_iter(plans.iter_mut().flat_map(|plan| &mut plan.part));
+    if !parts.is_empty() {
+        let keys = session.read(all_foreign_keys()).await?;
+        for part in parts {
+            part.references = keys.iter().map(Reference::from).collect();
+        }
+    }
+    Ok(())
 }
 
 /// The rows of `-counters` and `-keep-newer` were written under the mark of the incident.

@@ -15,7 +15,7 @@ pub(crate) struct PastUndo {
     /// It has read the binlogs up to here.
     pub(super) planned_at: CommitTs,
     pub(crate) has_changed_rows: bool,
-    pub(super) changed_rows: u64,
+    pub(crate) changed_rows: u64,
     /// It has skipped rows, or is interrupted.
     pub(super) has_rest: bool,
     pub(crate) take_back: String,

@@ -11,6 +11,7 @@ pub(crate) mod tally;
 use std::collections::BTreeSet;
 use std::fmt;
 
+use binlog_catalog::internals::SqlName as _;
 use binlog_cli::shell_word;
 use binlog_targets::Remarks;
 use binlog_undo::UndoReport;
@@ -44,7 +45,9 @@ pub struct Verdict {
 /// What only the user knows.
 #[derive(Debug, Default)]
 pub(crate) struct Questions {
-    pub(crate) command: String,
+    command: String,
+    /// The `-counters` of that command.
+    given_counters: Vec<String>,
     pub(crate) columns: ColumnQuestions,
     /// After a DDL, `-keep-newer` removes the old values from their side table.
     pub(crate) deletes_old_values: bool,
@@ -52,6 +55,14 @@ pub(crate) struct Questions {
 }
 
 impl Questions {
+    pub(crate) fn new(command: &str, given_counters: &[String]) -> Self {
+        Questions {
+            command: command.to_owned(),
+            given_counters: given_counters.to_vec(),
+            ..Questions::default()
+        }
+    }
+
     fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
         format!(
             "    {} {flag} {}",
@@ -62,13 +73,26 @@ impl Questions {
 
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        let ColumnQuestions { counters, keep_newer } = &self.columns;
+        let ColumnQuestions { counters, keep_newer, of_deleted_rows } = &self.columns;
         if counters.union(keep_newer).nth(1).is_some() {
             lines.push("Answer for each of these columns. You can combine the flags.".to_owned());
         }
         // Each command answers one question, because a number need not be a counter.
         for name in counters.union(keep_newer) {
             let only = BTreeSet::from([name.clone()]);
+            if of_deleted_rows.contains(name) {
+                lines.push(format!(
+                    "Rows were deleted while their {name} was wrong. With any answer, they STAY \
+                     DELETED. To get them back, rescue that DELETE instead: -table lists it."
+                ));
+            }
+            if self.given_counters.iter().any(|given| given.is_same_name(name)) {
+                lines.push(format!(
+                    "Some changes of {name} are no difference, such as one to NULL. If their values \
+                     are right, run this once more, with -keep-newer in the place of -counters."
+                ));
+                continue;
+            }
             if counters.contains(name) {
                 lines.push(format!(
                     "Does your application only add to and subtract from {name}, and has nobody \
@@ -102,8 +126,7 @@ impl Questions {
 }
 
 impl Verdict {
-    pub(crate) fn new(subject: Subject, command: &str) -> Self {
-        let questions = Questions { command: command.to_owned(), ..Questions::default() };
+    pub(crate) fn new(subject: Subject, questions: Questions) -> Self {
         Verdict { subject, questions, ..Verdict::default() }
     }
 
@@ -157,6 +180,7 @@ impl Verdict {
         self.left_rows += tally.left;
         self.questions.columns.counters.extend(tally.questions.counters.clone());
         self.questions.columns.keep_newer.extend(tally.questions.keep_newer.clone());
+        self.questions.columns.of_deleted_rows.extend(tally.questions.of_deleted_rows.clone());
         if let rows @ 1.. = tally.left {
             let query = query.map(|query| format!(". This shows why, with their values: {query}"));
             let first = format!(

@@ -13,6 +13,8 @@ use sha2::{Digest as _, Sha256};
 use crate::plans::tables::RESCUE_ROWS;
 
 const STATEMENT_BYTES: usize = 256 << 10;
+/// Three images must fit into one row, which TiDB limits to 6 MiB.
+const MAX_IMAGE_BYTES: usize = 1536 << 10;
 const ROWS_PER_DELETE: usize = 2000;
 
 /// The rows that one query shows.
@@ -93,15 +95,15 @@ impl SavedRows {
 
     fn name_of(self, target: &Target) -> String {
         let table = &target.table.table;
-        let key = target
-            .any_image()
-            .map(|row| key_condition(table, row).unwrap_or_else(|| assignments(table, row)));
+        let key = target.any_image().map(|row| {
+            key_condition(table, row).unwrap_or_else(|| assignments(table, row).join(", "))
+        });
         let suffix = if self.state == "left" { "" } else { self.state };
         format!("{} {} {}{suffix}", self.first, table.id.0, key.unwrap_or_default())
     }
 
     fn values_of(self, target: &Target, name: &str, reason: &str) -> String {
-        let text = |image: &Row| literal::text(&assignments(&target.table.table, image));
+        let text = |image: &Row| literal::text(&bounded(assignments(&target.table.table, image)));
         let images = [&target.original, &target.damaged, &target.now];
         format!(
             "({}, '{:x}', '{}', {}, {}, {}, {}),",
@@ -134,7 +136,18 @@ pub(crate) fn key_condition(table: &Table, row: &Row) -> Option<String> {
 }
 
 /// Writes the values as they stand after SET.
-fn assignments(table: &Table, row: &Row) -> String {
+fn assignments(table: &Table, row: &Row) -> Vec<String> {
     let writable = (0..table.columns.len()).filter(|offset| table.columns[*offset].is_writable());
-    Vec::from_iter(writable.filter_map(|offset| equation(table, row, offset))).join(", ")
+    writable.filter_map(|offset| equation(table, row, offset)).collect()
+}
+
+/// Leaves the largest values out until the rest fits, and says so first.
+fn bounded(mut assignments: Vec<String>) -> String {
+    let mut notice = "";
+    while assignments.iter().map(String::len).sum::<usize>() > MAX_IMAGE_BYTES {
+        let largest = (0..assignments.len()).max_by_key(|at| assignments[*at].len());
+        assignments.remove(largest.unwrap_or_default());
+        notice = "/* WITHOUT its largest values, which only the binlogs have */ ";
+    }
+    notice.to_owned() + &assignments.join(", ")
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, RowChange, TableRef};
-use binlog_targets::{Fate, PlanSet, Removal, Target, Targets};
+use binlog_targets::{Conflict, Fate, PlanSet, Removal, Target, Targets};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::values_text;
 
@@ -19,6 +19,8 @@ const MAX_SAMPLE_CHARS: usize = 300;
 pub(crate) struct ColumnQuestions {
     pub(crate) counters: BTreeSet<String>,
     pub(crate) keep_newer: BTreeSet<String>,
+    /// The columns of these for which an answer also accepts the delete of rows.
+    pub(crate) of_deleted_rows: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -113,6 +115,9 @@ impl Tally {
         self.left += target.copies;
         self.left_in_side_tables += target.copies.min(target.old_rows.len() as u64);
         for question in target.questions() {
+            if matches!(target.conflict, Some(Conflict::Deleted(_))) {
+                self.questions.of_deleted_rows.insert(question.column.clone());
+            }
             self.questions.keep_newer.insert(question.column.clone());
             self.questions
                 .counters

@@ -14,9 +14,15 @@ use crate::verdict::saved_rows::{key_condition, literal_at};
 
 const ROWS_PER_TRANSACTION: usize = 100;
 
-/// The UPDATE that moves the counters of a row, and sets its other columns if these are as
-/// expected. `None`: the row is one for the guarded writer.
-pub(super) fn correction(target: &Target) -> Option<String> {
+/// The UPDATE that moves the counters of a row.
+pub(super) struct Correction {
+    sql: String,
+    /// Otherwise the guarded writer sets other columns in the next round.
+    is_whole: bool,
+}
+
+/// `None`: the row is one for the guarded writer.
+pub(super) fn correction(target: &Target) -> Option<Correction> {
     if target.fate != Fate::Write || target.counters.is_empty() || !target.links.is_empty() {
         return None;
     }
@@ -24,6 +30,7 @@ pub(super) fn correction(target: &Target) -> Option<String> {
     let table = &target.table.table;
     let mut conditions = vec![key_condition(table, now)?];
     let mut assignments = Vec::new();
+    let mut is_whole = true;
     for (at, column) in table.columns.iter().enumerate().filter(|(_, one)| one.is_writable()) {
         let name = backtick(&column.name);
         if column.updates_itself() {
@@ -32,23 +39,24 @@ pub(super) fn correction(target: &Target) -> Option<String> {
         if now[at] == wanted[at] || column.updates_itself() {
             continue;
         }
-        let (old, new) = literal_at(table, now, at).zip(literal_at(table, wanted, at))?;
-        if target.counters.contains(&at) && old != "NULL" && new != "NULL" {
+        if target.counters.contains(&at)
+            && let Some((old, new)) = literal_at(table, now, at).zip(literal_at(table, wanted, at))
+            && old != "NULL"
+            && new != "NULL"
+        {
             // As a decimal, no partial sum overflows.
             let scale = column.ty.decimal.max(0);
             assignments
                 .push(format!("{name} = CAST({name} AS DECIMAL(65, {scale})) + ({new}) - ({old})"));
             conditions.push(format!("{name} IS NOT NULL"));
         } else {
-            let binary = if column.ty.is_text() { "BINARY " } else { "" };
-            assignments.push(format!("{name} = {new}"));
-            conditions.push(format!("{binary}{name} <=> {old}"));
+            is_whole = false;
         }
     }
     let name = mysql_table(&target.table.schema, &table.name);
     let sql =
         format!("UPDATE {name} SET {} WHERE {}", assignments.join(", "), conditions.join(" AND "));
-    (conditions.len() > 1).then_some(sql)
+    (conditions.len() > 1).then_some(Correction { sql, is_whole })
 }
 
 /// One run of corrections. None is ever repeated: the next reading shows which have committed.
@@ -60,7 +68,7 @@ pub(super) struct Corrections<'a> {
 }
 
 impl Corrections<'_> {
-    /// Also returns the number of changed rows.
+    /// Also returns the number of rows that are back.
     pub(super) async fn write(&mut self, mut targets: Targets) -> Result<(Targets, u64)> {
         let mut updates = Producer::start(self.seen_through, move |send| {
             targets.for_each(|target| correction(&target).map_or(Ok(()), send))?;
@@ -78,7 +86,7 @@ impl Corrections<'_> {
         Ok((updates.finish().await?, changed))
     }
 
-    async fn commit(&mut self, updates: Vec<String>) -> Result<u64> {
+    async fn commit(&mut self, updates: Vec<Correction>) -> Result<u64> {
         let session = &mut *self.session;
         self.turn.begin(session).await?;
         session
@@ -86,8 +94,8 @@ impl Corrections<'_> {
             .await?;
         let mut changed = 0;
         for update in updates {
-            match session.execute(&update).await {
-                Ok(rows) => changed += rows,
+            match session.execute(&update.sql).await {
+                Ok(rows) => changed += rows * u64::from(update.is_whole),
                 Err(error)
                     if error.is_refused_value()
                         || error.is_refused_row()

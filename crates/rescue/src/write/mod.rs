@@ -28,7 +28,7 @@ use crate::plans::turn::Turn;
 use crate::request::Request;
 use crate::verdict::saved_rows::SavedRows;
 use crate::verdict::tally::{Tally, why_left};
-use crate::verdict::{Subject, Verdict, orphans};
+use crate::verdict::{Questions, Subject, Verdict, orphans};
 use crate::{definitions, reading, ttl};
 
 /// What the user must know of the revert of a DDL.
@@ -51,7 +51,8 @@ pub async fn run(
         true => Subject::Part,
         false => Subject::Incident,
     };
-    let mut verdict = Verdict::new(subject, &request.command);
+    let mut verdict =
+        Verdict::new(subject, Questions::new(&request.command, &cluster.settings.counters));
     if cluster.session.is_sqlite() {
         return Box::pin(run_in_sqlite(cluster, request, context, verdict))
             .await
@@ -282,7 +283,7 @@ impl Writer<'_> {
         for plan in named().filter(|_| !has_ddls) {
             let runs = plan.runs.iter().rev().take_while(|run| !run.reverts);
             let undos = runs.filter_map(|run| self.plans.undo(&run.id));
-            let commands = undos.filter(|undo| undo.has_changed_rows).map(|undo| &undo.take_back);
+            let commands = undos.filter(|undo| undo.changed_rows > 0).map(|undo| &undo.take_back);
             notes.extend(commands.map(|command| format!("Or only the rows of one run: {command}")));
         }
         Ok(())
@@ -291,8 +292,10 @@ impl Writer<'_> {
 
 /// Whether the targets name each orphan of this key that the incident has caused.
 fn has_judged(rows: &Rows, key: &ForeignKey) -> bool {
-    let mut unjudged = rows.reading.targets.remarks.unjudged.iter().map(QualifiedName::folded);
-    !rows.reading.lacks_relatives
+    let remarks = &rows.reading.targets.remarks;
+    let mut unjudged = remarks.unjudged.union(&remarks.unchecked).map(QualifiedName::folded);
+    !rows.has_failed
+        && !rows.reading.lacks_relatives
         && !rows.reading.has_unseen_run
         && !unjudged.any(|name| name == key.child.folded() || name == key.parent.folded())
 }

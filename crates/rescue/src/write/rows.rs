@@ -1,8 +1,11 @@
 //! Brings rows to their targets. Each *round* reads the history up to now, and writes what differs.
 //! So nothing needs to know how far an earlier round, or a killed command, has got.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use binlog_accidents::incidents::RescueState;
+use binlog_database::definitions::storage_ids;
 use binlog_range::Source;
 use binlog_targets::{Fate, Plan, Run, Target, Targets};
 use binlog_task::Context;
@@ -18,7 +21,7 @@ use crate::request::Request;
 use crate::ttl;
 use crate::verdict::Verdict;
 use crate::verdict::saved_rows::SavedRows;
-use crate::verdict::tally::Tally;
+use crate::verdict::tally::{TableTally, Tally};
 
 /// A row that the application changes in each of these is left.
 const MAX_ROUNDS: u32 = 5;
@@ -95,6 +98,17 @@ impl Writer<'_> {
             }
             self.verdict.add_same_values(&tally, &self.cluster.settings.keep_newer);
             let returned_before = self.verdict.returned_rows;
+            let mut storage = self.storage_of(&tally).await?;
+            // The DDL may also have come since the reading.
+            if !storage.is_empty() {
+                storage.extend(
+                    tally
+                        .tables
+                        .iter()
+                        .filter(|one| one.inserts > 0)
+                        .map(|one| one.table.table.id.0),
+                );
+            }
             let by_difference = round > 1 && tally.with_counters > 0 && !reading.has_unseen_run;
             if by_difference {
                 reading.targets = Box::pin(self.correct(reading.targets, &tally)).await?;
@@ -103,12 +117,25 @@ impl Writer<'_> {
             if reading.has_unseen_run {
                 self.verdict.add_unseen_run(&report, &tally);
             }
-            if reading.has_unseen_run || report.conflict_count == 0 && !by_difference {
+            let is_done = report.conflict_count == 0 && !by_difference;
+            if reading.has_unseen_run || is_done && storage == self.storage_of(&tally).await? {
                 return Ok(Rows { reading, tally, has_failed, has_discarded: false });
             }
             let is_stuck = round > 2 && self.verdict.returned_rows == returned_before;
             has_failed = is_stuck || round == MAX_ROUNDS;
         }
+    }
+
+    /// The ids of the tables and their partitions. They show a TRUNCATE, which no guard notices.
+    async fn storage_of(&mut self, tally: &Tally) -> Result<BTreeSet<i64>> {
+        let session = &mut self.cluster.session;
+        let mut ids = BTreeSet::new();
+        if session.is_tidb() {
+            for TableTally { table, .. } in &tally.tables {
+                ids.extend(session.read(storage_ids(&table.schema, &table.table.name)).await?);
+            }
+        }
+        Ok(ids)
     }
 
     fn tally(&mut self, targets: &mut Targets, has_failed: bool) -> Result<Tally> {

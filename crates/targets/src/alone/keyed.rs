@@ -6,7 +6,7 @@ use binlog_undo::building_blocks::Link;
 use super::life::{Life, Scope};
 use crate::facts::PlanSet;
 use crate::labels::change::{Change, Role};
-use crate::target::{Conflict, Deletion, Fate, Removal, Target, differences, is_as_wanted};
+use crate::target::{Conflict, Deletion, Fate, Past, Removal, Target, differences, is_as_wanted};
 
 pub(super) struct KeyedRow<'a> {
     scope: Scope<'a>,
@@ -15,9 +15,13 @@ pub(super) struct KeyedRow<'a> {
     life: Life,
     /// Earlier rows of the key that a conflict keeps away.
     aside: Vec<Life>,
+    /// The wrong row that a kept DDL has removed. Somebody may load it again.
+    removed: Option<(Row, Box<Life>)>,
     plans: PlanSet,
     links: Vec<Link>,
     is_torn: bool,
+    /// A mistake may have given this key to another row, as `SET id = id + 1` does.
+    may_have_other_row: bool,
     changes: u64,
 }
 
@@ -30,9 +34,11 @@ impl<'a> KeyedRow<'a> {
             now: first.before.clone(),
             life,
             aside: Vec::new(),
+            removed: None,
             plans: PlanSet::new(),
             links: Vec::new(),
             is_torn: false,
+            may_have_other_row: false,
             changes: 0,
         }
     }
@@ -50,6 +56,10 @@ impl<'a> KeyedRow<'a> {
         }
         let after = change.after.take().map(|after| self.completed(change.before.as_ref(), after));
         let may_move = !links.is_empty();
+        // One row has left the key, and another has come. Capture shows that as a plain update.
+        let is_shift = links.len() > 1;
+        let may_be_shift = is_shift || may_move && self.scope.facts.is_captured;
+        self.may_have_other_row |= may_be_shift && change.role == Role::Mistake;
         if change.role != Role::SettledRescue && (change.is_copied || !change.plans.is_empty()) {
             self.add_labels(&change, after.as_ref());
             self.links.extend(links);
@@ -59,6 +69,10 @@ impl<'a> KeyedRow<'a> {
             Role::Mistake | Role::Load | Role::Loss => self.skip_mistake(&change, after),
             Role::Rescue if !self.plans.is_empty() => self.skip_rescue(&change, after),
             Role::SettledRescue => self.accept(&change, after),
+            _ if is_shift && after.is_some() => {
+                self.keep(&change, None, true);
+                self.keep(&change, after, true);
+            }
             _ => self.keep(&change, after, may_move),
         }
     }
@@ -104,9 +118,15 @@ impl<'a> KeyedRow<'a> {
     fn add_labels(&mut self, change: &Change, after: Option<&Row>) {
         let columns = self.changed_columns(after);
         let life = &mut self.life;
+        let facts = self.scope.facts;
+        // Other plans may have dealt with the row before.
+        let starts_anew = facts.has_own(&change.plans)
+            && !facts.has_own(&self.plans)
+            && self.now.is_some()
+            && self.now == life.target;
         self.plans.extend(&change.plans);
         life.add_labels(&change.plans, columns.as_deref());
-        if life.original.is_none() && life.damaged.is_none() {
+        if starts_anew || life.original.is_none() && life.damaged.is_none() {
             life.original.clone_from(&self.now);
         }
         if after.is_some() || life.original.is_some() {
@@ -131,9 +151,12 @@ impl<'a> KeyedRow<'a> {
 
     fn skip_mistake(&mut self, change: &Change, after: Option<Row>) {
         let life = &mut self.life;
+        if let Some((old, new)) = self.now.as_ref().zip(after.as_ref()) {
+            life.add_mistake(self.scope.table(), [old, new]);
+        }
         life.is_only_loaded |= change.role == Role::Load && life.target.is_none();
         life.past.was_away |= after.is_none() && self.now.is_some();
-        let start = life.past.wrong.as_ref().map_or(change.position, |wrong| *wrong.start());
+        let start = life.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
         life.past.wrong = Some(start..=u64::MAX);
         self.now = after;
     }
@@ -141,25 +164,26 @@ impl<'a> KeyedRow<'a> {
     fn skip_rescue(&mut self, change: &Change, after: Option<Row>) {
         if let Some(after) = &after {
             if self.now.is_none() {
-                self.turn_to_closest(after, change.position);
+                self.turn_to_closest(after, change.time());
             }
             self.life.add_rescue(self.now.as_ref(), after);
         }
         let is_back = is_as_wanted(self.scope.table(), after.as_ref(), self.life.target.as_ref());
-        let start = self.life.past.wrong.as_ref().map_or(change.position, |wrong| *wrong.start());
-        self.life.past.wrong = Some(start..=if is_back { change.position } else { u64::MAX });
+        let start = self.life.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
+        self.may_have_other_row &= !is_back;
+        self.life.past.wrong = Some(start..=if is_back { change.time() } else { u64::MAX });
         self.now = after;
     }
 
     /// Of several rows that want the key, the one that a rescue has inserted keeps it.
-    fn turn_to_closest(&mut self, inserted: &Row, position: u64) {
+    fn turn_to_closest(&mut self, inserted: &Row, time: u64) {
         let distance = |life: &Life| {
             life.target.as_ref().map(|row| differences(self.scope.table(), inserted, row).count())
         };
         let displaced = (0..self.aside.len()).filter(|at| self.aside[*at].past.displaced.is_some());
         let closest = displaced.min_by_key(|at| distance(&self.aside[*at]));
         if let Some(at) = closest.filter(|at| distance(&self.aside[*at]) < distance(&self.life)) {
-            self.displace(position);
+            self.displace(time);
             self.resume(at);
         }
     }
@@ -225,16 +249,21 @@ impl<'a> KeyedRow<'a> {
             return;
         }
         self.is_torn |= before.is_some() != self.life.target.is_some();
+        self.may_have_other_row &=
+            !is_as_wanted(self.scope.table(), after.as_ref(), self.life.target.as_ref());
+        self.is_torn |= self.may_have_other_row;
         match (before, after) {
             (Some(before), Some(after)) => self.keep_update(change, &before, after),
             (Some(before), None) => self.keep_delete(change, before, may_move),
             (None, Some(after)) => self.keep_insert(change, after),
             (None, None) => {}
         }
+        self.life.past.written_at = change.time();
     }
 
     fn keep_update(&mut self, change: &Change, before: &Row, after: Row) {
         self.life.past.was_away = false;
+        self.life.past.before_updates.get_or_insert_with(|| before.clone());
         if self.life.target.is_none() {
             self.life.target = Some(after);
             return self.life.add_conflict(Conflict::InsertInUse);
@@ -257,11 +286,18 @@ impl<'a> KeyedRow<'a> {
         {
             return self.resume(at);
         }
+        if let Some((_, life)) =
+            self.removed.take().filter(|(old, _)| self.life.target.is_none() && *old == row)
+        {
+            self.life = *life;
+            return;
+        }
         if self.life.target.is_some() {
-            self.displace(change.position);
+            self.displace(change.time());
             self.life.add_labels(&change.plans, None);
         }
-        self.life.past = Default::default();
+        let Past { deletion, predecessor, .. } = std::mem::take(&mut self.life.past);
+        self.life.past.predecessor = deletion.filter(|one| !equals(Some(&one.row))).or(predecessor);
         self.life.target = Some(row);
     }
 
@@ -280,7 +316,8 @@ impl<'a> KeyedRow<'a> {
         life.copied_columns.clear();
         life.is_only_loaded = false;
         life.is_reset_by_others |= is_unwanted && !has_conflict;
-        let deletion = Some(Deletion { row, position: change.position, may_move });
+        let time = change.record.start_ts.raw()..=change.time();
+        let deletion = Some(Deletion { row, time, may_move });
         life.past.deletion.clone_from(&deletion);
         if has_conflict {
             let is_copied = life.is_copied;
@@ -297,10 +334,10 @@ impl<'a> KeyedRow<'a> {
     }
 
     /// Sets the row aside, because another one takes its key.
-    fn displace(&mut self, position: u64) {
+    fn displace(&mut self, time: u64) {
         let mut life = std::mem::take(&mut self.life);
         life.add_conflict(Conflict::KeyTaken);
-        life.past.displaced = life.target.clone().map(|row| (row, position));
+        life.past.displaced = life.target.clone().map(|row| (row, time));
         self.aside.push(life);
     }
 
@@ -313,10 +350,14 @@ impl<'a> KeyedRow<'a> {
     }
 
     fn remove(&mut self, ddl: &Change) {
-        self.now = None;
+        let is_wrong = self.life.target.is_some() && self.life.target != self.now;
+        if let Some(row) = self.now.take().filter(|_| is_wrong && self.links.is_empty()) {
+            self.removed = Some((row, Box::new(self.life.clone())));
+        }
         self.plans.extend(&ddl.plans);
         self.links.clear();
         self.is_torn = false;
+        self.may_have_other_row = false;
         for life in self.aside.iter_mut().chain([&mut self.life]) {
             life.add_labels(&ddl.plans, None);
             life.forget_conflicts();

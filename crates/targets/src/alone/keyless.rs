@@ -98,7 +98,10 @@ impl Copies {
                 self.copied -= known;
                 self.skip(change, known);
             }
-            Role::Kept => self.keep(added, may_move),
+            Role::Kept => {
+                self.past.written_at = change.time();
+                self.keep(added, may_move);
+            }
             Role::Repair | Role::Rescue | Role::SettledRescue => {
                 let repaired = added.clamp(self.missing.min(0), self.missing.max(0));
                 self.is_reset_by_others |= repaired != 0;
@@ -112,8 +115,8 @@ impl Copies {
     fn skip(&mut self, change: &Change, added: i64) {
         self.missing -= added;
         self.past.was_away |= added < 0;
-        let start = self.past.wrong.as_ref().map_or(change.position, |wrong| *wrong.start());
-        self.past.wrong = Some(start..=if self.missing == 0 { change.position } else { u64::MAX });
+        let start = self.past.wrong.as_ref().map_or(change.time(), |wrong| *wrong.start());
+        self.past.wrong = Some(start..=if self.missing == 0 { change.time() } else { u64::MAX });
     }
 
     fn keep(&mut self, added: i64, may_move: bool) {

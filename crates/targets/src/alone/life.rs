@@ -49,12 +49,19 @@ pub(super) struct Life {
     pub(super) is_reset_by_others: bool,
     pub(super) is_only_loaded: bool,
     answers: BTreeMap<usize, Resolution>,
+    /// The columns of `-keep-newer`, until their next mistake. The user has seen them with the
+    /// corrections of earlier rescues.
+    kept_as_seen: BTreeSet<usize>,
+    /// The wrong values that further mistakes have overwritten: column, value, and target then.
+    overwritten: Vec<(usize, Option<Value>, Option<Value>)>,
     pub(super) past: Past,
 }
 
 impl Life {
     /// Notes the labels of a change of `columns`, or else of the whole row.
     pub(super) fn add_labels(&mut self, plans: &PlanSet, columns: Option<&[usize]>) {
+        self.kept_as_seen
+            .retain(|at| plans.is_empty() || columns.is_some_and(|some| !some.contains(at)));
         match columns {
             _ if plans.is_empty() => {}
             None => self.row_plans.extend(plans),
@@ -110,8 +117,20 @@ impl Life {
         self.forget_holds();
     }
 
+    /// Notes a mistaken update, because a plain undo may take it back and leave an earlier one.
+    pub(super) fn add_mistake(&mut self, table: &Table, [old, new]: [&Row; 2]) {
+        let Some(target) = &self.target else { return };
+        let wrong = differences(table, old, target).filter(|at| old[*at] != new[*at]);
+        self.overwritten.extend(wrong.map(|at| (at, old[at].clone(), target[at].clone())));
+    }
+
     /// A held value stays as a rescue has written it, under other plans or answers.
     pub(super) fn add_rescue(&mut self, before: Option<&Row>, after: &Row) {
+        if let Some((target, before)) = self.target.as_mut().zip(before) {
+            for &at in self.kept_as_seen.iter().filter(|at| before[**at] != after[**at]) {
+                target[at].clone_from(&after[at]);
+            }
+        }
         for (at, value) in &mut self.held {
             if before.is_none_or(|before| before[*at] != after[*at]) {
                 value.clone_from(&after[*at]);
@@ -145,6 +164,13 @@ impl Life {
                 held.clone_from(after);
                 self.conflict_plans.extend(self.plans_of(offset));
             }
+            if change.role == Role::Repair
+                && let Some(at) =
+                    self.overwritten.iter().rposition(|one| (one.0, &one.1) == (offset, after))
+            {
+                target[offset] = self.overwritten.remove(at).2;
+                continue;
+            }
             if before == wanted || column.updates_itself() {
                 target[offset].clone_from(after);
                 continue;
@@ -162,7 +188,10 @@ impl Life {
             let answer = self.resolution(scope, offset, change.record.commit_ts, sum.is_some());
             target[offset] = match (answer, sum) {
                 (Some(Resolution::Counter), Some(sum)) => Some(sum),
-                (Some(Resolution::KeepNewer), _) => after.clone(),
+                (Some(Resolution::KeepNewer), _) => {
+                    self.kept_as_seen.extend(change.plans.is_empty().then_some(offset));
+                    after.clone()
+                }
                 _ if is_reset => {
                     self.is_reset_by_others = true;
                     self.conflicts.remove(&offset);

@@ -1,9 +1,10 @@
 //! Follows tables and columns through DDLs, by the names that the application uses. A table or a
 //! column that is dropped and created again is the same one.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use binlog_accidents::damage::{Damage, damaged_tables};
+use binlog_accidents::incidents::is_scratch;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Ddl, SchemaChange, TableFilter, TableRef};
 use binlog_types::Zone;
@@ -28,6 +29,8 @@ pub(crate) struct Lineage {
     last_label: Option<u64>,
     /// No row was written since its CREATE TABLE.
     pub(super) is_new_and_empty: bool,
+    /// The tables that have made way for what is taken as their copy.
+    pub(crate) originals: Vec<QualifiedName>,
 }
 
 /// A definition, and the DDL that has made it.
@@ -85,6 +88,7 @@ impl Lineage {
             first_own: None,
             last_label: None,
             is_new_and_empty: false,
+            originals: Vec::new(),
         };
         lineage.add_version(table, &[], Step::default());
         lineage
@@ -109,6 +113,15 @@ impl Lineage {
     pub(crate) fn returned_columns(&self) -> Vec<usize> {
         let undone = (0..self.versions.len()).filter(|at| self.versions[*at].step.copy.is_some());
         undone.flat_map(|at| self.harmed_columns(at)).collect()
+    }
+
+    /// Whether a kept DDL has removed rows, or has added a foreign key.
+    pub(crate) fn may_hide_orphans(&self) -> bool {
+        self.versions.iter().zip(&self.versions[1..]).any(|(old, new)| {
+            let [old_keys, new_keys] = [old, new].map(|one| &one.table.table.foreign_keys);
+            !new.step.is_mistake && !matches!(new.step.effect, Effect::KeepsRows)
+                || !old.step.is_drop && new_keys.len() > old_keys.len()
+        })
     }
 
     pub(crate) fn has_own_labels(&self) -> bool {
@@ -170,6 +183,10 @@ pub(crate) struct Lineages {
     by_id: HashMap<TableId, Option<usize>>,
     /// The folded names that a DROP or a RENAME has set free, each with the position of that DDL.
     vacated: HashMap<QualifiedName, (usize, u64)>,
+    /// The folded names before and after each RENAME, also of other tables.
+    renames: Vec<[QualifiedName; 2]>,
+    /// The folded names of tables that have taken another one's place, and may have been empty.
+    unknown_copies: Vec<QualifiedName>,
 }
 
 /// A DDL at its position in the history.
@@ -215,6 +232,22 @@ impl Lineages {
         Some(self.all.len() - 1)
     }
 
+    /// The folded names that the history needs besides those of its mistakes. Foreign keys know
+    /// only the present names.
+    pub(super) fn needed_tables(&self, facts: &Facts) -> BTreeSet<QualifiedName> {
+        let labelled = self.all.iter().filter(|one| one.last_label.is_some());
+        let present: BTreeSet<_> =
+            labelled.map(|one| QualifiedName::of(&one.present().table).folded()).collect();
+        let mut needed = &facts.with_relatives(&present) - &present;
+        for [before, after] in self.renames.iter().rev() {
+            if needed.contains(after) && !is_scratch(before) {
+                needed.insert(before.clone());
+            }
+        }
+        needed.extend(self.unknown_copies.iter().cloned());
+        needed
+    }
+
     pub(super) fn add_ddl(&mut self, ddl: &Ddl, position: u64, facts: &Facts) {
         let damaged = damaged_tables(ddl, &TableFilter::default()).into_iter();
         let damages = damaged.map(|one| (one.before.table.id, one.damage)).collect();
@@ -224,6 +257,7 @@ impl Lineages {
         }
         for change in &ddl.changes {
             if let SchemaChange::RenameTable { before, after } = change {
+                self.renames.push([before, after].map(|one| QualifiedName::of(one).folded()));
                 self.follow_swap(before, after, placed);
             }
         }
@@ -305,11 +339,14 @@ impl Lineages {
             && self.all[at].present().step.is_drop
         {
             self.continue_as(at, table, Effect::KeepsRows, ddl);
+        }
+        if let Some(at) = self.find(table, false, ddl.facts) {
             self.all[at].is_new_and_empty = true;
         }
     }
 
-    /// A copy that takes a table's name, as with gh-ost, has that table's rows and mistakes.
+    /// A copy that takes a table's name, as with gh-ost, has that table's rows and mistakes. An
+    /// empty table that does so is no copy.
     fn follow_swap(&mut self, copy: &TableRef, renamed: &TableRef, ddl: &PlacedDdl<'_>) {
         let Some((at, left_at)) = self.vacated.remove(&QualifiedName::of(renamed).folded()) else {
             return;
@@ -320,8 +357,16 @@ impl Lineages {
             QualifiedName::of(&old.present().table).folded() == QualifiedName::of(copy).folded();
         let are_two_tables = old.last_label > Some(left_at)
             || of_copy.is_some_and(|other| other == at || self.all[other].last_label.is_some());
-        if trade_names || are_two_tables {
+        let may_rotate = !old.present().step.is_drop && !is_scratch(&QualifiedName::of(copy));
+        let is_rotation =
+            may_rotate && of_copy.is_some_and(|other| self.all[other].is_new_and_empty);
+        if trade_names || are_two_tables || is_rotation {
             return;
+        }
+        if may_rotate {
+            self.unknown_copies.push(QualifiedName::of(copy).folded());
+            let left_as = QualifiedName::of(&old.present().table);
+            self.all[at].originals.push(left_as);
         }
         if let Some(last) = self.all[at].versions.last_mut().filter(|last| last.step.is_drop) {
             last.step.effect = Effect::Unknown("was dropped, and another table has taken its name");

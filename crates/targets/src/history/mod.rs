@@ -11,7 +11,9 @@ pub(crate) mod spool;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use binlog_catalog::internals::{DDL_UNDO_PREFIX, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark};
+use binlog_catalog::internals::{
+    DDL_UNDO_PREFIX, QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark,
+};
 use binlog_catalog::{Event, RowChange, SYSTEM_SCHEMAS, TableRef, Transaction};
 use binlog_task::Error;
 use binlog_types::{CommitTs, RecordId};
@@ -22,6 +24,7 @@ use self::old_rows::{OldRows, Writer};
 use self::sieve::Sieve;
 use self::spool::{Author, Origin, Spool};
 use crate::facts::{Facts, PlanSet};
+use crate::plan::Run;
 
 /// Takes the events from before the first mistake of [`Facts::plans`] up to now.
 #[derive(Debug)]
@@ -55,7 +58,7 @@ pub(crate) struct Layout {
     pub(crate) first_commit_ts: CommitTs,
 }
 
-/// A [`Run`](crate::Run) of any plan.
+/// A [`Run`] of any plan.
 #[derive(Debug)]
 pub(crate) struct KnownRun {
     id: String,
@@ -112,9 +115,16 @@ impl History {
         self.missing.first().copied()
     }
 
-    /// Whether a transaction of the run `id` has come.
-    pub fn has_run(&self, id: &str) -> bool {
-        self.runs.iter().any(|run| run.is_seen && run.id == id)
+    /// The names that a RENAME has brought into play. Add them to [`Facts::tables`], and read again.
+    pub fn missing_tables(&self) -> BTreeSet<QualifiedName> {
+        &self.lineages.needed_tables(&self.facts) - &self.facts.tables
+    }
+
+    /// The runs of the plans of which no transaction has come.
+    pub fn unseen_runs(&self) -> impl Iterator<Item = &Run> {
+        let runs = self.facts.plans.iter().flat_map(|plan| &plan.runs);
+        let is_seen = |run: &Run| self.runs.iter().any(|known| known.is_seen && known.id == run.id);
+        runs.filter(move |run| !run.lacks_answers && !is_seen(run))
     }
 
     /// The position at which the undo of a DDL has begun to write.

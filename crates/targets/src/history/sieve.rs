@@ -11,6 +11,7 @@ use fixedbitset::FixedBitSet;
 
 use super::spool::images;
 use crate::facts::Facts;
+use crate::plan::Reference;
 
 /// With a million followed rows, one in 64 others passes.
 const FILTER_BITS: usize = 64 << 20;
@@ -68,9 +69,11 @@ fn constrained_columns(named: &TableRef, facts: &Facts) -> Vec<usize> {
     let unique = table.indexes.iter().filter(|one| one.unique && Some(*one) != key_index(table));
     let mut offsets = Vec::from_iter(unique.flat_map(|one| &one.columns).map(|part| part.offset));
     let name = QualifiedName::of(named).folded();
-    for key in facts.foreign_keys.iter().filter(|one| one.key.child.folded() == name) {
-        let columns = key.key.columns.iter().filter_map(|one| table.column(&one.child));
-        offsets.extend(columns.map(|column| column.offset));
+    for key in facts.foreign_keys.iter().map(|one| Reference::from(&one.key)) {
+        for (end, columns) in [(key.child, key.child_columns), (key.parent, key.parent_columns)] {
+            let own = columns.iter().filter(|_| end.folded() == name);
+            offsets.extend(own.filter_map(|one| table.column(one)).map(|column| column.offset));
+        }
     }
     if offsets.iter().any(|at| table.columns[*at].is_generated()) {
         return (0..table.columns.len()).collect();

@@ -71,6 +71,12 @@ pub(crate) struct Change {
     pub(crate) after: Option<Row>,
 }
 
+impl Change {
+    pub(crate) fn time(&self) -> u64 {
+        self.record.commit_ts.raw()
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct SortedChanges {
     entries: Sorter,

@@ -41,6 +41,8 @@ pub struct Remarks {
     pub doubts: BTreeSet<String>,
     /// The tables whose old rows the binlogs lack. Only the undo of their DDL can judge these.
     pub unjudged: BTreeSet<QualifiedName>,
+    /// The tables in whose foreign keys the targets may miss an orphan, because of a kept DDL.
+    pub unchecked: BTreeSet<QualifiedName>,
     /// `-table` and `-where` select no change of an own plan.
     pub has_empty_part: bool,
 }
@@ -315,6 +317,8 @@ impl Labeller<'_> {
         let lineages = self.sorting.lineages;
         let own = unjudged.iter().map(|at| &lineages[*at]).filter(|one| one.has_own_labels());
         remarks.unjudged.extend(own.map(|one| QualifiedName::of(&one.present().table)));
+        let unchecked = lineages.iter().filter(|one| one.may_hide_orphans());
+        remarks.unchecked.extend(unchecked.map(|one| QualifiedName::of(&one.present().table)));
         for (at, first_delete) in &self.own_layouts {
             let Layout { table, lineage, version, .. } = &self.layouts[*at];
             let notes = self.conversions[*at].notes.iter();
@@ -324,6 +328,9 @@ impl Labeller<'_> {
             if old != name {
                 remarks.notes.insert(format!("NOTE: {old} is now called {name}"));
             }
+            remarks.notes.extend(lineages[*lineage].originals.iter().map(|original| {
+                format!("NOTE: {name} counts as a copy of {original}, so only the copy changes")
+            }));
             if !unjudged.contains(lineage) || first_delete.is_none_or(|at| at > last_ddl_undo) {
                 continue;
             }

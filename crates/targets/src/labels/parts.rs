@@ -47,7 +47,9 @@ struct Chooser<'a> {
 
 pub(super) fn choose(history: &mut History, plan: &Plan, part: &Part) -> Result<Choice, Error> {
     let harmed = history.layouts.iter().map(|one| (QualifiedName::of(&one.table), &one.table));
-    let harmed = BTreeMap::from_iter(harmed.rev().filter(|(name, _)| plan.tables.contains(name)));
+    // A plan of 0.3.0 names no tables.
+    let harmed = harmed.filter(|(name, _)| plan.tables.is_empty() || plan.tables.contains(name));
+    let harmed = BTreeMap::from_iter(harmed.rev());
     let guessed = likely_keys(&Vec::from_iter(harmed.into_values()), &part.references);
     let mut chooser = Chooser {
         part,

@@ -176,6 +176,10 @@ pub(super) fn why_untraceable(lineage: &Lineage, place: Place<'_>) -> Option<Str
         return Some(format!("{} {event}, at {}", name(), local_time(commit_ts.ts())));
     }
     place.conversion.has_other_key.then(|| {
-        format!("a later DDL has changed what tells the rows of {} apart, such as its key", name())
+        format!(
+            "a later DDL has changed what tells the rows of {} apart, such as its key. Run this \
+             again if that key is back",
+            name()
+        )
     })
 }

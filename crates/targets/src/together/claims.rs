@@ -14,7 +14,7 @@ use binlog_undo::building_blocks::{damaged, unique_values};
 use crate::facts::Facts;
 use crate::labels::parts::{comparable_values, is_named};
 use crate::plan::Reference;
-use crate::target::{Fate, Target};
+use crate::target::{Deletion, Fate, Target};
 
 /// What ties rows together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub(super) enum Tie {
 pub(super) enum Stance {
     /// A parent that another row keeps from its key, or a half that is torn from the other one.
     Lost,
+    /// A deleted parent whose key a newer row has got.
+    Replaced,
     Keeps,
     GivesUp,
     Had,
@@ -41,8 +43,9 @@ pub(super) enum Stance {
     StopsReferring,
 }
 
-const STANCES: [Stance; 8] = [
+const STANCES: [Stance; 9] = [
     Stance::Lost,
+    Stance::Replaced,
     Stance::Keeps,
     Stance::GivesUp,
     Stance::Had,
@@ -61,6 +64,8 @@ pub(super) struct Claim {
     pub(super) time: Option<RangeInclusive<u64>>,
     /// A cascade can start at this parent, or take this child.
     pub(super) may_cascade: bool,
+    /// The last kept change of the row.
+    pub(super) written_at: u64,
 }
 
 pub(super) struct Claims<'a> {
@@ -78,7 +83,9 @@ impl<'a> Claims<'a> {
     }
 
     pub(super) fn add(&mut self, row: u32, target: &Target) -> Result<(), Error> {
-        let claim = |tie, stance| Claim { tie, stance, row, time: None, may_cascade: false };
+        let written_at = target.past.written_at;
+        let claim =
+            |tie, stance| Claim { tie, stance, row, time: None, may_cascade: false, written_at };
         let stance = match target.fate {
             _ if target.past.is_torn => Stance::Lost,
             Fate::Stays => Stance::Had,
@@ -114,6 +121,7 @@ impl<'a> Claims<'a> {
             Some(hasher.finish())
         };
         let displaced = past.displaced.as_ref();
+        let written_at = past.written_at;
         for &at in as_parent.iter() {
             let tie = Tie::ForeignKey(at as u32);
             let deletion = past.deletion.as_ref();
@@ -123,13 +131,29 @@ impl<'a> Claims<'a> {
                 [target.now.as_ref(), target.wanted.as_ref(), earlier, displaced.map(|one| &one.0)];
             let [now, wanted, had, lost] =
                 images.map(|row| value(row, &references[at].parent_columns));
-            let time =
-                displaced.map(|one| one.1).or(deletion.map(|one| one.position)).map(|at| at..=at);
+            let time = displaced.map(|one| one.1..=one.1).or(deletion.map(|one| one.time.clone()));
             let may_cascade = deletion.map_or(past.was_away, |one| !one.may_move);
             let had = had.filter(|_| lost.is_none());
             let found = stances(now.as_slice(), wanted.as_slice(), had.as_slice());
             for (hash, stance) in found.into_iter().chain(lost.map(|hash| (hash, Stance::Lost))) {
-                claims.push((hash, Claim { tie, stance, row, time: time.clone(), may_cascade }));
+                claims.push((
+                    hash,
+                    Claim { tie, stance, row, time: time.clone(), may_cascade, written_at },
+                ));
+            }
+            let first = value(past.before_updates.as_ref(), &references[at].parent_columns);
+            if let Some(hash) = first.filter(|_| ![now, wanted, had, lost].contains(&first)) {
+                let stance = Stance::Had;
+                claims.push((
+                    hash,
+                    Claim { tie, stance, row, time: None, may_cascade: false, written_at },
+                ));
+            }
+            if let Some(Deletion { row: old, time, may_move }) = &past.predecessor {
+                let time = Some(time.clone());
+                let stance = Stance::Replaced;
+                let claim = Claim { tie, stance, row, time, may_cascade: !may_move, written_at };
+                claims.extend(value(Some(old), &references[at].parent_columns).zip(Some(claim)));
             }
         }
         for &at in as_child.iter() {
@@ -146,7 +170,7 @@ impl<'a> Claims<'a> {
                 };
                 claims.push((
                     hash,
-                    Claim { tie, stance, row, time: past.wrong.clone(), may_cascade },
+                    Claim { tie, stance, row, time: past.wrong.clone(), may_cascade, written_at },
                 ));
             }
         }
@@ -160,6 +184,7 @@ impl<'a> Claims<'a> {
         };
         let key = [&[kind][..], &number.to_be_bytes(), &value.to_be_bytes(), &[claim.stance as u8]];
         let mut rest = [&claim.row.to_be_bytes()[..], &[claim.may_cascade.into()]].concat();
+        rest.extend(claim.written_at.to_be_bytes());
         if let Some(time) = &claim.time {
             rest.extend([time.start().to_be_bytes(), time.end().to_be_bytes()].as_flattened());
         }
@@ -199,7 +224,8 @@ fn decode<'a>(key: &'a [u8], rest: &[u8]) -> Option<(&'a [u8], Claim)> {
     let (kind, number) = value.split_first()?;
     let number = u32::from_be_bytes(*number.first_chunk()?);
     let (row, rest) = rest.split_first_chunk()?;
-    let (may_cascade, time) = rest.split_first()?;
+    let (may_cascade, rest) = rest.split_first()?;
+    let (written_at, time) = rest.split_first_chunk()?;
     let time = time.first_chunk().zip(time.last_chunk());
     let claim = Claim {
         tie: *[Tie::Halves, Tie::Unique(number), Tie::ForeignKey(number)]
@@ -208,6 +234,7 @@ fn decode<'a>(key: &'a [u8], rest: &[u8]) -> Option<(&'a [u8], Claim)> {
         row: u32::from_be_bytes(*row),
         time: time.map(|(start, end)| u64::from_be_bytes(*start)..=u64::from_be_bytes(*end)),
         may_cascade: *may_cascade == 1,
+        written_at: u64::from_be_bytes(*written_at),
     };
     Some((value, claim))
 }

@@ -122,8 +122,20 @@ impl Graph {
                 .time
                 .as_ref()
                 .zip(child.time.as_ref())
-                .map(|(at, wrong)| wrong.contains(at.start()))
+                .map(|(at, wrong)| wrong.start() <= at.end() && at.start() <= wrong.end())
         };
+        // A child that was written since belongs to the newer parent.
+        let replaced = self.first(&[Stance::Replaced]).filter(|parent| {
+            was_wrong_at(parent) == Some(true)
+                && parent.time.as_ref().is_some_and(|at| child.written_at < *at.end())
+        });
+        match replaced {
+            Some(parent) if parent.may_cascade && child.may_cascade => {
+                return self.cascaded.insert(child.row as usize);
+            }
+            Some(parent) if is_new => return self.block(child.row, &parent),
+            _ => {}
+        }
         let displaced = self.first(&[Stance::Lost]).filter(|one| was_wrong_at(one) == Some(true));
         let present = displaced.or_else(|| self.first(&[Stance::Keeps, Stance::Wants]));
         if let Some(parent) = present {

@@ -7,6 +7,7 @@
 //! | `removed` | This step has removed a row. The statement inserts it as it was then. |
 //! | `left` | This step could not happen. The statement, if any, writes the wanted values. |
 //! | `deleted` | This step of a rescue was to delete a row. The statement inserts it. It stays. |
+//! | `more0002`, … | The next piece of such a statement, if it is too long for one row. |
 
 use std::ops::Range;
 
@@ -34,6 +35,8 @@ pub(super) const UNDO_ROWS: OwnTable = OwnTable::new(
 
 /// Servers refuse statements that are too long.
 const MAX_STATEMENT_BYTES: usize = 256 << 10;
+/// TiDB limits a row to 6 MiB.
+const MAX_ENTRY_BYTES: usize = 4 << 20;
 const ROWS_PER_DELETE: usize = 5000;
 
 pub(super) struct SideTable<'a> {
@@ -109,14 +112,17 @@ impl SideTable<'_> {
             for (index, change) in group.changes().iter().enumerate() {
                 let label = part.label(group, index);
                 if label.share == StepKind::Whole && !exclusions.contains(label) {
-                    self.add_entry(
-                        &mut values,
-                        "deleted",
-                        label,
-                        change,
-                        &insert_of_removed(change),
-                    )
-                    .await?;
+                    let statement = insert_of_removed(change);
+                    let mut rest = statement.as_str();
+                    let more = (2..).map(|number| format!("more{number:04}"));
+                    for state in std::iter::once("deleted".to_owned()).chain(more) {
+                        let text;
+                        (text, rest) = rest.split_at(rest.floor_char_boundary(MAX_ENTRY_BYTES));
+                        self.add_entry(&mut values, &state, label, change, text).await?;
+                        if rest.is_empty() {
+                            break;
+                        }
+                    }
                 }
             }
         }

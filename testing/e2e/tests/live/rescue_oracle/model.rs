@@ -39,6 +39,10 @@ pub(super) struct Prediction {
     away_since: Option<usize>,
     /// The last kept delete, and whether it may be a change of the key.
     deleted: Option<(usize, bool)>,
+    /// The same, if another row has got the key since.
+    replaced: Option<(usize, bool)>,
+    /// Its last change is a counted mistake.
+    ends_with_mistake: bool,
     /// Each `link` that it has ever had.
     links: BTreeSet<i64>,
 }
@@ -121,6 +125,8 @@ impl Model {
                 };
                 labels.extend(event.mistake.filter(|_| is_changed));
             }
+            let undoes_mistake = event.is_undo && row.ends_with_mistake;
+            row.ends_with_mistake = self.counts(event);
             if self.counts(event) {
                 has_mistaken_ddl |= event.ddl.is_some();
                 row.away_since =
@@ -136,6 +142,11 @@ impl Model {
                     row.alter(ddl, &before);
                 }
                 None if table == Table::Bag => row.count_copies(&before, &after),
+                None if undoes_mistake
+                    && [&before, &after, &row.rows].iter().all(|rows| rows.len() == 1) =>
+                {
+                    row.away_since = None
+                }
                 None => self.keep(&mut row, event, before.first(), after.first()),
             }
         }
@@ -163,6 +174,7 @@ impl Model {
     fn keep(&self, row: &mut Prediction, event: &Event, before: Option<&Row>, after: Option<&Row>) {
         let target = row.rows.pop();
         row.away_since = None;
+        row.replaced = row.deleted.filter(|_| !event.is_undo).or(row.replaced);
         row.deleted = after.is_none().then_some((event.time, event.has_halves));
         row.rows.extend(after);
         let (Some(mut target), Some(old)) = (target, before) else {
@@ -278,13 +290,18 @@ fn cascade(all: &mut BTreeMap<Key, Prediction>) {
     for id in IDS {
         let child = &all[&(Table::Child, id)];
         let Some(parent) = child.rows.first().and_then(|row| row[LINK]) else { continue };
-        let deleted = all[&(Table::Parent, parent)].deleted;
+        let Prediction { deleted, replaced, ref labels, .. } = all[&(Table::Parent, parent)];
+        let is_plain = labels.is_empty();
+        let deleted = deleted.or(replaced);
         let is_gone =
             matches!(deleted.zip(child.away_since), Some(((at, false), since)) if since <= at);
         let child = all.entry((Table::Child, id)).or_default();
         if is_gone {
             child.rows.clear();
         }
+        // It may belong to the earlier parent, or to the later one.
+        child.has_conflict |=
+            replaced.is_some() && !child.labels.is_empty() && !(is_gone && is_plain);
         if deleted.is_some() {
             child.must_name.clear();
         }

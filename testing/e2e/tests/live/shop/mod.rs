@@ -10,6 +10,7 @@ mod findings;
 mod ledger;
 mod repeats;
 mod several;
+mod strangers;
 pub(crate) mod upgrade;
 mod user;
 
@@ -37,7 +38,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 56] = [
+pub(crate) const TESTS: [(&str, Test); 68] = [
     ("rescue_of_three_incidents_as_one", several::three_as_one),
     ("rescue_and_revert_of_a_busy_counter", several::busy_counter),
     ("rescue_of_a_late_load", several::late_load),
@@ -82,6 +83,18 @@ pub(crate) const TESTS: [(&str, Test); 56] = [
     ("rescue_keeps_its_formats", cases::formats),
     ("rescue_of_special_definitions", cases::special_definitions),
     ("rescue_after_a_swap", cases::swap),
+    ("rescue_meets_a_truncate", strangers::truncate_meanwhile),
+    ("rescue_keeps_a_counter_as_the_user_sees_it", several::two_answers),
+    ("rescue_of_a_counter_that_became_null", several::both_answers),
+    ("rescue_and_revert_of_large_rows", several::large_rows),
+    ("rescue_of_rows_that_were_copied_out_and_back", strangers::reloaded_table),
+    ("rescue_meets_an_open_delete_of_a_parent", strangers::open_delete),
+    ("rescue_after_a_rotation", strangers::rotated_table),
+    ("rescue_of_shifted_keys_that_are_in_use", strangers::shifted_keys),
+    ("rescue_gives_no_child_to_a_newer_parent", strangers::newer_parent),
+    ("rescue_follows_renamed_relatives", strangers::renamed_relatives),
+    ("rescue_names_the_orphans_of_a_truncate", strangers::truncated_parent),
+    ("rescue_of_the_whole_keeps_the_answer_of_a_part", several::answer_of_a_part),
     ("rescue_sees_a_child_in_another_database", findings::child_in_another_database),
     ("rescue_only_notes_an_unenforced_key", findings::unenforced_key),
     ("rescue_of_a_drop_and_a_narrowing_in_one_alter", findings::drop_and_narrowing),

@@ -4,11 +4,12 @@ use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::printed_command;
 
 use super::case::{Case, NUMBERS};
+use super::user::User;
 use crate::site::Site;
 
-const TABLE: &str =
+pub(super) const TABLE: &str =
     "CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, v INT); INSERT t $ROWS i, i FROM n";
-const FAMILY: &str = "
+pub(super) const FAMILY: &str = "
     CREATE TABLE p (id INT PRIMARY KEY, path VARCHAR(9), UNIQUE KEY by_path (path));
     CREATE TABLE c (id INT PRIMARY KEY AUTO_INCREMENT, p INT,
         CONSTRAINT of_p FOREIGN KEY (p) REFERENCES p (id) ON DELETE CASCADE);
@@ -47,7 +48,11 @@ pub(super) fn three_as_one(site: &mut Site) -> Result<()> {
 
 /// The application never lets go of one counter.
 pub(super) fn busy_counter(site: &mut Site) -> Result<()> {
-    let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 1000")?;
+    let mut case = Case::new(
+        site,
+        &format!("{TABLE}; ALTER TABLE t ADD f FLOAT"),
+        "UPDATE t SET v = v + 1000, f = 0.1",
+    )?;
     let mut command = case.newest("")? + " -counters shop.t.v";
     let client = case.client;
     let mut sum = 5050;
@@ -173,4 +178,50 @@ pub(super) fn lost_lock(site: &mut Site) -> Result<()> {
     );
     case.run(&script, 1, "The incident is undone")?;
     case.expect("SELECT COUNT(*), SUM(v) FROM t", "100 5050")
+}
+
+pub(super) fn answer_of_a_part(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 100")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("UPDATE t SET v = v + 3 WHERE id = 1")?;
+    case.run(&format!("{command} -table shop.t -where id=1 -counters shop.t.v"), 0, "1 rows")?;
+    case.run(&command, 0, "The incident is undone: 99 rows")?;
+    case.expect("SELECT SUM(v) FROM t", "5053")
+}
+
+pub(super) fn two_answers(site: &mut Site) -> Result<()> {
+    let tables = format!("{TABLE}; ALTER TABLE t ADD w INT");
+    let mut case = Case::new(site, &tables, "UPDATE t SET v = v + 5, w = 0")?;
+    let older = case.newest("")?;
+    case.user = User::new(site, site.source.now()?)?;
+    case.sql("UPDATE t SET v = v + 100")?;
+    let newer = case.newest("")?;
+    case.sql("UPDATE t SET v = v - 3 WHERE id = 10")?;
+    case.run(&format!("{newer} -counters shop.t.v -yes"), 0, "100 rows")?;
+    case.run(&format!("{older} -keep-newer shop.t.v -yes"), 0, "100 rows")?;
+    case.expect("SELECT id, v FROM t WHERE v <> id OR w = 0", "10 12")
+}
+
+pub(super) fn both_answers(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 100")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("UPDATE t SET v = IF(id = 1, NULL, v + 3) WHERE id < 3")?;
+    case.run(&format!("{command} -counters shop.t.v"), 1, "-keep-newer in the place of")?;
+    case.run(&format!("{command} -keep-newer shop.t.v"), 0, "0 rows")?;
+    case.expect("SELECT v FROM t WHERE id < 4 ORDER BY id", "NULL 5 3")
+}
+
+/// As SQL, each of the two values is larger than a row of TiDB may be.
+pub(super) fn large_rows(site: &mut Site) -> Result<()> {
+    let tables = format!(
+        "{TABLE}; ALTER TABLE t ADD b LONGBLOB; UPDATE t SET b = REPEAT(x'ff', 3300000) WHERE id < 3"
+    );
+    let mut case = Case::new(site, &tables, "DELETE FROM t")?;
+    let command = case.newest("")?;
+    case.sql("INSERT t VALUES (1, 7, NULL)")?;
+    case.run(&format!("{command} -yes"), 1, "99 rows came back in this run, and 1 are left")?;
+    let revert = format!("{} -revert {} -yes", case.user.first_command, id_in(&command)?);
+    case.run(&revert, 0, "deleted 99 rows")?;
+    let saved = "SELECT SUM(LENGTH(statement)) > 6600000 FROM tidb_binlog_reparo.undo_rows_1";
+    case.expect(saved, "1")
 }
