@@ -1,5 +1,6 @@
 //! What a row is, what it should be, and what stands in the way.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 
@@ -40,6 +41,8 @@ pub struct Target {
     pub counters: Vec<usize>,
     /// A kept change has happened to write the target.
     pub is_reset_by_others: bool,
+    /// The columns in which that may be a counter's chance, as `DB.TABLE.COLUMN`.
+    pub reset_numbers: BTreeSet<String>,
     /// A load has inserted the row, and the old table lacked it.
     pub is_only_loaded: bool,
     /// Rows with a common link may be the halves of an update.
@@ -163,6 +166,7 @@ impl Target {
             answered: Vec::new(),
             counters: Vec::new(),
             is_reset_by_others: false,
+            reset_numbers: BTreeSet::new(),
             is_only_loaded: false,
             links: Vec::new(),
             plans: PlanSet::new(),

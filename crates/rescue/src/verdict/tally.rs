@@ -93,6 +93,7 @@ impl Tally {
         }
         self.has_old_rows |= target.fate != Fate::Move && !target.old_rows.is_empty();
         self.shared.extend(&target.plans);
+        self.questions.counters.extend(target.reset_numbers.iter().cloned());
         self.only_loaded += copies * u64::from(target.is_only_loaded);
         self.reset_by_others += u64::from(target.is_reset_by_others && target.fate == Fate::Stays);
         if target.fate != Fate::Write {

@@ -47,6 +47,7 @@ pub(super) struct Life {
     pub(super) damaged: Option<Row>,
     pub(super) removal: Option<Removal>,
     pub(super) is_reset_by_others: bool,
+    reset_numbers: BTreeSet<String>,
     pub(super) is_only_loaded: bool,
     answers: BTreeMap<usize, Resolution>,
     /// The columns of `-keep-newer`, until their next mistake. The user has seen them with the
@@ -192,7 +193,9 @@ impl Life {
                     self.kept_as_seen.extend(change.plans.is_empty().then_some(offset));
                     after.clone()
                 }
-                _ if is_reset => {
+                (_, sum) if is_reset => {
+                    let question = sum.and_then(|_| self.question(scope, offset, true));
+                    self.reset_numbers.extend(question.map(|one| one.column));
                     self.is_reset_by_others = true;
                     self.conflicts.remove(&offset);
                     continue;
@@ -301,6 +304,7 @@ impl Life {
             counters: counters.map(|(at, _)| *at).collect(),
             answered: self.answers.into_keys().collect(),
             is_reset_by_others: self.is_reset_by_others,
+            reset_numbers: self.reset_numbers,
             is_only_loaded: self.is_only_loaded && wanted.is_none(),
             past: self.past,
             ..Target::new(&scope.lineage.present().table, now, wanted)

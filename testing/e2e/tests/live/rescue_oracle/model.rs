@@ -109,8 +109,14 @@ impl Model {
         let mut row =
             Prediction { rows: rows_with(&first_data()[table as usize], id), ..Default::default() };
         let mut has_mistaken_ddl = false;
+        let mut has_lost_values = false;
         for event in self.events.iter().filter(|event| event.table == table) {
             let [before, after] = [&event.before, &event.after].map(|rows| rows_with(rows, id));
+            has_lost_values |=
+                self.counts(event) && matches!(event.ddl, Some(Ddl::DropColumn | Ddl::Narrow));
+            // The undo of the DDL may follow a row to this key, and bring its old value along.
+            let may_arrive = event.has_halves && table != Table::Bag && before.len() < after.len();
+            row.has_conflict |= has_lost_values && may_arrive && !self.counts(event);
             let is_absent = before.is_empty() && row.rows.is_empty() && row.labels.is_empty();
             if before == after && (event.ddl.is_none() || is_absent) {
                 continue;

@@ -38,7 +38,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 68] = [
+pub(crate) const TESTS: [(&str, Test); 69] = [
     ("rescue_of_three_incidents_as_one", several::three_as_one),
     ("rescue_and_revert_of_a_busy_counter", several::busy_counter),
     ("rescue_of_a_late_load", several::late_load),
@@ -89,6 +89,7 @@ pub(crate) const TESTS: [(&str, Test); 68] = [
     ("rescue_and_revert_of_large_rows", several::large_rows),
     ("rescue_of_rows_that_were_copied_out_and_back", strangers::reloaded_table),
     ("rescue_meets_an_open_delete_of_a_parent", strangers::open_delete),
+    ("rescue_asks_about_a_counter_that_is_back_by_chance", several::chance),
     ("rescue_after_a_rotation", strangers::rotated_table),
     ("rescue_of_shifted_keys_that_are_in_use", strangers::shifted_keys),
     ("rescue_gives_no_child_to_a_newer_parent", strangers::newer_parent),

@@ -225,3 +225,12 @@ pub(super) fn large_rows(site: &mut Site) -> Result<()> {
     let saved = "SELECT SUM(LENGTH(statement)) > 6600000 FROM tidb_binlog_reparo.undo_rows_1";
     case.expect(saved, "1")
 }
+
+pub(super) fn chance(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 1")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("UPDATE t SET v = v - 1 WHERE id = 1")?;
+    case.run(&command, 0, "-counters shop.t.v\n")?;
+    case.run(&format!("{command} -counters shop.t.v"), 0, "1 rows")?;
+    case.expect("SELECT SUM(v) FROM t", "5049")
+}
