@@ -433,7 +433,7 @@ impl fmt::Display for Listing {
             open => write!(
                 f,
                 "{open} open incident(s) {range}. Each command shows its plan, and asks. Any \
-                 order works, and so does -incident A,B. -db and -table choose a part."
+                 order works, and so do several ids with commas. -db and -table choose a part."
             ),
         }
     }
