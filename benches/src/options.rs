@@ -87,6 +87,9 @@ pub(crate) struct Options {
     /// Another build of the drainer. mysql-binlog compares how fast both write.
     #[arg(long, value_name = "PATH")]
     pub(crate) baseline_drainer: Option<PathBuf>,
+    /// Another build of reparo. rescue compares the times of both.
+    #[arg(long, value_name = "PATH")]
+    pub(crate) baseline_reparo: Option<PathBuf>,
     /// Directory with the original's pump, drainer and reparo, for lag, catch-up and tpcc.
     #[arg(long, value_name = "DIR")]
     pub(crate) original: Option<PathBuf>,

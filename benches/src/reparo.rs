@@ -1,6 +1,7 @@
 //! Runs the program reparo of the same build, and measures it.
 
 use std::io::{Seek as _, read_to_string};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -12,9 +13,18 @@ const POLL: Duration = Duration::from_millis(20);
 
 /// Begins a command line, such as `reparo undo`.
 pub(crate) fn command(name: &str) -> anyhow::Result<Command> {
-    let mut command = Command::new(std::env::current_exe()?.with_file_name("reparo"));
+    Ok(command_of(&path()?, name))
+}
+
+pub(crate) fn path() -> anyhow::Result<PathBuf> {
+    Ok(std::env::current_exe()?.with_file_name("reparo"))
+}
+
+/// Like [`command`], for any build.
+pub(crate) fn command_of(program: &Path, name: &str) -> Command {
+    let mut command = Command::new(program);
     command.args([name, "-L", "error"]).stdin(Stdio::null());
-    Ok(command)
+    command
 }
 
 /// Runs a command that must succeed, and returns what it used.

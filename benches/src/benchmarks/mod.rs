@@ -158,8 +158,8 @@ const BENCHMARKS: &[Benchmark] = &[
         about: "reparo takes back DROP COLUMN in the real cluster in $BINLOG_CLUSTER; with a tenth \
                 of --num rows, then with all" },
     Benchmark { name: "rescue", run: rescue::run, baseline: None,
-        about: "a loop deletes --num rows in that cluster twice; undo -batch brings them back, \
-                and then rescue" },
+        about: "a loop deletes --num rows in that cluster, and rescue brings them back: a tenth, \
+                all, and all with -where; beside undo -batch, or --baseline-reparo" },
     Benchmark { name: "saving", run: saving::run, baseline: None,
         about: "a pump saves a dropped table of --num rows in that cluster: at full speed, and at \
                 the default rate beside a writer" },
