@@ -69,11 +69,6 @@ fn delete_and_return(
     };
     let usage = crate::rpc::runtime()?.block_on(reparo::measure(command.args(part)))?;
     ensure!(checksum()? == expected, "{command:?} has not brought all rows back");
-    eprintln!(
-        "{rows} rows are back after {:.1?}, with {} MB",
-        usage.elapsed,
-        usage.peak / 1_000_000
-    );
     Ok(usage)
 }
 
