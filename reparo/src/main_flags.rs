@@ -14,7 +14,6 @@ pub(crate) const RESCUE: &[Entry] = &[
     ("-where CONDITION", "With -table: only what has changed such rows."),
     ("-start TIME", "Search from here, instead of the last day."),
     ("-incident ID,…", "Take these incidents back, after asking."),
-    ("-revert ID", "Take a rescue back, after asking."),
     ("-yes", "Do not ask."),
 ];
 
