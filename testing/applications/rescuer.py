@@ -1,0 +1,160 @@
+"""The operator: knows a name or the rough time, runs printed commands, and judges whole groups."""
+
+import json
+import re
+import shlex
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from application import Accident, Application
+from database import Server, seconds
+
+Json = dict[str, Any]
+# How far off the operator's idea of the time is, in seconds.
+ROUGHLY = 30
+BULK_ROWS = 5
+MAX_OFFERS = 8
+
+
+@dataclass
+class Effort:
+    # None if the operator has not got as far as -yes.
+    exit_code: int | None = None
+    # The plan's questions, and how many of their proposed answers were wrong.
+    questions: int = 0
+    wrong_proposals: int = 0
+    # Groups with a wrong label, about which the plan has not asked.
+    overruled: int = 0
+    # Commands from a verdict, with -counters, -keep-newer or -new-ids.
+    offers: int = 0
+
+    @property
+    def answers(self) -> int:
+        return self.questions + self.overruled + self.offers
+
+    @property
+    def followed_proposals(self) -> bool:
+        return not self.wrong_proposals and not self.overruled
+
+
+class Operator:
+    def __init__(self, reparo: Path, live: Server, app: Application, transcript: Path) -> None:
+        self._reparo = reparo
+        self._live = live
+        self._app = app
+        self._transcript = transcript
+        self.effort = Effort()
+
+    def note(self, text: str) -> None:
+        with self._transcript.open("a") as file:
+            print(text, file=file)
+
+    def incidents(self, flags: str) -> list[Json] | None:
+        """None if reparo has printed no list."""
+        return self._json(f"reparo rescue -live {self._live.url} {flags}").get("incidents")
+
+    def find(self, accident: Accident, commits: set[int]) -> str | None:
+        """The command of the first entry that fits the complaint best."""
+        start, stop = int(seconds(min(commits))) - ROUGHLY, int(seconds(max(commits))) + ROUGHLY
+        searches = [f"-find {shlex.quote(accident.find)}"] if accident.find else []
+        searches.append(f"-db {self._app.db} -start {start} -stop {stop}")
+        for flags in searches:
+            if entries := [e for e in self.incidents(flags) or [] if self._fits(accident, e)]:
+                best = max(entries, key=lambda entry: _likeness(accident, entry))
+                return _command(best, "command", "rescue")
+            self.note("# No entry fits the complaint.")
+        return None
+
+    def _fits(self, accident: Accident, entry: Json) -> bool:
+        table = f"{self._app.db}.{accident.table}"
+        if table not in entry.get("tables", []):
+            return False
+        if accident.verb == "dropped":
+            return bool(entry.get("ddls"))
+        # The details count the rows of the first few tables only.
+        counts = [line for line in entry.get("details", []) if line[:1].isdigit()]
+        own = [line for line in counts if re.search(rf"{re.escape(table)}\b", line)]
+        return any(f" {accident.verb} " in line for line in own or counts)
+
+    def answer(self, command: str, commits: set[int]) -> str:
+        """Reads the plan, and returns the command with the answers."""
+        plan = self._json(command)
+        asked = [set(question["groups"]) for question in plan.get("questions", [])]
+        flags: dict[str, list[str]] = {"mistake": [], "kept": []}
+        wrong = set()
+        for group in plan.get("groups", []):
+            members = [int(ts) in commits for ts in group.get("commit_ts", [])]
+            proposed = group.get("proposed") or group["label"]
+            majority = "mistake" if 2 * sum(members) > len(members) else "kept"
+            truth = majority if members else proposed
+            if truth != group["label"]:
+                flags[truth].append(str(group["id"]))
+            if truth != proposed:
+                wrong.add(group["id"])
+            self.note(
+                f"# {group['id']} ({group['label']}, proposed: {proposed}): {sum(members)} of"
+                f" {len(members)} are the accident's. {group.get('summary', '')}"
+            )
+        self.effort.questions = len(asked)
+        self.effort.wrong_proposals = sum(bool(groups & wrong) for groups in asked)
+        self.effort.overruled = len(wrong.difference(*asked))
+        if not wrong and (agreed := _command(plan, "proposed_command")):
+            return agreed
+        command = _command(plan, "command", "rescue") or command
+        for flag, ids in (("-also", flags["mistake"]), ("-except", flags["kept"])):
+            if ids:
+                command += f" {flag} {shlex.quote(','.join(ids))}"
+        return command
+
+    def confirm(self, command: str) -> None:
+        """Runs the rescue, and then each offered command that is true of the application."""
+        tried = set()
+        while True:
+            tried.add(command)
+            done = self._run(f"{command} -yes")
+            self.note(done.stdout)
+            self.effort.exit_code = done.returncode
+            printed = re.findall(r"^\s*(reparo rescue -live .*)$", done.stderr + done.stdout, re.M)
+            offers = [line for line in printed if line not in tried and self._is_true(line)]
+            if done.returncode == 0 or not offers or self.effort.offers == MAX_OFFERS:
+                return
+            command = offers[0]
+            self.effort.offers += 1
+
+    def _is_true(self, offer: str) -> bool:
+        words = shlex.split(offer)
+        claims = [
+            (flag == "-counters") == bool(re.fullmatch(self._app.counters, name.partition(".")[2]))
+            for flag, names in zip(words, words[1:])
+            if flag in ("-counters", "-keep-newer", "-new-ids")
+            for name in names.split(",")
+        ]
+        return "-revert" not in words and bool(claims) and all(claims)
+
+    def _json(self, command: str) -> Json:
+        output = self._run(f"{command} -format json").stdout
+        result: Json = json.loads(output or "{}")
+        brief = {field: value for field, value in result.items() if field != "groups"}
+        self.note(json.dumps(brief, indent=1, ensure_ascii=False))
+        return result
+
+    def _run(self, command: str) -> "subprocess.CompletedProcess[str]":
+        self.note(f"$ {command}")
+        words = [str(self._reparo), *shlex.split(command)[1:]]
+        done = subprocess.run(words, input="", capture_output=True, text=True, timeout=900)
+        self.note(f"{done.stderr}# exit code {done.returncode}")
+        return done
+
+
+def _likeness(accident: Accident, entry: Json) -> tuple[bool, bool]:
+    """Tells a bulk change from a visitor's write to the same table."""
+    is_large_enough = accident.verb in ("deleted", "dropped") or entry.get("rows", 0) >= BULK_ROWS
+    return accident.column in str(entry.get("details")), is_large_enough
+
+
+def _command(printed: Json, *fields: str) -> str:
+    """The command in the first of these fields, if any. It repeats the -format of its origin."""
+    commands = (printed[field] for field in fields if printed.get(field))
+    return str(next(commands, "")).replace(" -format json", "")
