@@ -118,7 +118,7 @@ class Operator:
             self.effort.exit_code = done.returncode
             printed = re.findall(r"^\s*(reparo rescue -live .*)$", done.stderr + done.stdout, re.M)
             offers = [line for line in printed if line not in tried and self._is_true(line)]
-            if done.returncode == 0 or not offers or self.effort.offers == MAX_OFFERS:
+            if not offers or self.effort.offers == MAX_OFFERS:
                 return
             command = offers[0]
             self.effort.offers += 1
@@ -155,6 +155,6 @@ def _likeness(accident: Accident, entry: Json) -> tuple[bool, bool]:
 
 
 def _command(printed: Json, *fields: str) -> str:
-    """The command in the first of these fields, if any. It repeats the -format of its origin."""
+    """The command in the first of these fields, if any, without -format and -yes."""
     commands = (printed[field] for field in fields if printed.get(field))
-    return str(next(commands, "")).replace(" -format json", "")
+    return re.sub(r" (-format json|-yes)\b", "", next(commands, ""))
