@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::{Ddl, RowChange, TableRef};
+use binlog_catalog::{Ddl, RowChange, TableFilter, TableRef};
 use binlog_types::{CommitTs, Range, RecordId, TableId};
 
 use super::outline::Effect;
 use crate::accident::Undone;
-use crate::damage::json_of;
+use crate::damage::{damaged_tables, json_of};
 
 /// Similar transactions that follow each other closely.
 #[derive(Clone, Debug, Default)]
@@ -19,11 +19,15 @@ pub struct Run {
     pub unlisted: u64,
     /// The changed rows.
     pub rows: BTreeMap<Effect, u64>,
+    /// The definitions of the tables with inserts or deletes, where `samples` may lack them.
+    pub whole_tables: Vec<TableRef>,
     /// Some changes of the first transaction.
     pub samples: Vec<RowChange>,
     /// Small transactions of the same kind just after it. They look like the application's, but one
     /// may be the last batch of a loop, or the last row of a load.
     pub possible_ends: Vec<RecordId>,
+    /// It stands out only because it writes the same few rows again and again.
+    pub has_few_rows: bool,
     /// If a user has chosen the transactions: what tells them from another choice.
     pub choice: Option<String>,
     /// How many of the changed rows match the user's condition, if there is one.
@@ -84,6 +88,15 @@ pub struct HarmfulDdl {
     pub exchanges: Vec<Exchange>,
 }
 
+impl HarmfulDdl {
+    /// The tables from which it has removed whole rows.
+    pub fn emptied_tables(&self) -> Vec<QualifiedName> {
+        let mut damaged = damaged_tables(&self.ddl, &TableFilter::default());
+        damaged.retain(|one| one.damage.columns().is_empty());
+        damaged.iter().map(|one| QualifiedName::of(&one.before)).collect()
+    }
+}
+
 /// An EXCHANGE PARTITION that has moved the rows of a partition into a plain table.
 #[derive(Clone, Debug)]
 pub struct Exchange {
@@ -109,7 +122,8 @@ pub struct Incident {
 }
 
 impl Incident {
-    pub(super) fn of_run(run: Run) -> Self {
+    /// One without DDLs, of which nothing is undone.
+    pub fn of_run(run: Run) -> Self {
         Incident { run, ddls: Vec::new(), undone: Undone::No }
     }
 
@@ -122,6 +136,19 @@ impl Incident {
                 .chain(harmful.load.records.iter().copied())
         });
         of_ddls.chain(self.run.records.iter().copied())
+    }
+
+    /// Its members without the DDLs.
+    pub fn transactions(&self) -> impl Iterator<Item = RecordId> {
+        let runs = self.ddls.iter().map(|harmful| &harmful.load).chain([&self.run]);
+        runs.flat_map(|run| &run.records).copied()
+    }
+
+    /// See [`Run::possible_ends`]. Without any load, nothing speaks for a dump.
+    pub fn possible_ends(&self) -> impl Iterator<Item = &RecordId> {
+        let loads = self.ddls.iter().map(|harmful| &harmful.load);
+        let is_dump = loads.clone().any(|load| !load.records.is_empty());
+        loads.filter(move |_| is_dump).chain([&self.run]).flat_map(|run| &run.possible_ends)
     }
 
     /// When its first member committed.

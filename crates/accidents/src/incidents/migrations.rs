@@ -121,6 +121,13 @@ impl Migrations {
     }
 }
 
+/// Whether a DDL removes data from a table of the application.
+pub fn loses_data(ddl: &Ddl) -> bool {
+    let damaged = damaged_tables(ddl, &TableFilter::default());
+    undone_job(ddl).is_none()
+        && damaged.iter().any(|one| !is_scratch(&QualifiedName::of(&one.before)))
+}
+
 fn exchange_of(ddl: &Ddl) -> Option<Exchange> {
     let [SchemaChange::ExchangePartition { partitioned, plain }] = &ddl.changes[..] else {
         return None;

@@ -7,6 +7,7 @@
 //! earlier rescues.
 
 mod chosen;
+mod distinct_rows;
 mod incident;
 mod migrations;
 mod outline;
@@ -18,7 +19,7 @@ mod swaps;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, QualifiedName, UndoMark};
 use binlog_catalog::{Event, Transaction};
@@ -27,9 +28,9 @@ use binlog_types::{CommitTs, Range, RecordId};
 pub use self::chosen::ChosenRuns;
 pub use self::incident::{HarmfulDdl, Incident, LostPart, PartKind, Run};
 use self::migrations::Migrations;
-pub use self::migrations::parts_of;
+pub use self::migrations::{loses_data, parts_of};
 use self::outline::OpenOutline;
-pub use self::outline::{Effect, Verb, is_scratch};
+pub use self::outline::{Effect, Verb, is_scratch, sample_of};
 use self::peaks::Minutes;
 pub use self::recent::RecentIncidents;
 use self::rescues::Rescues;
@@ -57,6 +58,18 @@ pub struct Finder {
 }
 
 impl Finder {
+    /// One that also finds what is large for tables with so many rows.
+    pub fn with_table_rows(table_rows: BTreeMap<QualifiedName, u64>) -> Self {
+        let mut finder = Finder::default();
+        finder.minutes.table_rows = table_rows;
+        finder
+    }
+
+    /// Up to here, some loops may be missing, because newer ones have needed their room.
+    pub fn forgotten_through(&self) -> Option<CommitTs> {
+        self.runs.forgotten_through
+    }
+
     /// Adds the next event.
     pub fn add_event(&mut self, event: &Event) {
         self.runs.observe(event.commit_ts());
@@ -127,6 +140,7 @@ impl Finder {
             times.extend(self.minutes.loads_of(&incident));
         }
         times.extend(&self.swaps.times);
+        times.extend(self.minutes.large_for_their_tables());
         let mut times = times.into_iter().map(peaks::with_margin).collect();
         Range::join(&mut times);
         times
@@ -139,6 +153,13 @@ impl Finder {
 
     /// The incidents, newest first. `range` is what was searched.
     pub fn incidents(&self, range: Range) -> Vec<Incident> {
+        let mut incidents = self.incidents_with_repeated_writes(range);
+        incidents.retain(|Incident { run, .. }| !run.has_few_rows);
+        incidents
+    }
+
+    /// Also those with [`Run::has_few_rows`]. 0.3.0 has printed their ids.
+    pub fn incidents_with_repeated_writes(&self, range: Range) -> Vec<Incident> {
         let accidents = self.detector.accidents();
         self.with_states(self.find(range, &accidents), &accidents)
     }
@@ -160,7 +181,14 @@ impl Finder {
 
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {
         let peaks = self.minutes.has_counts.then(|| self.minutes.peaks());
-        let runs = self.runs.standing_out(range, CommitTs::ZERO, accidents, peaks.as_deref());
+        let mut runs = self.runs.standing_out(range, CommitTs::ZERO, accidents, peaks.as_deref());
+        for small in
+            self.runs.large_for_their_tables(|table, rows| self.minutes.is_large_for(table, rows))
+        {
+            if runs.iter().all(|run| run.records.binary_search(&small.records[0]).is_err()) {
+                runs.push(small);
+            }
+        }
         runs.into_iter().map(Incident::of_run).chain(self.migrations.incidents()).collect()
     }
 

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_catalog::{ChangeKind, Row, RowChange};
+use binlog_catalog::{ChangeKind, Row, RowChange, TableRef};
 use binlog_types::{RecordId, TableId};
 
+use super::distinct_rows::DistinctRows;
 use crate::detector::is_internal;
 use crate::sample::copy_if_short;
 
@@ -41,6 +42,14 @@ pub struct Effect {
 }
 
 impl Effect {
+    /// `changed` has the offsets of the columns that differ in any row.
+    pub fn new(verb: Verb, table: &TableRef, changed: impl Iterator<Item = usize>) -> Self {
+        let changed = changed.filter_map(|at| table.table.columns.get(at));
+        let written = changed.filter(|column| column.is_writable() && !column.updates_itself());
+        let columns = written.map(|column| column.name.clone()).collect();
+        Effect { verb, table: QualifiedName::of(table), columns }
+    }
+
     /// For rows that were only counted.
     pub fn without_columns(verb: Verb, table: QualifiedName) -> Self {
         Effect { verb, table, columns: BTreeSet::new() }
@@ -54,13 +63,14 @@ pub(super) struct Outline {
     pub(super) shape: Vec<Effect>,
     /// For each effect.
     pub(super) rows: Vec<u64>,
+    pub(super) distinct: DistinctRows,
     first_changes: Vec<RowChange>,
 }
 
 impl Outline {
     pub(super) fn of_counts(record: RecordId, counts: BTreeMap<Effect, u64>) -> Self {
         let (shape, rows) = counts.into_iter().unzip();
-        Outline { record, shape, rows, first_changes: Vec::new() }
+        Outline { record, shape, rows, distinct: DistinctRows::UNKNOWN, first_changes: Vec::new() }
     }
 
     /// The deleted and updated rows.
@@ -71,20 +81,21 @@ impl Outline {
 
     /// One change for each effect, without long values.
     pub(super) fn samples(&self) -> Vec<RowChange> {
-        let copy =
-            |row: &Row| row.iter().map(|value| value.as_ref().and_then(copy_if_short)).collect();
-        let sample = |change: &RowChange| {
-            let kind = match &change.kind {
-                ChangeKind::Insert(row) => ChangeKind::Insert(copy(row)),
-                ChangeKind::Delete(row) => ChangeKind::Delete(copy(row)),
-                ChangeKind::Update { before, after } => {
-                    ChangeKind::Update { before: copy(before), after: copy(after) }
-                }
-            };
-            RowChange { table: change.table.clone(), kind }
-        };
-        self.first_changes.iter().map(sample).collect()
+        self.first_changes.iter().map(sample_of).collect()
     }
+}
+
+/// Copies a change without its long values.
+pub fn sample_of(change: &RowChange) -> RowChange {
+    let copy = |row: &Row| row.iter().map(|value| value.as_ref().and_then(copy_if_short)).collect();
+    let kind = match &change.kind {
+        ChangeKind::Insert(row) => ChangeKind::Insert(copy(row)),
+        ChangeKind::Delete(row) => ChangeKind::Delete(copy(row)),
+        ChangeKind::Update { before, after } => {
+            ChangeKind::Update { before: copy(before), after: copy(after) }
+        }
+    };
+    RowChange { table: change.table.clone(), kind }
 }
 
 /// The transaction whose chunks are arriving.
@@ -92,6 +103,7 @@ impl Outline {
 pub(super) struct OpenOutline {
     pub(super) record: RecordId,
     effects: BTreeMap<(Verb, TableId), OpenEffect>,
+    distinct: DistinctRows,
 }
 
 #[derive(Debug)]
@@ -111,6 +123,7 @@ impl OpenOutline {
             changed: BTreeSet::new(),
         });
         effect.rows += 1;
+        self.distinct.add(change);
         if let ChangeKind::Update { before, after } = &change.kind {
             effect.changed.extend((0..before.len()).filter(|at| before.get(*at) != after.get(*at)));
         }
@@ -119,19 +132,15 @@ impl OpenOutline {
     pub(super) fn finish(self) -> Outline {
         let mut effects = BTreeMap::new();
         for ((verb, _), open) in self.effects {
-            let table = QualifiedName::of(&open.first.table);
-            let changed =
-                open.changed.iter().filter_map(|at| open.first.table.table.columns.get(*at));
-            let written = changed.filter(|column| column.is_writable() && !column.updates_itself());
-            let columns = written.map(|column| column.name.clone()).collect();
-            if !is_scratch(&table) {
-                effects.insert(Effect { verb, table, columns }, open);
+            let effect = Effect::new(verb, &open.first.table, open.changed.iter().copied());
+            if !is_scratch(&effect.table) {
+                effects.insert(effect, open);
             }
         }
         let rows = effects.values().map(|open| open.rows).collect();
         let (shape, first_changes) =
             effects.into_iter().map(|(effect, open)| (effect, open.first)).unzip();
-        Outline { record: self.record, shape, rows, first_changes }
+        Outline { record: self.record, shape, rows, distinct: self.distinct, first_changes }
     }
 }
 

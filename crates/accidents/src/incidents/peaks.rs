@@ -11,12 +11,16 @@ use crate::detector::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 
 const MINUTE_MILLIS: u64 = 60_000;
 const BASELINE_MINUTES: u32 = 30;
+/// Fewer rows are daily work even in the smallest table.
+const MIN_ROWS_OF_A_SMALL_TABLE: u64 = 5;
 
 /// The changed rows by table, kind and minute since 1970.
 #[derive(Debug, Default)]
 pub(super) struct Minutes {
     rows: HashMap<(QualifiedName, Verb), BTreeMap<u32, u32>>,
     pub(super) has_counts: bool,
+    /// By TiDB's statistics.
+    pub(super) table_rows: BTreeMap<QualifiedName, u64>,
 }
 
 pub(super) struct Peak {
@@ -116,6 +120,34 @@ impl Minutes {
             }));
         }
         peaks
+    }
+
+    /// Whether so many rows are at least half of a table.
+    pub(super) fn is_large_for(&self, table: &QualifiedName, rows: u64) -> bool {
+        let sum = |verb| {
+            let minutes = self.rows.get(&(table.clone(), verb)).into_iter().flatten();
+            minutes.map(|(_, rows)| u64::from(*rows)).sum::<u64>()
+        };
+        rows >= MIN_ROWS_OF_A_SMALL_TABLE
+            && self.table_rows.get(table).is_some_and(|all| 2 * rows >= *all)
+            // The statistics lag behind by a minute or more.
+            && 2 * rows + sum(Verb::Delete) >= sum(Verb::Insert)
+    }
+
+    /// The minutes that have changed much of a small table, unless it has many such minutes.
+    pub(super) fn large_for_their_tables(&self) -> Vec<Range> {
+        let mut times = Vec::new();
+        for ((table, _), minutes) in self.rows.iter().filter(|((_, verb), _)| *verb != Verb::Insert)
+        {
+            let large = minutes
+                .iter()
+                .filter(|(_, rows)| self.is_large_for(table, u64::from(**rows).min(MIN_ROWS)));
+            let large =
+                Vec::from_iter(large.take(USUAL_RANK).map(|(minute, _)| u64::from(*minute)));
+            let rare = large.iter().filter(|_| large.len() < USUAL_RANK);
+            times.extend(rare.map(|at| Range { after: start_of(*at), through: start_of(at + 1) }));
+        }
+        times
     }
 
     /// The times in which rows may have been loaded into the tables of an incident's DDLs.

@@ -3,12 +3,14 @@
 //! The transactions of a burst have the same shape and similar sizes, and no long pause lies
 //! between them. So each statement of a busy application makes one endless burst.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, RowChange, SchemaChange};
 use binlog_types::{CommitTs, Range, RecordId};
 
+use super::distinct_rows::DistinctRows;
 use super::incident::Run;
 use super::outline::{Effect, Outline, Verb};
 use super::peaks::Peak;
@@ -30,9 +32,11 @@ const SLACK_MILLIS: u64 = 2000;
 const DDL_MILLIS: u64 = 10_000;
 /// A job that only deletes or updates counts as steady after this time.
 const MIN_JOB_MILLIS: u64 = 1_800_000;
-/// Beyond these limits, only bulk transactions are remembered, up to twice the limits.
-const MAX_BURSTS: usize = 25_000;
-const MAX_RECORDS: usize = 1 << 20;
+/// At these limits, older ones make room.
+const MAX_BURSTS: usize = 50_000;
+const MAX_RECORDS: usize = 2 << 20;
+/// The largest so many bursts of a shape tell what is usual for it.
+const TELLING_BURSTS: usize = 2 * USUAL_RANK;
 /// So that the application's bursts do not take all room.
 const MAX_RECORDS_OF_A_BURST: usize = 100_000;
 
@@ -46,6 +50,7 @@ struct Burst {
     /// For each effect of the shape.
     rows: Vec<u64>,
     lost_rows: u64,
+    distinct: DistinctRows,
     /// How many rows its tables had lost in the same ways before it.
     earlier_rows: u64,
     samples: Vec<RowChange>,
@@ -115,6 +120,8 @@ pub(super) struct Runs {
     first_loss: Option<CommitTs>,
     bursts: usize,
     records: usize,
+    /// The end of the newest burst that had to make room.
+    pub(super) forgotten_through: Option<CommitTs>,
 }
 
 impl Runs {
@@ -146,12 +153,16 @@ impl Runs {
 
     pub(super) fn add(&mut self, outline: Outline) {
         let lost_rows = outline.lost_rows();
-        let room = if lost_rows >= BULK_ROWS { 2 } else { 1 };
-        let is_full = self.bursts >= room * MAX_BURSTS;
-        if lost_rows == 0 || is_full && !self.shapes.contains_key(&outline.shape) {
+        if lost_rows == 0 {
             return;
         }
         let now = outline.record.commit_ts;
+        if self.bursts >= MAX_BURSTS {
+            self.forget_half_of_the_bursts();
+        }
+        if self.records >= MAX_RECORDS {
+            self.forget_half_of_the_records();
+        }
         self.first_loss.get_or_insert(now);
         let earlier_rows = self.count(&outline);
         let Bursts { all, open } = self.shapes.entry(outline.shape.clone()).or_default();
@@ -165,11 +176,13 @@ impl Runs {
             burst.transactions += 1;
             burst.lost_rows += lost_rows;
             burst.rows.iter_mut().zip(&outline.rows).for_each(|(sum, rows)| *sum += rows);
-            if self.records < room * MAX_RECORDS && burst.records.len() < MAX_RECORDS_OF_A_BURST {
+            burst.distinct.add_all(&outline.distinct);
+            let has_all_earlier = burst.records.len() as u64 + 1 == burst.transactions;
+            if has_all_earlier && burst.records.len() < MAX_RECORDS_OF_A_BURST {
                 self.records += 1;
                 burst.records.push(outline.record);
             }
-        } else if !is_full {
+        } else {
             self.bursts += 1;
             open.push(all.len());
             all.push(Burst {
@@ -179,10 +192,48 @@ impl Runs {
                 longest_pause: 0,
                 samples: outline.samples(),
                 rows: outline.rows,
+                distinct: outline.distinct,
                 lost_rows,
                 earlier_rows,
                 last_ddl: CommitTs::ZERO,
             });
+        }
+    }
+
+    /// The oldest ones go, but the largest of each shape go last.
+    fn forget_half_of_the_bursts(&mut self) {
+        let mut ranked = Vec::new();
+        for bursts in self.shapes.values() {
+            let mut by_size = Vec::from_iter(&bursts.all);
+            by_size.sort_by_key(|burst| Reverse((burst.lost_rows, burst.last)));
+            let ranks = by_size.iter().enumerate();
+            ranked
+                .extend(ranks.map(|(rank, one)| (rank < TELLING_BURSTS, one.last, one.records[0])));
+        }
+        // The newest quarter stays in any case.
+        ranked.sort_unstable_by_key(|(_, last, _)| *last);
+        ranked.truncate(MAX_BURSTS / 4 * 3);
+        ranked.sort_by_key(|(is_telling, ..)| *is_telling);
+        ranked.truncate(MAX_BURSTS / 2);
+        let ends = ranked.iter().map(|(_, last, _)| *last);
+        self.forgotten_through = self.forgotten_through.max(ends.max());
+        let forgotten = BTreeSet::from_iter(ranked.into_iter().map(|(.., first)| first));
+        for Bursts { all, open } in self.shapes.values_mut() {
+            all.retain(|burst| !forgotten.contains(&burst.records[0]));
+            *open = (0..all.len()).collect();
+        }
+        self.count_again();
+    }
+
+    /// The longest bursts keep only their sums, because they are the application's daily work.
+    fn forget_half_of_the_records(&mut self) {
+        let mut bursts = Vec::from_iter(self.shapes.values_mut().flat_map(|shape| &mut shape.all));
+        bursts.sort_by_key(|burst| (burst.duration(), Reverse(burst.last)));
+        while self.records > MAX_RECORDS / 2
+            && let Some(burst) = bursts.pop()
+        {
+            self.records -= burst.records.drain(1..).len();
+            burst.records.shrink_to_fit();
         }
     }
 
@@ -213,6 +264,10 @@ impl Runs {
                 }
             }
         }
+        self.count_again();
+    }
+
+    fn count_again(&mut self) {
         self.shapes.retain(|_, bursts| !bursts.all.is_empty());
         self.bursts = self.members().count();
         self.records = self.members().map(|one| one.burst.records.len() - 1).sum();
@@ -230,6 +285,27 @@ impl Runs {
                 one.burst.lost_rows < MIN_ROWS && one.burst.transactions < USUAL_RANK as u64
             })
             .map(|one| run_of(&[one]))
+    }
+
+    /// The small runs that have changed much of a table, and do not recur.
+    pub(super) fn large_for_their_tables(
+        &self,
+        is_large: impl Fn(&QualifiedName, u64) -> bool,
+    ) -> impl Iterator<Item = Run> {
+        let stands_out = move |Member { shape, burst, siblings }: &Member<'_>| {
+            let is_much = |(effect, rows): (&Effect, &u64)| {
+                effect.verb != Verb::Insert
+                    && is_large(&effect.table, burst.distinct.count().min(*rows))
+                    && !self.is_first_use(effect, burst)
+            };
+            let comparable =
+                siblings.iter().filter(|other| other.size() * MIN_FACTOR as f64 > burst.size());
+            burst.lost_rows < MIN_ROWS
+                && shape.iter().zip(&burst.rows).any(is_much)
+                && comparable.take(USUAL_RANK).map(|other| other.transactions).sum::<u64>()
+                    < USUAL_RANK as u64
+        };
+        self.members().filter(stands_out).map(|one| run_of(&[one]))
     }
 
     /// Returns the runs that end above `oldest`.
@@ -257,7 +333,7 @@ impl Runs {
             .filter(|one| one.burst.lost_rows >= MIN_ROWS && one.burst.last > oldest)
             .collect();
         seeds.retain(|one| self.stands_out(*one, range) && is_in_a_peak(*one) || is_accident(*one));
-        seeds.sort_by_key(|one| std::cmp::Reverse(one.burst.lost_rows));
+        seeds.sort_by_key(|one| Reverse(one.burst.lost_rows));
         let mut taken = BTreeSet::new();
         let mut runs = Vec::new();
         for seed in seeds {
@@ -346,6 +422,7 @@ impl Runs {
             }
         }
         let mut run = run_of(&members);
+        run.has_few_rows = seed.burst.distinct.count() < MIN_ROWS;
         if is_loop && members.iter().all(|one| one.burst.last <= seed.burst.last) {
             let until = millis(seed.burst.last) + 2 * seed.burst.longest_pause;
             let smaller = lookalikes.iter().filter(|burst| burst.size() < seed.burst.size());

@@ -337,3 +337,48 @@ fn a_reversal_reopens_an_incident_until_its_next_rescue_has_finished() {
         assert_eq!(rescues.states("10x1").last(), Some(&expected), "{mark:?}");
     }
 }
+
+#[test]
+fn a_week_of_jobs_hides_no_later_loop_and_the_limit_is_reported() {
+    let mut runs = Runs::default();
+    let mut add = |millis: u64, name: &str, rows: u64| {
+        let record = RecordId { commit_ts: ts(millis).into(), ..RecordId::default() };
+        let effect = Effect::without_columns(Verb::Delete, QualifiedName::new("d", name));
+        runs.add(outline::Outline::of_counts(record, [(effect, rows)].into()));
+    };
+    let week = 7 * 24 * HOUR;
+    for minute in (0..week).step_by(60_000) {
+        (0..5).for_each(|job| add(minute + job, &format!("job{job}"), 50));
+    }
+    (0..1000).for_each(|batch| add(week + batch, "orders", 100));
+    let all = Range { through: ts(week + HOUR).into(), ..range() };
+    let found = runs.standing_out(all, CommitTs::ZERO, &[], None);
+    assert_eq!(Vec::from_iter(found.iter().map(|run| run.records.len())), [1000]);
+    assert!(runs.forgotten_through.is_some_and(|end| end.ts() < ts(week / 3 * 2)));
+}
+
+#[test]
+fn many_writes_of_one_row_are_no_incident_but_keep_their_id() {
+    let update = |_| ChangeKind::Update {
+        before: vec![Some(Value::Int(1))],
+        after: vec![Some(Value::Int(1))],
+    };
+    let events =
+        with_application((0..60).map(|at| transaction(HOUR / 2 + at, update, &[("items", 1)])));
+    assert_eq!(sizes(&events, &[range()]), [0; 0]);
+    assert_eq!(finder(&events, &[range()]).incidents_with_repeated_writes(range()).len(), 1);
+}
+
+#[test]
+fn half_of_a_small_table_is_an_incident_unless_that_recurs() {
+    for (table_rows, times, expected) in [(30, 1, 1), (60, 1, 1), (61, 1, 0), (30, 5, 0)] {
+        let events = with_application((1..=times).map(|at| delete(at * 300_000, &[("items", 30)])));
+        let [read, counted] = [&[range()][..], &[]].map(|read| {
+            let mut finder = finder(&events, read);
+            finder.minutes.table_rows = [(QualifiedName::new("d", "items"), table_rows)].into();
+            finder
+        });
+        assert_eq!(read.incidents(range()).len(), expected, "{times} times of {table_rows}");
+        assert_eq!(counted.minutes.large_for_their_tables().len(), expected);
+    }
+}
