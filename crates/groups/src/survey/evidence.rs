@@ -1,0 +1,308 @@
+//! Weighs the evidence of one *class*: the open transactions with the same shape, size and tie.
+
+use std::ops::Range;
+
+use binlog_accidents::USUAL_RANK;
+use binlog_accidents::incidents::Verb;
+
+use super::period::{
+    MIN_MARGIN_MILLIS, MIN_SLACK_MILLIS, Period, REACH_MILLIS, Span, length, slack_of,
+};
+use super::rates::{Rate, Times};
+use super::ties::{Basis, Relation, Standing, Tie};
+use crate::group::Reason;
+use crate::timeline::{EntryId, Timeline};
+
+/// If fewer would be usual, even one transaction is worth a question.
+const FEW: f64 = 0.2;
+/// So is any number with at most this chance.
+const SMALL_CHANCE: f64 = 0.02;
+/// A tie is *thin* if it has less than one row for so many keys of the mistake.
+const THIN: u64 = 8;
+
+/// How much speaks for a mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Weight {
+    Likely(Standing),
+    Doubtful,
+    None,
+}
+
+/// Some transactions of one shape, and their evidence.
+#[derive(Debug)]
+pub(super) struct Finding {
+    /// Sorted.
+    pub(super) entries: Vec<EntryId>,
+    pub(super) weight: Weight,
+    pub(super) reason: Reason,
+    /// How many the application would have had anyway.
+    pub(super) usual: f64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Class<'a> {
+    pub(super) timeline: &'a Timeline,
+    pub(super) period: Period,
+    pub(super) entries: &'a [EntryId],
+    pub(super) times: &'a Times,
+    /// Also has the open transactions of this shape and size with other ties.
+    pub(super) times_of_shape: &'a Times,
+    pub(super) circumstances: Circumstances,
+}
+
+/// What else is known of a class.
+#[derive(Clone, Copy)]
+pub(super) struct Circumstances {
+    /// The user has named transactions of its shape.
+    pub(super) is_named_shape: bool,
+    /// It inserts into a table that the mistake has emptied.
+    pub(super) is_refill: bool,
+    /// How many rare shapes would fall into the core by chance.
+    pub(super) rare_by_chance: f64,
+}
+
+impl Class<'_> {
+    fn finding(&self, positions: Range<usize>, weight: Weight, reason: Reason) -> Option<Finding> {
+        let entries = self.entries[positions].to_vec();
+        (!entries.is_empty()).then_some(Finding { entries, weight, reason, usual: 0.0 })
+    }
+
+    /// The positions of those that have run during `span`. A large transaction commits much later.
+    fn running_in(&self, span: &Span) -> Range<usize> {
+        let Range { start, end } = self.times.within(span);
+        let has_begun = |id: &&EntryId| {
+            span.contains(&self.timeline.entry(**id).record.start_ts.ts().physical().cast_signed())
+        };
+        start..end + self.entries[end..].iter().take_while(has_begun).count()
+    }
+
+    /// Those that follow the mistake, or each other, without an unusual pause.
+    fn attached(&self, max_pause: i64) -> Range<usize> {
+        let chain = self.times.within(&self.times.chain(&self.period.widened(0), max_pause));
+        chain.start..chain.end.max(self.running_in(&self.period.core()).end)
+    }
+
+    /// The part of a burst that no break in its own pace separates from the mistake.
+    fn attached_part_of(&self, burst: &Span) -> Range<usize> {
+        let all = self.times.within(burst);
+        let limit = if self.period.has_pace { self.period.margin_millis() } else { REACH_MILLIS };
+        let attached =
+            self.attached(slack_of(&self.times.all[all.clone()]).clamp(self.period.slack, limit));
+        attached.start.max(all.start)..attached.end.min(all.end)
+    }
+
+    /// Steady work is kept, unless it has hit a very short mistake, or has risen with it.
+    fn beside_steady_work(&self, rate: Rate, reason: Reason) -> Option<Finding> {
+        [self.period.core(), self.period.widened(0)].iter().find_map(|span| {
+            let positions = self.times.within(span);
+            // The times of a TSO are rough.
+            let span = &(span.start() - 50..=span.end() + 50);
+            let usual = rate.expected_in(span);
+            let has_risen = rate.log_chance(positions.len(), span) < SMALL_CHANCE.ln();
+            let finding = self.finding(positions, Weight::Doubtful, reason.clone())?;
+            (usual < FEW || has_risen).then_some(Finding { usual, ..finding })
+        })
+    }
+
+    fn rows(&self, positions: &Range<usize>) -> u64 {
+        self.timeline.sum_of_rows(&self.entries[positions.clone()])
+    }
+
+    fn reason_of(&self, tie: Tie) -> Reason {
+        let [own, other] =
+            [tie.field, tie.other_field].map(|field| self.timeline.fields.name(field));
+        match tie.relation {
+            Relation::Same => Reason::SameRows,
+            Relation::Child => Reason::Reference { child: own, parent: other },
+            Relation::Parent => Reason::Reference { child: other, parent: own },
+        }
+    }
+
+    /// The application does not usually do this around `span`.
+    fn is_rare_shape(&self, span: &Span) -> bool {
+        self.times_of_shape.calm_rate(span).count == 0
+    }
+
+    /// Only the deletes of a deleted row's children need no question.
+    fn is_certain(&self, tie: Tie, positions: &Range<usize>) -> bool {
+        tie.removes_children()
+            && (tie.standing, tie.basis) == (Standing::Certain, Basis::Known)
+            && tie.has_all_rows
+            && self.timeline.shape(self.entries[0]).iter().all(|one| one.verb == Verb::Delete)
+            && self.is_rare_shape(&self.period.core())
+            && *positions == self.attached(self.period.slack)
+    }
+
+    /// The more rows a mistake has, the more of the application's work meets one of them. `breadth`
+    /// is the number of the mistake's keys that lead to the tie.
+    fn is_thin(&self, positions: &Range<usize>, breadth: usize) -> bool {
+        THIN * self.rows(positions) < breadth as u64
+    }
+
+    fn tied(
+        &self,
+        tie: Tie,
+        breadth: usize,
+        positions: Range<usize>,
+        is_likely: bool,
+    ) -> Option<Finding> {
+        let is_certain = self.is_certain(tie, &positions) && !self.is_thin(&positions, breadth);
+        let standing =
+            if is_certain { Standing::Certain } else { tie.standing.max(Standing::Tied) };
+        let weight = if is_likely { Weight::Likely(standing) } else { Weight::Doubtful };
+        self.finding(positions, weight, self.reason_of(tie))
+    }
+
+    /// Whoever has made the rows that the mistake has deleted is no part of it.
+    fn may_have_made_the_rows(&self, tie: Tie) -> bool {
+        tie.other_verb == Verb::Delete
+            && self.timeline.shape(self.entries[0]).iter().any(|one| one.verb == Verb::Insert)
+    }
+
+    pub(super) fn weigh_burst_of_ties(&self, tie: Tie, breadth: usize) -> Option<Finding> {
+        let burst = self.times.burst(self.period)?;
+        let attached = self.attached_part_of(&burst);
+        // Visitors, too, stop using a row when it is gone. But they take their time before that.
+        let is_slow = attached != self.attached(self.period.margin_millis())
+            && slack_of(&self.times.all[attached.clone()]) > self.period.margin_millis();
+        let is_likely =
+            self.is_rare_shape(&burst) || !is_slow || tie.verb == tie.other_verb && !tie.is_weak();
+        let has_made_the_rows =
+            self.may_have_made_the_rows(tie) && self.times.within(&self.period.core()).is_empty();
+        let finding =
+            self.tied(tie, breadth, attached, is_likely).filter(|_| !has_made_the_rows)?;
+        Some(Finding { usual: self.times.calm_rate(&burst).expected_in(&burst), ..finding })
+    }
+
+    /// Others of its shape have become members by such a tie.
+    pub(super) fn weigh_confirmed_tie(&self, tie: Tie) -> Option<Finding> {
+        self.tied(tie, 1, self.running_in(&self.period.core()), true)
+    }
+
+    /// Without a burst, such a tie counts only in the very time of the mistake.
+    pub(super) fn weigh_weak_tie(&self, tie: Tie, breadth: usize) -> Option<Finding> {
+        let attached = self.running_in(&self.period.core());
+        let is_telling = self.episodes_by_chance() < FEW && !self.is_thin(&attached, breadth);
+        let is_alike = tie.verb == tie.other_verb && tie.verb != Verb::Update;
+        let is_likely = self.other_episodes() == 0 && (is_alike || tie.is_shared_parent())
+            || is_alike && self.is_rare_shape(&self.period.core());
+        self.tied(tie, breadth, attached, is_likely)
+            .filter(|_| is_telling && (is_likely || !self.is_rare_shape(&self.period.core())))
+    }
+
+    pub(super) fn weigh_strong_tie(&self, tie: Tie, breadth: usize) -> Option<Finding> {
+        let Class { period, times, .. } = *self;
+        let core = period.core();
+        let is_chance =
+            |positions: &Range<usize>| self.is_thin(positions, breadth) && !tie.removes_children();
+        let is_usual_shape = !self.is_rare_shape(&core);
+        if let Some(rate) = times.steady_rate(&core) {
+            return self.beside_steady_work(rate, self.reason_of(tie));
+        }
+        let attached = self.attached(period.slack);
+        let near = self.running_in(&if tie.other_verb == Verb::Update && is_usual_shape {
+            period.margin()
+        } else {
+            period.reach()
+        });
+        if !attached.is_empty() && !is_chance(&attached) {
+            return self.tied(
+                tie,
+                breadth,
+                attached,
+                !is_usual_shape || self.episodes_by_chance() < FEW,
+            );
+        }
+        if is_chance(&near)
+            || self.may_have_made_the_rows(tie) && near.end <= times.within(&core).start
+        {
+            return None;
+        }
+        // A slow action does the same to a row and its relatives, or prepares the row.
+        let is_likely = match (tie.other_verb, tie.verb) {
+            (Verb::Delete, Verb::Delete) => !is_usual_shape,
+            (Verb::Delete, Verb::Update) => {
+                !is_usual_shape
+                    && tie.relation == Relation::Same
+                    && self.times.all.len() == near.len()
+            }
+            _ => false,
+        };
+        self.tied(tie, breadth, near, is_likely)
+    }
+
+    fn other_episodes(&self) -> usize {
+        let episodes = self.times.episodes(MIN_MARGIN_MILLIS);
+        episodes.filter(|times| !self.period.margin().contains(&times[0])).count()
+    }
+
+    /// How many episodes would fall into the core, by those at other times.
+    fn episodes_by_chance(&self) -> f64 {
+        let share = length(&self.period.core()) as f64 / length(&self.times.known).max(1) as f64;
+        self.other_episodes() as f64 * share
+    }
+
+    pub(super) fn weigh_timing(&self) -> Option<Finding> {
+        let Class { period, times, .. } = *self;
+        let Circumstances { is_named_shape, is_refill, rare_by_chance } = self.circumstances;
+        let may_go_on = is_named_shape || is_refill;
+        let core = period.core();
+        let near = self.running_in(&if may_go_on { period.reach() } else { period.margin() });
+        if near.is_empty() {
+            return None;
+        }
+        let reason = |other| if is_refill { Reason::Refill } else { other };
+        let doubtful = |positions, why| self.finding(positions, Weight::Doubtful, reason(why));
+        // A long job that surrounds the mistake is not in step with it.
+        let burst = times
+            .burst(period)
+            .filter(|burst| may_go_on || length(burst) <= 2 * length(&core) + REACH_MILLIS);
+        let pauses = [MIN_SLACK_MILLIS, MIN_MARGIN_MILLIS];
+        if !(may_go_on && burst.is_some())
+            && pauses.iter().any(|pause| times.recurs(period, *pause))
+        {
+            return None;
+        }
+        if let Some(burst) = burst {
+            let mut attached = self.attached_part_of(&burst);
+            let rate = times.calm_rate(&burst);
+            let (standing, why) = match rate.count {
+                _ if attached.is_empty() => return doubtful(times.within(&burst), Reason::GoesOn),
+                _ if may_go_on => (Standing::Timed, Reason::GoesOn),
+                0 => (Standing::Timed, Reason::Rare),
+                _ if times.within(&core).is_empty() => return doubtful(attached, Reason::GoesOn),
+                _ => (Standing::Mixed, Reason::InStep),
+            };
+            // What lies outside may be the same click on another customer.
+            if standing == Standing::Mixed && 3 * times.within(&core).len() > attached.len() {
+                attached = times.within(&core);
+            }
+            let finding = self.finding(attached, Weight::Likely(standing), reason(why))?;
+            return Some(Finding { usual: rate.expected_in(&burst), ..finding });
+        }
+        if let Some(rate) = times.steady_rate(&core) {
+            if may_go_on && let Some(burst) = times.unfinished_burst(period) {
+                return doubtful(times.within(&burst), Reason::GoesOn);
+            }
+            return self.beside_steady_work(rate, reason(Reason::InStep));
+        }
+
+        let attached = self.attached(period.slack);
+        if attached.is_empty() {
+            return doubtful(near, Reason::Rare)
+                .filter(|_| may_go_on || self.other_episodes() < USUAL_RANK);
+        }
+        // A long mistake meets much by chance, but little at its very start or end.
+        let is_at_an_end =
+            |time: &i64| (time - period.first).min(period.last - time) <= MIN_SLACK_MILLIS;
+        let share = match times.all[attached.clone()].iter().all(is_at_an_end) {
+            true => (2.0 * period.slack as f64 / length(&core) as f64).min(1.0),
+            false => 1.0,
+        };
+        let is_likely = share * self.episodes_by_chance() < FEW / 4.0
+            && (is_named_shape || share * rare_by_chance < FEW / 2.0)
+            && !(is_refill && self.rows(&attached) == 1);
+        let weight = if is_likely { Weight::Likely(Standing::Timed) } else { Weight::Doubtful };
+        self.finding(attached, weight, reason(Reason::Rare))
+    }
+}

@@ -1,0 +1,334 @@
+//! Grows a mistake from what the user has named, and labels all groups of its period.
+//!
+//! In each round, `ties` connects the open transactions with the newest members, and `evidence`
+//! weighs their `classes` by the `rates` around the `period`. The best findings become members.
+//! `odd_ones` splits the named groups, and `new_tables` says how much of the past is known.
+
+mod classes;
+mod evidence;
+mod new_tables;
+mod odd_ones;
+mod period;
+mod rates;
+mod ties;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use binlog_accidents::incidents::Incident;
+use binlog_types::{Range, RecordId, Ts};
+
+use self::classes::Shapes;
+use self::evidence::{Finding, Weight};
+pub use self::period::REACH_MILLIS;
+use self::period::{Period, slack_of};
+use self::ties::{Standing, Ties, common_values};
+use crate::group::{Group, Label, Reason, digest};
+use crate::timeline::{EntryId, Timeline, millis};
+
+/// A usual click takes fewer than twenty.
+const MAX_ROUNDS: usize = 200;
+
+/// So many members tell the pace of the mistake.
+const MIN_BEATS: usize = 30;
+
+/// Where a survey begins.
+#[derive(Clone, Copy, Debug)]
+pub struct Named<'a> {
+    /// What the user calls a mistake.
+    pub incident: &'a Incident,
+    /// Whether other transactions may become mistakes without a question.
+    pub may_grow: bool,
+    /// The transactions that other incidents of the same command account for.
+    pub taken: &'a BTreeSet<RecordId>,
+}
+
+/// The groups around a mistake.
+#[derive(Clone, Debug)]
+pub struct Survey {
+    /// The named ones first.
+    pub groups: Vec<Group>,
+    /// From the first to the last of the likely transactions and DDLs.
+    pub period: Range,
+    /// All transactions within this time of `period` are in a group.
+    pub margin_millis: u64,
+    /// The mistake still grew in the last round.
+    pub is_unfinished: bool,
+}
+
+/// Labels the groups around `named`. `known` is the range of `timeline`. `answer` says whether the
+/// user calls a group a mistake.
+///
+/// A yes to an unlikely group may add further groups. No answer changes those that were shown.
+pub fn survey(
+    timeline: &Timeline,
+    known: Range,
+    named: Named<'_>,
+    answer: impl Fn(&Group) -> Option<bool>,
+) -> Survey {
+    let mut growth = Growth::new(timeline, known, named);
+    let mut findings = growth.begin();
+    let mut groups = Vec::new();
+    let mut stage = 0;
+    loop {
+        stage += 1;
+        findings.extend(growth.grow());
+        findings.extend(growth.rest_of_period());
+        let mut kept = Vec::new();
+        let mut accepted = Vec::new();
+        for finding in merged(timeline, std::mem::take(&mut findings)) {
+            let mut group = group_of(timeline, &finding, named.may_grow);
+            // A later stage may have the same transactions, and its answer must not count here.
+            if group.label == Label::Kept {
+                group.id.replace_range(..2, &format!("k{stage}"));
+            }
+            match answer(&group) {
+                None if group.label == Label::Kept => {
+                    kept.push(group);
+                    continue;
+                }
+                None => {}
+                Some(true) => group.label = Label::Mistake,
+                Some(false) => group.label = Label::Kept,
+            }
+            growth.close(&finding.entries);
+            accepted.extend((group.label == Label::Mistake && !group.is_likely).then_some(finding));
+            groups.push(group);
+        }
+        if accepted.is_empty() {
+            kept.sort_by_key(|group| Reverse(group.run.records.len()));
+            groups.append(&mut kept);
+            return growth.into_survey(groups);
+        }
+        growth.adopt(&accepted, Standing::Tied);
+    }
+}
+
+/// Joins the findings with the same shape and evidence. Doubtful ones may need different answers.
+fn merged(timeline: &Timeline, mut findings: Vec<Finding>) -> Vec<Finding> {
+    findings.retain(|finding| !finding.entries.is_empty());
+    let key = |one: &Finding| (one.weight, one.reason.clone(), timeline.shape(one.entries[0]));
+    findings.sort_by_cached_key(key);
+    findings.dedup_by(|next, first| {
+        let is_same = key(next) == key(first) && first.weight != Weight::Doubtful;
+        if is_same {
+            first.entries.append(&mut next.entries);
+            first.usual += next.usual;
+        }
+        is_same
+    });
+    findings.iter_mut().for_each(|finding| finding.entries.sort_unstable());
+    findings
+}
+
+fn group_of(timeline: &Timeline, finding: &Finding, may_grow: bool) -> Group {
+    let run = timeline.run_of(&finding.entries);
+    let label = match finding.weight {
+        Weight::Likely(Standing::Certain) if may_grow || finding.reason == Reason::Named => {
+            Label::Mistake
+        }
+        Weight::Likely(_) | Weight::Doubtful => Label::Question,
+        Weight::None => Label::Kept,
+    };
+    Group {
+        id: digest(&run.records),
+        run,
+        reason: finding.reason.clone(),
+        usual: finding.usual.round() as u64,
+        is_likely: finding.weight < Weight::Doubtful,
+        label,
+    }
+}
+
+struct Growth<'a> {
+    timeline: &'a Timeline,
+    incident: &'a Incident,
+    /// For each shape, the entries that are in no group yet.
+    open: Vec<Vec<EntryId>>,
+    shapes: Shapes<'a>,
+    ties: Ties<'a>,
+    period: Period,
+    /// The times of the members that tell the pace.
+    beats: Vec<i64>,
+    rounds: usize,
+}
+
+impl<'a> Growth<'a> {
+    fn new(timeline: &'a Timeline, known: Range, named: Named<'a>) -> Self {
+        let incident = named.incident;
+        let mut open = timeline.by_shape();
+        let shapes = Shapes::new(timeline, known, incident, &open);
+        for entries in &mut open {
+            entries.retain(|id| !named.taken.contains(&timeline.entry(*id).record));
+        }
+        let first = millis(incident.first());
+        let beats = Vec::from_iter(incident.ddls.iter().map(|one| millis(one.ddl.commit_ts)));
+        Growth {
+            timeline,
+            incident,
+            open,
+            shapes,
+            ties: Ties::new(timeline),
+            period: Period {
+                first,
+                last: beats.last().map_or(first, |last| *last),
+                slack: 0,
+                has_pace: false,
+            },
+            beats,
+            rounds: 0,
+        }
+    }
+
+    /// The open entries among `records`, by shape.
+    fn entries_of<'r>(
+        &self,
+        records: impl IntoIterator<Item = &'r RecordId>,
+    ) -> BTreeMap<u32, Vec<EntryId>> {
+        let mut by_shape = BTreeMap::<u32, Vec<EntryId>>::new();
+        for id in records.into_iter().filter_map(|record| self.timeline.find(*record)) {
+            let shape = self.timeline.entry(id).shape;
+            if self.open[shape as usize].binary_search(&id).is_ok() {
+                by_shape.entry(shape).or_default().push(id);
+            }
+        }
+        by_shape
+    }
+
+    /// Returns the findings for the members of the incident.
+    fn begin(&mut self) -> Vec<Finding> {
+        let named = self.entries_of(&self.incident.run.records);
+        self.shapes
+            .named
+            .extend(named.iter().map(|(shape, all)| (*shape, common_values(self.timeline, all))));
+        let mut findings =
+            Vec::from_iter(named.values().flat_map(|all| odd_ones::split(self.timeline, all)));
+
+        // A dump drops, creates and fills one table after the other. With a single table, the
+        // application may have been faster.
+        let loads = self.entries_of(self.incident.ddls.iter().flat_map(|one| &one.load.records));
+        let (standing, reason) = match loads.len() {
+            1 => (Standing::Tied, Reason::Refill),
+            _ => (Standing::Certain, Reason::Named),
+        };
+        findings.extend(loads.into_values().map(|entries| Finding {
+            entries,
+            weight: Weight::Likely(standing),
+            reason: reason.clone(),
+            usual: 0.0,
+        }));
+        findings.sort_by_key(|finding| finding.weight);
+        findings.iter().for_each(|finding| self.close(&finding.entries));
+        let likely = findings.partition_point(|finding| finding.weight < Weight::Doubtful);
+        self.adopt(&findings[..likely], Standing::Certain);
+        findings
+    }
+
+    /// Takes sorted `entries` of one shape out of the open ones.
+    fn close(&mut self, entries: &[EntryId]) {
+        if let Some(first) = entries.first() {
+            let open = &mut self.open[self.timeline.entry(*first).shape as usize];
+            open.retain(|id| entries.binary_search(id).is_err());
+        }
+    }
+
+    /// Lets the period and the ties go on from these findings.
+    fn adopt(&mut self, findings: &[Finding], standing: Standing) {
+        let timeline = self.timeline;
+        let mut members = Vec::new();
+        for Finding { entries, reason, .. } in findings {
+            // A few strangers must not slow the pace, or the period would grow faster and faster.
+            if standing < Standing::Timed || entries.len() > 2 {
+                self.beats.extend(entries.iter().map(|id| timeline.time(*id)));
+            }
+            if matches!(reason, Reason::Reference { .. } | Reason::SameRows) {
+                self.ties.confirm(entries);
+            }
+            members.extend(entries);
+        }
+        for id in &members {
+            let end = timeline.time(*id);
+            let start = timeline.entry(*id).record.start_ts.ts().physical().cast_signed();
+            self.period.first = self.period.first.min(start.max(end - REACH_MILLIS));
+            self.period.last = self.period.last.max(end);
+        }
+        self.beats.sort_unstable();
+        self.period.has_pace = self.beats.len() >= MIN_BEATS;
+        self.period.slack = slack_of(&self.beats);
+        members.retain(|id| {
+            standing != Standing::Mixed
+                && !self.ties.of(*id).is_some_and(|tie| tie.is_shared_parent())
+        });
+        self.ties.add_members(&members, standing, &self.open, &self.period.reach());
+    }
+
+    /// Takes the best findings until there are no more. Only the likely ones let the mistake grow.
+    fn grow(&mut self) -> Vec<Finding> {
+        let mut all = Vec::new();
+        loop {
+            self.rounds += 1;
+            let findings = self.shapes.weigh(&self.open, &self.ties, self.period);
+            // A tie may yet explain a rare shape, and tell its innocent transactions apart.
+            let rank = |finding: &Finding| (finding.weight, finding.reason == Reason::Rare);
+            let best = findings.iter().map(rank).min();
+            let standing = match best {
+                Some((Weight::Likely(standing), _)) if self.rounds < MAX_ROUNDS => Some(standing),
+                _ => None,
+            };
+            let (mut taken, others): (Vec<_>, Vec<_>) =
+                findings.into_iter().partition(|one| standing.is_none() || Some(rank(one)) == best);
+            taken.iter().for_each(|finding| self.close(&finding.entries));
+            standing.inspect(|standing| self.adopt(&taken, *standing));
+            all.append(&mut taken);
+            // Without the rest of their group, these would look usual in the next round.
+            for odd in others.into_iter().filter(|one| {
+                standing == Some(Standing::Mixed) && one.reason == Reason::OtherValues
+            }) {
+                self.close(&odd.entries);
+                all.push(odd);
+            }
+            if best.is_none() || self.rounds >= MAX_ROUNDS {
+                return all;
+            }
+        }
+    }
+
+    /// The transactions of the period for which there is no evidence.
+    fn rest_of_period(&mut self) -> Vec<Finding> {
+        let ends = self.entries_of(self.incident.possible_ends()).into_values();
+        let mut findings = Vec::from_iter(ends.map(|entries| Finding {
+            entries,
+            weight: Weight::Doubtful,
+            reason: Reason::PossibleEnd,
+            usual: 0.0,
+        }));
+        findings.iter().for_each(|finding| self.close(&finding.entries));
+        let margin = self.period.margin();
+        let (weight, reason) = match self.timeline.lacks_values_from {
+            Some(first) if millis(first) <= *self.period.reach().end() => {
+                (Weight::Doubtful, Reason::Unchecked)
+            }
+            _ => (Weight::None, Reason::Usual),
+        };
+        findings.extend(self.open.iter().map(|open| Finding {
+            entries: self.timeline.within(open, &margin).to_vec(),
+            weight,
+            reason: reason.clone(),
+            usual: 0.0,
+        }));
+        findings
+    }
+
+    fn into_survey(self, groups: Vec<Group>) -> Survey {
+        let before = |millis: i64| Ts::compose(millis.max(0).cast_unsigned(), 0).prev().into();
+        Survey {
+            groups,
+            period: Range {
+                after: before(self.period.first),
+                through: before(self.period.last + 1),
+            },
+            margin_millis: self.period.margin_millis().cast_unsigned(),
+            is_unfinished: self.rounds >= MAX_ROUNDS,
+        }
+    }
+}

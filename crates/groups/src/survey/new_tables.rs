@@ -1,0 +1,36 @@
+//! Finds out since when each shape can have been usual. A table that was created and filled just
+//! before the mistake has no earlier past, and its first rows are no part of the mistake.
+
+use std::collections::{HashMap, HashSet};
+
+use binlog_accidents::incidents::Verb;
+use binlog_types::CommitTs;
+
+use crate::timeline::Timeline;
+
+/// For each shape, when the last of its tables had its first rows. Zero: before the timeline.
+pub(super) fn starts_of_shapes(timeline: &Timeline, mistake: CommitTs) -> Vec<CommitTs> {
+    let creations = timeline.creations.iter().filter(|(_, at)| *at < mistake);
+    let mut starts: HashMap<_, _> = creations.map(|(table, at)| (table, *at)).collect();
+    let mut empty: HashSet<_> = starts.keys().copied().collect();
+    for entry in &timeline.entries {
+        let commit_ts = entry.record.commit_ts;
+        if commit_ts >= mistake || empty.is_empty() {
+            break;
+        }
+        for effect in &timeline.shapes[entry.shape as usize] {
+            if effect.verb == Verb::Insert
+                && let Some(start) =
+                    starts.get_mut(&effect.table).filter(|start| **start < commit_ts)
+                && empty.remove(&effect.table)
+            {
+                *start = commit_ts;
+            }
+        }
+    }
+    let latest = timeline
+        .shapes
+        .iter()
+        .map(|shape| shape.iter().filter_map(|one| starts.get(&one.table)).max());
+    latest.map(|start| start.copied().unwrap_or_default()).collect()
+}

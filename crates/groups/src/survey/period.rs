@@ -1,0 +1,58 @@
+//! The time of a mistake, and the zones around it. All times are in milliseconds.
+
+use std::ops::RangeInclusive;
+
+use binlog_accidents::incidents::MAX_PAUSE_MILLIS;
+
+/// How far from the mistake a tied transaction may be.
+pub const REACH_MILLIS: i64 = MAX_PAUSE_MILLIS.cast_signed();
+/// How far any other one may be, unless the mistake is slow.
+pub(super) const MIN_MARGIN_MILLIS: i64 = 2000;
+/// Five steps of a TSO.
+pub(super) const MIN_SLACK_MILLIS: i64 = 250;
+
+pub(super) type Span = RangeInclusive<i64>;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Period {
+    pub(super) first: i64,
+    pub(super) last: i64,
+    /// The longest pause that fits the pace of the mistake.
+    pub(super) slack: i64,
+    /// Enough members have shown that pace.
+    pub(super) has_pace: bool,
+}
+
+impl Period {
+    pub(super) fn widened(self, millis: i64) -> Span {
+        self.first - millis..=self.last + millis
+    }
+
+    /// Where the next transaction of the same action would be.
+    pub(super) fn core(self) -> Span {
+        self.widened(self.slack)
+    }
+
+    pub(super) fn margin_millis(self) -> i64 {
+        self.slack.max(MIN_MARGIN_MILLIS)
+    }
+
+    pub(super) fn margin(self) -> Span {
+        self.widened(self.margin_millis())
+    }
+
+    pub(super) fn reach(self) -> Span {
+        self.widened(REACH_MILLIS)
+    }
+}
+
+pub(super) fn length(span: &Span) -> i64 {
+    (span.end() - span.start()).max(0)
+}
+
+/// Three times the pause that nine in ten of these sorted `times` keep.
+pub(super) fn slack_of(times: &[i64]) -> i64 {
+    let mut pauses = Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0]));
+    let Some(last) = pauses.len().checked_sub(1) else { return MIN_SLACK_MILLIS };
+    (3 * *pauses.select_nth_unstable(last * 9 / 10).1).clamp(MIN_SLACK_MILLIS, REACH_MILLIS)
+}

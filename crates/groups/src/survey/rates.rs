@@ -1,0 +1,174 @@
+//! Compares how often something happens in a span with the *flanks* before and after it.
+
+use std::ops::Range;
+
+use super::period::{Period, REACH_MILLIS, Span, length};
+
+/// A burst has at most this chance among random arrivals.
+const BURST_CHANCE: f64 = 0.001;
+const MIN_BURST: usize = 3;
+/// A flank has so many slots. Steady work is seen in at least as many.
+const SLOTS: i64 = 3;
+/// A job recurs after so many equal pauses, which differ by at most so many milliseconds.
+const MIN_RECURRENCES: usize = 3;
+const MAX_JITTER_MILLIS: i64 = 1500;
+
+/// When some transactions have committed.
+pub(super) struct Times {
+    /// Sorted.
+    pub(super) all: Vec<i64>,
+    /// Nothing is known outside of this.
+    pub(super) known: Span,
+}
+
+/// So many transactions in so much time.
+#[derive(Clone, Copy)]
+pub(super) struct Rate {
+    pub(super) count: usize,
+    millis: i64,
+}
+
+impl Rate {
+    pub(super) fn expected_in(self, span: &Span) -> f64 {
+        self.count as f64 * length(span) as f64 / self.millis.max(1) as f64
+    }
+
+    /// The logarithm of the chance of `count` or more in `span`, if that had the same rate. This is
+    /// Chernoff's bound for the binomial distribution.
+    pub(super) fn log_chance(self, count: usize, span: &Span) -> f64 {
+        let [inside, outside] = [count, self.count].map(|count| count as f64);
+        let share = length(span).max(1) as f64 / (length(span).max(1) + self.millis) as f64;
+        let all = inside + outside;
+        let term = |count: f64, share: f64| count * (share * all / count.max(1.0)).ln();
+        if inside <= share * all { 0.0 } else { term(inside, share) + term(outside, 1.0 - share) }
+    }
+}
+
+impl Times {
+    /// The positions of those in `span`.
+    pub(super) fn within(&self, span: &Span) -> Range<usize> {
+        let start = self.all.partition_point(|time| time < span.start());
+        start..self.all.partition_point(|time| time <= span.end()).max(start)
+    }
+
+    pub(super) fn rate(&self, span: &Span) -> Rate {
+        Rate { count: self.within(span).len(), millis: length(span) }
+    }
+
+    fn flanks(&self, span: &Span) -> [Span; 2] {
+        let millis = length(span).max(REACH_MILLIS);
+        [
+            (span.start() - millis).max(*self.known.start())..=span.start() - 1,
+            span.end() + 1..=(span.end() + millis).min(*self.known.end()),
+        ]
+    }
+
+    /// Each flank reaches to the next transaction beyond it, which tells more about a rare shape.
+    fn flanks_with_silence(&self, span: &Span) -> [Span; 2] {
+        let [before, after] = self.flanks(span);
+        let earlier = self.all[..self.within(&before).start].last().map(|time| time + 1);
+        let later = self.all.get(self.within(&after).end).map(|time| time - 1);
+        [
+            earlier.unwrap_or(*self.known.start())..=*before.end(),
+            *after.start()..=later.unwrap_or(*self.known.end()),
+        ]
+    }
+
+    /// The rate in the calmer flank, because the other one may have somebody else's burst.
+    pub(super) fn calm_rate(&self, span: &Span) -> Rate {
+        let [before, after] = self.flanks(span).map(|flank| self.rate(&flank));
+        // A short flank says little, so each gets one more.
+        let pause = |rate: Rate| rate.millis as f64 / (rate.count + 1) as f64;
+        if pause(before) >= pause(after) { before } else { after }
+    }
+
+    /// The usual rate of work that goes on around `span`. A mistake may have stopped it.
+    pub(super) fn steady_rate(&self, span: &Span) -> Option<Rate> {
+        let flanks = self.flanks(span);
+        let [before, after] = flanks.each_ref().map(|flank| {
+            let edge = |slot: i64| flank.start() + (flank.end() + 1 - flank.start()) * slot / SLOTS;
+            let is_used = |slot: &i64| self.rate(&(edge(*slot)..=edge(slot + 1) - 1)).count > 0;
+            (0..SLOTS).filter(is_used).count() as i64
+        });
+        match (before, after) {
+            (SLOTS, _)
+                if self.calm_rate(span).count * 4 < self.rate(&flanks[0]).count && after < 2 =>
+            {
+                Some(self.rate(&flanks[0]))
+            }
+            (1.., _) if before + after >= SLOTS => Some(self.calm_rate(span)),
+            _ => None,
+        }
+    }
+
+    /// Extends `span` in both directions, for as long as the next time is within `max_pause`.
+    pub(super) fn chain(&self, span: &Span, max_pause: i64) -> Span {
+        let inside = self.within(span);
+        let follow = |edge: i64, time: &i64| {
+            if (time - edge).abs() <= max_pause { Ok(*time) } else { Err(edge) }
+        };
+        let (Ok(start) | Err(start)) =
+            self.all[..inside.start].iter().rev().try_fold(*span.start(), follow);
+        let (Ok(end) | Err(end)) = self.all[inside.end..].iter().try_fold(*span.end(), follow);
+        start..=end
+    }
+
+    /// The span around `period` whose rate stands out most from both of its flanks, if any does.
+    pub(super) fn burst(&self, period: Period) -> Option<Span> {
+        self.least_likely_span(period, f64::max)
+    }
+
+    /// Like [`Times::burst`], for one that is still running.
+    pub(super) fn unfinished_burst(&self, period: Period) -> Option<Span> {
+        self.least_likely_span(period, |before, _| before)
+    }
+
+    /// `chance` gets the chances by the flank before, and by the one after.
+    fn least_likely_span(&self, period: Period, chance: fn(f64, f64) -> f64) -> Option<Span> {
+        let mut best = (BURST_CHANCE.ln(), None);
+        let mut span = period.widened(0);
+        let doubled = |pause: &i64| (*pause < REACH_MILLIS).then(|| REACH_MILLIS.min(2 * pause));
+        for pause in [0].into_iter().chain(std::iter::successors(Some(period.slack), doubled)) {
+            span = self.chain(&span, pause);
+            // A chain always ends in a pause, which is no evidence.
+            let pause = pause.max(period.slack) / 2;
+            let padded = span.start() - pause..=span.end() + pause;
+            let count = self.within(&span).len();
+            let [before, after] = self
+                .flanks_with_silence(&padded)
+                .map(|flank| self.rate(&flank).log_chance(count, &padded));
+            if count >= MIN_BURST && chance(before, after) < best.0 {
+                best = (chance(before, after), Some(span.clone()));
+            }
+        }
+        best.1
+    }
+
+    /// The runs of times that have no pause above `max_pause`.
+    pub(super) fn episodes(&self, max_pause: i64) -> impl Iterator<Item = &[i64]> {
+        self.all.chunk_by(move |one, next| next - one <= max_pause)
+    }
+
+    /// Whether all that is near `period` belongs to a job that runs by the clock.
+    pub(super) fn recurs(&self, period: Period, max_pause: i64) -> bool {
+        let episodes = Vec::from_iter(self.episodes(max_pause));
+        let pauses = Vec::from_iter(episodes.windows(2).map(|pair| pair[1][0] - pair[0][0]));
+        let near = &self.all[self.within(&period.margin())];
+        let mut first = 0;
+        let are_equal =
+            |one: &i64, next: &i64| (one - next).abs() <= MAX_JITTER_MILLIS.min(one / 10);
+        pauses.chunk_by(are_equal).any(|equal| {
+            let job = &episodes[first..=first + equal.len()];
+            first += equal.len();
+            let last = job[equal.len()];
+            let span = job[0][0]..=last[last.len() - 1];
+            let largest = |is_far: bool| {
+                let some = job.iter().filter(|run| period.reach().contains(&run[0]) != is_far);
+                some.map(|run| run.len()).max()
+            };
+            equal.len() >= MIN_RECURRENCES
+                && near.iter().all(|time| span.contains(time))
+                && largest(true).is_some_and(|usual| largest(false) <= Some(2 * usual))
+        })
+    }
+}

@@ -1,0 +1,202 @@
+//! Single accidents, and the groups of a list.
+
+use std::collections::BTreeSet;
+
+use binlog_accidents::incidents::Incident;
+use binlog_types::{CommitTs, Range, RecordId, StartTs};
+
+use super::generator::generate;
+use super::operator::{Ending, answer_all};
+use super::world::Write::{Delete, Insert, Set};
+use super::world::{
+    ACCOUNTS, DETAILS, DOCUMENTS, END_MILLIS, LIMITS, NOTES, References, SESSIONS, STATE, TAGS,
+    TOTALS, World, Write, incident_of, range,
+};
+use crate::{GroupId, Label, Limits, ListedGroup, Named, Reason, survey};
+
+const START: u64 = END_MILLIS / 2;
+
+/// Commits the accident's transactions with `pause` between them.
+fn with_accident(
+    pause: u64,
+    transactions: impl IntoIterator<Item = Vec<Write>>,
+) -> (World, Vec<RecordId>) {
+    let mut world = World::new(References::Named);
+    let records = Vec::from_iter(
+        transactions
+            .into_iter()
+            .zip(0..)
+            .map(|(writes, step)| world.commit(START + step * pause, writes)),
+    );
+    world.accident.extend(&records);
+    (world, records)
+}
+
+/// An application repeats a write at uneven times.
+fn add_daily_work(world: &mut World, write: impl Fn(i64) -> Write) {
+    for step in 0..END_MILLIS / 300 {
+        world.commit(step * 300 + step * step % 170, [write(100_000 + step as i64)]);
+    }
+}
+
+#[track_caller]
+fn ends_right(world: &World, named: impl IntoIterator<Item = RecordId>) -> Ending {
+    let ending = answer_all(&world.timeline(LIMITS, range()), &incident_of(named), &world.accident);
+    assert!(ending.taken_back() == world.accident, "{}", ending.text(&world.accident));
+    ending
+}
+
+fn rows(first: i64, count: i64, write: impl Fn(i64) -> Write) -> Vec<Write> {
+    (first..first + count).map(write).collect()
+}
+
+#[test]
+fn the_small_batches_of_a_loop_are_told_from_the_single_deletes_of_the_application() {
+    let delete = |id| Delete((SESSIONS, id, 0));
+    let batches = [100, 100, 3, 100, 3, 100]
+        .into_iter()
+        .zip(1..)
+        .map(|(count, step)| rows(step * 100, count, delete));
+    let (mut world, records) = with_accident(200, batches);
+    add_daily_work(&mut world, delete);
+    let ending = ends_right(&world, [0, 1, 3, 5].map(|at| records[at]));
+    assert_eq!(ending.proposed(), world.accident);
+}
+
+#[test]
+fn a_loop_is_found_from_one_of_its_transactions_at_any_pace() {
+    for pause in [1, 300, 2100, 9000] {
+        let accounts = (1..=10).map(|id| {
+            let children =
+                rows(id * 100, [2, 20][id as usize % 2], |child| Delete((DOCUMENTS, child, id)));
+            [children, vec![Delete((ACCOUNTS, id, 0))]].concat()
+        });
+        let (world, records) = with_accident(pause, accounts);
+        ends_right(&world, [records[3]]);
+    }
+}
+
+#[test]
+fn another_value_in_a_named_loop_is_a_question() {
+    let batches = (1..=5).map(|step| rows(step * 100, 100, |id| Set((TAGS, id, 0), STATE, 1)));
+    let (mut world, records) = with_accident(100, batches);
+    let other = world.commit(START + 500, [Set((TAGS, 1, 0), STATE, 7)]);
+    let ending = ends_right(&world, records.into_iter().chain([other]));
+    assert_eq!(ending.proposed(), world.accident);
+}
+
+#[test]
+fn the_other_statements_of_a_script_are_one_question() {
+    let sizes = [(TAGS, 2), (TOTALS, 300), (SESSIONS, 120), (NOTES, 30)];
+    let (world, records) = with_accident(
+        100,
+        sizes.map(|(table, count)| rows(1, count, |id| Set((table, id, 0), STATE, -1))),
+    );
+    let ending = ends_right(&world, [records[1]]);
+    assert_eq!(ending.proposed(), world.accident);
+    assert_eq!(BTreeSet::from_iter(ending.first.iter().filter_map(|one| one.topic())).len(), 1);
+}
+
+#[test]
+fn daily_work_on_the_rows_of_a_large_update_is_no_question() {
+    let (mut world, records) =
+        with_accident(0, [rows(1, 1000, |id| Set((DOCUMENTS, id, 0), STATE, 1))]);
+    add_daily_work(&mut world, |id| Insert((NOTES, id, id % 1000 + 1)));
+    add_daily_work(&mut world, |id| Set((DOCUMENTS, id % 1000 + 1, 0), STATE, id));
+    let ending = ends_right(&world, records);
+    assert_eq!(
+        Vec::from_iter(ending.first.iter().map(|one| one.label)),
+        [Label::Mistake, Label::Kept, Label::Kept]
+    );
+}
+
+#[test]
+fn a_job_that_runs_by_the_clock_is_kept_and_its_first_run_is_a_question() {
+    for (minutes, label) in [(0..10, Label::Kept), (5..6, Label::Question)] {
+        let (mut world, records) = with_accident(0, [vec![Delete((ACCOUNTS, 1, 0))]]);
+        for (minute, step) in minutes.flat_map(|minute| (0..20).map(move |step| (minute, step))) {
+            world.commit(
+                minute * 60_000 + step,
+                [Delete((SESSIONS, (minute * 20 + step) as i64, 0))],
+            );
+        }
+        assert_eq!(ends_right(&world, records).first[1].label, label);
+    }
+}
+
+fn document_with_details() -> (World, Incident) {
+    let writes =
+        [rows(1, 5, |id| Delete((DETAILS, id, 7))), vec![Delete((DOCUMENTS, 7, 0))]].concat();
+    let (world, records) = with_accident(10, writes.into_iter().map(|write| vec![write]));
+    (world, incident_of([records[5]]))
+}
+
+#[test]
+fn deleted_children_are_mistakes_but_for_a_released_id_only_a_question() {
+    let (world, incident) = document_with_details();
+    for (may_grow, label) in [(true, Label::Mistake), (false, Label::Question)] {
+        let named = Named { incident: &incident, may_grow, taken: &BTreeSet::new() };
+        let groups = survey(&world.timeline(LIMITS, range()), range(), named, |_| None).groups;
+        assert_eq!((groups[1].label, groups[1].run.records.len()), (label, 5));
+        assert_eq!(groups[1].reason.to_string(), "x_details.document_id refers to x_documents.id");
+    }
+}
+
+#[test]
+fn nothing_is_kept_in_silence_if_its_values_have_found_no_room() {
+    let (mut world, incident) = document_with_details();
+    add_daily_work(&mut world, |id| Insert((NOTES, id, id)));
+    let timeline = world.timeline(Limits { values: 10, ..LIMITS }, range());
+    let groups = answer_all(&timeline, &incident, &world.accident).first;
+    assert!(groups.iter().all(|group| group.label != Label::Kept));
+    assert!(groups.iter().any(|group| group.reason == Reason::Unchecked));
+}
+
+#[test]
+fn each_transaction_is_in_one_group_of_a_list_and_its_id_finds_it_again() {
+    for world in (0..8).map(|seed| generate(seed).world) {
+        let timeline = world.timeline(LIMITS, range());
+        let groups = timeline.groups(range());
+        let mut records = Vec::from_iter(groups.iter().flat_map(|group| timeline.records(group)));
+        records.sort_unstable();
+        assert!(records.iter().eq(timeline.entries.iter().map(|entry| &entry.record)));
+        for listed in
+            groups.iter().step_by(40).map(|group| Incident::of_run(timeline.describe(group)))
+        {
+            let later = world.timeline(LIMITS, Range { after: listed.range().after, ..range() });
+            let find =
+                |id: &str| later.find_group(&GroupId::parse(id).unwrap()).map(|run| run.records);
+            assert_eq!(find(&listed.id()).as_ref(), Some(&listed.run.records));
+            assert_eq!(find(&(listed.id() + "0")), None);
+        }
+    }
+}
+
+#[test]
+fn a_second_import_is_the_likeliest_group_among_inserts_of_the_same_shape() {
+    let (mut world, _) = with_accident(10, (0..200).map(|id| vec![Insert((NOTES, id, 0))]));
+    for step in 0..100 {
+        world.commit(3000 + step * 6000, [Insert((NOTES, 1000 + step as i64, 0))]);
+    }
+    add_daily_work(&mut world, |id| Delete((SESSIONS, id, 0)));
+    let timeline = world.timeline(LIMITS, range());
+    let mut groups = timeline.groups(range());
+    ListedGroup::sort_by_likelihood(&mut groups);
+    assert_eq!(BTreeSet::from_iter(timeline.records(&groups[0])), world.accident);
+}
+
+#[test]
+fn a_full_timeline_counts_what_it_forgets_and_keeps_the_newest() {
+    let (world, records) =
+        with_accident(10, (1..=101).map(|count| rows(0, count, |id| Delete((TAGS, id, 0)))));
+    let timeline = world.timeline(Limits { transactions: 100, values: 0 }, range());
+    let run = timeline.describe(&timeline.groups(range())[0]);
+    assert_eq!((timeline.forgotten, &run.records[..]), (50, &records[50..]));
+    assert_eq!(run.rows.values().sum::<u64>(), (51..=101).sum::<u64>());
+}
+
+#[test]
+fn the_digest_in_an_id_is_frozen() {
+    let record = RecordId { commit_ts: CommitTs::new(10), start_ts: StartTs::new(8) };
+    assert_eq!(crate::group::digest(&[record]), "fa64a899");
+}
