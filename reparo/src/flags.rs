@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use crate::groups::{
     CHANGES, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, INCIDENT, MEMORY, OLDER_NAMES, PARTS,
-    RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES,
+    RANGE, RESTORE, ROWS, SCHEMA, SEARCH, SOURCE, TABLES, TLS, UPDATES,
 };
 
 /// The flag value that makes reparo detect a setting from the backup's files.
@@ -59,9 +59,24 @@ binlog_cli::settings! {
             /// Continue if binlogs in the range are purged or missing. The summary lists the gaps.
             allow_gaps: bool = switch(),
         }
+        SEARCH => {
+            /// Only the changes whose old or new values contain this text, in any letter case.
+            /// Masked columns are not searched.
+            find: String = text("TEXT"),
+        }
         INCIDENT => {
             /// Show the plan for these incidents, and ask whether to run it.
             incident: String = text("ID,…"),
+            /// These groups of the plan are mistakes, too.
+            also: Vec<String> = list("GROUP,…").repeatable(),
+            /// Keep these groups of the plan. `others` takes the incident back as it is listed,
+            /// and keeps all that -also does not name.
+            except: Vec<String> = list("GROUP,…").repeatable(),
+            /// Make the groups from the binlogs up to here. A plan prints it, so that its groups
+            /// stay as you have seen them.
+            as_of: i64 = integer("TSO").default("0"),
+            /// How many ordinary groups to show. 0: ten in a list, and three in a plan.
+            groups: i64 = integer("N").default("0"),
             /// Take back the rows of the rescue of these incidents, after asking. This drops no
             /// table or column.
             revert: String = text("ID,…"),
@@ -70,8 +85,7 @@ binlog_cli::settings! {
             /// Your application only adds to these columns. If they have changed since the
             /// incident, they get now + before - after.
             counters: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),
-            /// What your application has written into these columns since the incident
-                        /// is right. It
+            /// What your application has written into these columns since the incident is right. It
             /// stays, and the other columns of such rows come back.
             keep_newer: Vec<String> = list("DB.TABLE.COLUMN,…").repeatable(),
             /// Old rows of these tables get new ids if newer rows have taken theirs.

@@ -28,6 +28,8 @@ pub(crate) const WINDOW: Group = Group::new(
     ],
 );
 
+pub(crate) const SEARCH: Group = Group::new("Search", &[]);
+
 pub(crate) const INCIDENT: Group = Group::new("Incident", &[]);
 
 pub(crate) const DRILL: Group = Group::new("Drill", &[]);

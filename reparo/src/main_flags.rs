@@ -10,8 +10,8 @@ const DRY_RUN: Entry = ("-dry-run", "Only show what would be done.");
 
 pub(crate) const RESCUE: &[Entry] = &[
     ("-live mysql://…", "Your TiDB, as mysql://USER@HOST:4000."),
-    ("-table DB.TABLE", "Only this table, and also its small changes."),
-    ("-where CONDITION", "With -table: only what has changed such rows."),
+    ("-find TEXT", "The changes that have this text in a value."),
+    ("-table DB.TABLE", "All changes of this table."),
     ("-start TIME", "Search from here, instead of the last day."),
     ("-incident ID,…", "Take these incidents back, after asking."),
     ("-yes", "Do not ask."),

@@ -7,7 +7,7 @@ use binlog_cli::shared_flags::LOG;
 use crate::flags::Flags;
 use crate::groups::{
     CHANGES, COMPATIBILITY, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, INCIDENT, MEMORY,
-    OLDER_NAMES, PARTS, RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES, WINDOW,
+    OLDER_NAMES, PARTS, RANGE, RESTORE, ROWS, SCHEMA, SEARCH, SOURCE, TABLES, TLS, UPDATES, WINDOW,
 };
 use crate::main_flags;
 use crate::refused_flags::{
@@ -111,12 +111,14 @@ pub(crate) const RESCUE: Program = Program {
     examples: &[
         ("What has happened?", "reparo rescue -live mysql://root@tidb:4000"),
         (
-            "Also the small changes of a table:",
-            "reparo rescue -live mysql://root@tidb:4000 -table shop.users",
+            "A customer is gone:",
+            "reparo rescue -live mysql://root@tidb:4000 -find alice@example.com",
         ),
+        ("All changes of a table:", "reparo rescue -live mysql://root@tidb:4000 -table shop.users"),
     ],
     commands: &[],
     groups: &[
+        SEARCH,
         INCIDENT,
         RESTORE.note("").own_help(&[
             ("live", "The TiDB to rescue. The password is in $Reparo_LIVE_DB_PASSWORD."),
@@ -219,6 +221,7 @@ pub(crate) const LOOK: Program = Program {
         TABLES,
         CHANGES,
         UPDATES,
+        SEARCH,
         ROWS,
         DESTINATION,
         RESTORE,

@@ -6,11 +6,11 @@ use std::path::Path;
 use anyhow::Result;
 use binlog_database::Destination;
 use binlog_rescue::{
-    Cluster, Listing, Request, RescueSettings, Verdict, is_wrong_password, preview,
+    Cluster, GroupAnswers, Listing, Question, Request, RescueSettings, Verdict, group_lines,
+    is_wrong_password, preview,
 };
 use binlog_task::Context;
 use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
-use serde_json::json;
 
 use crate::report_output::ReportOutput;
 use crate::settings::rescue::{Consent, RescueTask};
@@ -25,29 +25,51 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         say(&Box::pin(cluster.hold_gc()).await?);
         with_server.live = Some(server.clone());
     }
-    let request = if task.reverts.is_empty() {
-        let mut listing =
-            Box::pin(Listing::search_for(&mut cluster, &task.incidents, context)).await?;
+    let mut listing = None;
+    if task.reverts.is_empty() {
+        let found = Box::pin(Listing::search_for(&mut cluster, &task.incidents, context)).await?;
+        let listing = listing.insert(found);
         if task.incidents.is_empty() {
             Box::pin(listing.add_earlier_drops(&mut cluster, context)).await;
             listing.find_authors(&with_server).await;
             output.write(&listing, || listing.to_json())?;
             return Ok(true);
         }
-        Box::pin(Request::rescue(&mut cluster, &listing, &task.incidents)).await?
-    } else {
-        Box::pin(Request::revert(&mut cluster, &task.reverts)).await?
-    };
-    request.check_grants(&mut cluster).await?;
-    if task.consent != Consent::Given {
-        let lines = Box::pin(preview(&mut cluster, &request, context)).await?;
-        let command = format!("{} -yes", request.command);
-        output.write(&lines.join("\n"), || json!({"plan": lines, "rescue": command}))?;
-        if task.consent == Consent::Withheld || !is_confirmed().await? {
-            say(&format!("Nothing was changed. To run the plan:\n    {command}"));
-            return Ok(task.consent == Consent::Withheld);
-        }
     }
+    // Each round of answers makes another plan.
+    let request = loop {
+        let mut request = match &listing {
+            Some(listing) => {
+                Box::pin(Request::rescue(&mut cluster, listing, &task.incidents, context)).await?
+            }
+            None => Box::pin(Request::revert(&mut cluster, &task.reverts)).await?,
+        };
+        request.check_grants(&mut cluster).await?;
+        let has_questions = !request.proposal.questions().is_empty();
+        if has_questions || task.consent != Consent::Given {
+            request.add_samples(&cluster, context).await?;
+        }
+        if task.consent == Consent::Given {
+            break request;
+        }
+        let plan = Box::pin(preview(&mut cluster, &request, context)).await?;
+        output.write(&plan.lines().join("\n"), || plan.to_json(&request, &context.masks))?;
+        if task.consent == Consent::Ask && terminal::is_present() {
+            if has_questions {
+                cluster.set_answers(ask_questions(&request, context).await?);
+                continue;
+            }
+            if ask("Run this plan?", false).await? {
+                break request;
+            }
+        }
+        let answers = if has_questions { " with the proposed answers" } else { "" };
+        say(&format!(
+            "Nothing was changed. To run the plan{answers}:\n    {} -yes",
+            request.proposed_command()
+        ));
+        return Ok(task.consent == Consent::Withheld);
+    };
 
     let mut log = ActionLog::new(Some(&task.settings.live));
     let result =
@@ -86,10 +108,24 @@ async fn connect(settings: &mut RescueSettings) -> Result<Cluster> {
     }
 }
 
-async fn is_confirmed() -> Result<bool> {
-    if !terminal::is_present() {
-        return Ok(false);
+async fn ask_questions(request: &Request, context: &Context) -> Result<GroupAnswers> {
+    let mut answers = request.answers.clone();
+    for (Question { topic, groups }, number) in request.proposal.questions().into_iter().zip(1..) {
+        let agrees = ask(&format!("Question {number}: {topic}. Do as proposed?"), true).await?;
+        for group in groups {
+            let text = format!("{}\nTake it back?", group_lines(group, &context.masks).join("\n"));
+            let is_mistake =
+                if agrees { group.is_likely } else { ask(&text, group.is_likely).await? };
+            answers.add(&group.id, is_mistake);
+        }
     }
-    let answer = terminal::ask("Run this plan? [y/N] ").await?;
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
+    Ok(answers)
+}
+
+/// An empty answer is the `default`, and an unknown one is no.
+async fn ask(question: &str, default: bool) -> Result<bool> {
+    let answer =
+        terminal::ask(&format!("{question} {} ", if default { "[Y/n]" } else { "[y/N]" })).await?;
+    let answer = answer.trim().to_lowercase();
+    Ok(if answer.is_empty() { default } else { answer == "y" || answer == "yes" })
 }

@@ -53,7 +53,10 @@ class Operator:
 
     def incidents(self, flags: str) -> list[Json] | None:
         """None if reparo has printed no list."""
-        return self._json(f"reparo rescue -live {self._live.url} {flags}").get("incidents")
+        return self._list(flags).get("incidents")
+
+    def _list(self, flags: str) -> Json:
+        return self._json(f"reparo rescue -live {self._live.url} {flags}")
 
     def find(self, accident: Accident, commits: set[int]) -> str | None:
         """The command of the first entry that fits the complaint best."""
@@ -61,7 +64,9 @@ class Operator:
         searches = [f"-find {shlex.quote(accident.find)}"] if accident.find else []
         searches.append(f"-db {self._app.db} -start {start} -stop {stop}")
         for flags in searches:
-            if entries := [e for e in self.incidents(flags) or [] if self._fits(accident, e)]:
+            printed = self._list(flags)
+            listed = printed.get("incidents", []) + printed.get("groups", [])
+            if entries := [e for e in listed if e["rescue"] and self._fits(accident, e)]:
                 best = max(entries, key=lambda entry: _likeness(accident, entry))
                 return _command(best, "command", "rescue")
             self.note("# No entry fits the complaint.")
@@ -120,7 +125,7 @@ class Operator:
             offers = [line for line in printed if line not in tried and self._is_true(line)]
             if not offers or self.effort.offers == MAX_OFFERS:
                 return
-            command = offers[0]
+            command = max(offers, key=len)
             self.effort.offers += 1
 
     def _is_true(self, offer: str) -> bool:

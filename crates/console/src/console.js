@@ -1,4 +1,4 @@
-// Keys, zoom and copying. The pages also work without this script.
+// Keys, zoom, copying and the choice of groups. The pages also work without this script.
 "use strict";
 
 for (const button of document.querySelectorAll("button.copy")) {
@@ -23,6 +23,28 @@ document.addEventListener("keydown", (event) => {
   const key = event.key === "=" ? "+" : event.key;
   [...document.querySelectorAll("a[data-key][href]")].find((link) => link.dataset.key === key)?.click();
 });
+
+// The check boxes of a plan's groups make its command.
+const groups = document.querySelector("#groups");
+if (groups) {
+  const boxes = [...groups.querySelectorAll("input")];
+  for (const box of boxes) box.disabled = false;
+  groups.addEventListener("change", () => {
+    const address = new URL(location);
+    let command = groups.dataset.command;
+    if (groups.dataset.asOf) address.searchParams.set("as-of", groups.dataset.asOf);
+    for (const [flag, isChecked] of [["also", true], ["except", false]]) {
+      const answered = boxes.filter((box) => box.checked === isChecked && box.dataset.implied !== String(isChecked));
+      const ids = answered.map((box) => box.value).join(",");
+      address.searchParams.set(flag, ids);
+      if (ids) command += ` -${flag} ${ids}`;
+    }
+    document.querySelector("#answer > .command code").textContent = command;
+    document.querySelector("#plan").hidden = true;
+    document.querySelector("#other-plan").hidden = false;
+    document.querySelector("#other-plan a").href = address;
+  });
+}
 
 const map = document.querySelector(".map");
 if (map) {

@@ -16,11 +16,12 @@ use crate::settings::Settings;
 pub(crate) const MAX_QUERIES: usize = 3;
 
 /// The navigation: the title and the path of each page.
-const PAGES: [(&str, &str); 5] = [
+const PAGES: [(&str, &str); 6] = [
     ("Now", "/now"),
     ("When", "/"),
     ("This row", "/row"),
     ("Take it back", "/undo"),
+    ("Rescue", "/rescue"),
     ("How far back", "/window"),
 ];
 
@@ -72,6 +73,7 @@ impl Console {
             ),
             links: PAGES
                 .iter()
+                .filter(|(_, path)| *path != "/rescue" || self.settings.live.is_some())
                 .map(|(label, path)| Link { label, href: (*path).to_owned() })
                 .collect(),
             head: Some(html! {

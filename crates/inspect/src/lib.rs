@@ -14,6 +14,7 @@
 mod activity;
 mod change_output;
 mod diff;
+mod followed_key;
 pub mod incidents;
 mod look;
 mod own_undos;
@@ -28,7 +29,8 @@ pub use activity::{
 };
 pub use change_output::ChangeFormat;
 pub use diff::{DiffReport, DiffSettings, diff};
-pub use look::{FollowedKey, LookSettings, LookSummary, bytes_text, find_changes, look};
+pub use followed_key::FollowedKey;
+pub use look::{LookSettings, LookSummary, bytes_text, find_changes, look};
 pub use own_undos::{OwnUndos, SeenEvent};
 pub use requests::{activity_settings, look_settings};
 pub use window::{BackupWindow, Window, window};

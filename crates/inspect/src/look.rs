@@ -1,12 +1,9 @@
 //! `reparo look`: shows the changes of rows in commit order, for example the history of one row.
 
-use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use binlog_catalog::internals::SqlName as _;
-use binlog_catalog::{ChangeKind, Event, Row, RowChange, Table, Transaction};
-use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes, RowKey, fold_text};
+use binlog_catalog::{Event, RowChange, Transaction};
+use binlog_range::{CheckedRange, RangeFeed, RangeSettings, ReadBytes};
 use binlog_task::output::masks::{EventMask, Masks};
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_task::reading::read_events::read_batches;
@@ -15,9 +12,10 @@ use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_task::selection::condition::Condition;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, Error};
-use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, TableId, local_time};
+use binlog_types::{ByteSize, CommitTs, Range, RecordId, SourceGap, local_time};
 
 use crate::change_output::{self, ChangeFormat, Rows};
+use crate::followed_key::FollowedKey;
 
 /// The most keys of one row to look up in the index. With more keys, the reader stops filtering by
 /// key.
@@ -27,139 +25,6 @@ const MAX_WANTED_KEYS: usize = 16;
 /// them.
 const KEY_SPELLING: &str = "no change has this -key. Write it as reparo shows it: 7 and not 007, \
     2026-06-05 and not 2026-6-5. For bytes, use -where \"id = 0x00ff\"";
-
-/// The values of a key, as text.
-type Key = Vec<Vec<u8>>;
-
-/// Tracks the row selected with `-key`, even across changes of its key.
-#[derive(Clone, Debug, Default)]
-pub struct FollowedKey {
-    initial_key: Key,
-    /// The names of the key's columns. Empty: the user gave only values, in the order of the
-    /// table's key.
-    column_names: Vec<String>,
-    /// The row's later keys, by database, table id and table name. The name is only needed for
-    /// binlog files, which have no table ids.
-    later_keys: HashMap<(Arc<str>, TableId, String), HashSet<Key>>,
-    changes_without_key: u64,
-    /// The initial key and all later keys, in the form that is sent to the pumps.
-    wanted_keys: Vec<RowKey>,
-}
-
-impl FollowedKey {
-    /// Parses `5,x` or `id=5,name=x`. Allows spaces around `=`, so that keys can be pasted from the
-    /// output.
-    pub fn parse(text: &str) -> Self {
-        let parts: Vec<&str> = text.split(',').map(str::trim).collect();
-        let named: Option<Vec<(&str, &str)>> = parts.iter().map(|part| split_name(part)).collect();
-        let bytes = |value: &str| value.as_bytes().to_vec();
-        let (column_names, initial_key): (Vec<String>, Key) = match named {
-            Some(named) => {
-                named.iter().map(|(name, value)| ((*name).to_owned(), bytes(value))).unzip()
-            }
-            None => (Vec::new(), parts.into_iter().map(bytes).collect()),
-        };
-        let wanted_keys =
-            vec![RowKey { columns: column_names.clone(), values: initial_key.clone() }];
-        FollowedKey { initial_key, column_names, wanted_keys, ..FollowedKey::default() }
-    }
-
-    /// Whether the user gave the names of the columns.
-    pub fn has_names(&self) -> bool {
-        !self.column_names.is_empty()
-    }
-
-    /// Returns the indexes of the key's columns in `table`, or `None` if the given key does not fit
-    /// this table.
-    fn key_columns(&self, table: &Table) -> Option<Vec<usize>> {
-        if self.column_names.is_empty() {
-            return table.key_columns().filter(|columns| columns.len() == self.initial_key.len());
-        }
-        let index = |name: &String| table.columns.iter().position(|c| c.name.is_same_name(name));
-        self.column_names.iter().map(index).collect()
-    }
-
-    /// Returns whether `change` affects the followed row. If the change gives the row a new key,
-    /// follows that key too.
-    fn follow_change(&mut self, change: &RowChange) -> bool {
-        let table = &change.table.table;
-        let Some(columns) = self.key_columns(table) else {
-            self.changes_without_key += 1;
-            return false;
-        };
-        // Ignore case if the column's collation does.
-        let comparable = |index: &usize, text: Vec<u8>| {
-            let ignores_case =
-                table.columns.get(*index).is_some_and(|column| column.ty.collate.ends_with("_ci"));
-            if ignores_case { fold_text(&text).into_owned() } else { text }
-        };
-        let key = |row: &Row| -> Option<Key> {
-            let text = |index: &usize| {
-                Some(comparable(
-                    index,
-                    row.get(*index)?.as_ref()?.to_text(table.columns.get(*index)?)?,
-                ))
-            };
-            columns.iter().map(text).collect()
-        };
-        let initial_key: Key = columns
-            .iter()
-            .zip(&self.initial_key)
-            .map(|(index, text)| comparable(index, text.clone()))
-            .collect();
-        let (old, new) = match &change.kind {
-            ChangeKind::Insert(row) => (None, key(row)),
-            ChangeKind::Delete(row) => (key(row), None),
-            ChangeKind::Update { before, after } => (key(before), key(after)),
-        };
-        // In binlog files, all tables have the same id.
-        let name = if table.id == TableId(0) { table.name.clone() } else { String::new() };
-        let later_keys =
-            self.later_keys.entry((change.table.schema.clone(), table.id, name)).or_default();
-        let is_followed = [&old, &new]
-            .into_iter()
-            .flatten()
-            .any(|key| *key == initial_key || later_keys.contains(key));
-        if is_followed
-            && let Some(new) = new
-            && old.is_some()
-            && new != initial_key
-            && later_keys.insert(new.clone())
-        {
-            self.wanted_keys.push(RowKey { columns: self.column_names.clone(), values: new });
-        }
-        is_followed
-    }
-
-    /// Returns a warning if the given key did not fit some of the changed tables.
-    fn warning(&self) -> Option<String> {
-        let changes = self.changes_without_key;
-        if changes == 0 {
-            return None;
-        }
-        Some(if self.column_names.is_empty() {
-            format!(
-                "-key has {} value(s), but {changes} changes are in tables without a key of as \
-                 many columns. Name the columns, for example -key=id=5",
-                self.initial_key.len()
-            )
-        } else {
-            format!(
-                "{changes} changes are in tables without the column(s) {}",
-                self.column_names.join(", ")
-            )
-        })
-    }
-}
-
-/// Splits `id=5` or `id = 5` into name and value. Returns `None` if the text before `=` is not a
-/// valid column name, as in `a.b=c`.
-fn split_name(text: &str) -> Option<(&str, &str)> {
-    let (name, value) = text.split_once('=')?;
-    let name = name.trim_end();
-    let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$');
-    (!name.is_empty() && name.chars().all(is_allowed)).then(|| (name, value.trim_start()))
-}
 
 /// How many changes `look` has read and shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -308,7 +173,9 @@ impl Search {
         filter.set_changed(context.changed.clone());
         Search {
             followed: settings.key.clone(),
-            shows_ddl: filter.selects_all() && settings.format == ChangeFormat::Description,
+            shows_ddl: filter.selects_all()
+                && context.find.is_none()
+                && settings.format == ChangeFormat::Description,
             filter,
             limit: settings.limit,
             summary: LookSummary::default(),
@@ -337,6 +204,10 @@ impl Search {
                 _ => Vec::new(),
             };
             let mut reader = range.open_selective_reader(part, wanted_keys.clone(), None).await?;
+            // A change without the text may give the row another key.
+            if let (Some(text), None, None) = (&context.find, &self.followed, &context.changed) {
+                text.speed_up(&mut reader);
+            }
             // Set to the record that changed the row's key. The scan restarts after that record,
             // because the pumps may have filtered out changes under the new key.
             let mut restart_after: Option<RecordId> = None;
@@ -353,7 +224,7 @@ impl Search {
                     if must_restart || self.summary.limit_reached {
                         break;
                     }
-                    selected.extend(self.select(event)?);
+                    selected.extend(self.select(event, context)?);
                     let has_new_key = self
                         .followed
                         .as_ref()
@@ -380,7 +251,7 @@ impl Search {
     }
 
     /// Returns the selected part of `event`.
-    fn select(&mut self, event: &Event) -> Result<Option<Event>, Error> {
+    fn select(&mut self, event: &Event, context: &Context) -> Result<Option<Event>, Error> {
         let txn = match event {
             Event::Ddl(ddl) => {
                 return Ok((self.shows_ddl && !ddl.early_index_drop).then(|| event.clone()));
@@ -392,7 +263,17 @@ impl Search {
             self.summary.read += 1;
             let is_followed =
                 self.followed.as_mut().is_none_or(|followed| followed.follow_change(change));
-            if is_followed && self.filter.selects(txn, change)? && self.summary.shown < self.limit {
+            let has_text = || {
+                context
+                    .find
+                    .as_ref()
+                    .is_none_or(|text| text.column_in(change, &context.masks).is_some())
+            };
+            if is_followed
+                && self.filter.selects(txn, change)?
+                && has_text()
+                && self.summary.shown < self.limit
+            {
                 self.summary.shown += 1;
                 changes.push(change.clone());
             }
@@ -448,8 +329,10 @@ fn describe_changes(txn: &Transaction, masks: &Masks) -> String {
 
 #[cfg(test)]
 mod tests {
-    use binlog_catalog::{Chunk, ColumnType, TableBuilder, TableRef, Value};
-    use binlog_types::{CommitTs, SchemaVersion, StartTs};
+    use std::sync::Arc;
+
+    use binlog_catalog::{ChangeKind, Chunk, ColumnType, TableBuilder, TableRef, Value};
+    use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 
     use super::*;
 

@@ -9,7 +9,8 @@ use binlog_task::request::{Histogram, Request};
 
 use crate::activity::ActivitySettings;
 use crate::change_output::ChangeFormat;
-use crate::look::{FollowedKey, LookSettings};
+use crate::followed_key::FollowedKey;
+use crate::look::LookSettings;
 
 /// Returns the settings that show all selected changes of `range`.
 ///

@@ -103,6 +103,18 @@ impl RangeReader {
         RangeReader { renames, ..self }
     }
 
+    /// May leave out the transactions in whose bytes `has_text` finds nothing. Call this before the
+    /// first batch.
+    #[doc(hidden)]
+    pub fn skip_transactions_without(
+        &mut self,
+        has_text: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
+    ) {
+        if let EventSource::Pumps(stream) = &mut self.source {
+            stream.skip_transactions_without(has_text);
+        }
+    }
+
     /// Everything at or below this commit_ts was returned.
     pub fn position(&self) -> CommitTs {
         self.position

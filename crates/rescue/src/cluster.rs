@@ -11,7 +11,7 @@ use binlog_range::{Bounds, RangeFeed, RangeSettings, RunningPumps, Source};
 use binlog_snapshot::SnapshotReader;
 use binlog_types::{CommitTs, Ts, local_time};
 
-use crate::settings::RescueSettings;
+use crate::settings::{GroupAnswers, RescueSettings};
 
 const GC_SERVICE: &str = "reparo-rescue";
 const HOLD_HOURS: u64 = 3;
@@ -89,6 +89,11 @@ impl Cluster {
         Ok(format!("For the next {HOLD_HOURS} hours, TiKV keeps all old versions of rows{since}."))
     }
 
+    /// Replaces the answers for the next request.
+    pub fn set_answers(&mut self, answers: GroupAnswers) {
+        self.settings.answers = answers;
+    }
+
     /// Takes the pumps of the cluster, or TiKV if there are none.
     pub(crate) async fn choose_source(&mut self) -> Result<()> {
         if self.settings.has_source {
@@ -133,4 +138,9 @@ impl Cluster {
 pub(crate) fn filter_of(tables: impl IntoIterator<Item = QualifiedName>) -> Result<TableFilter> {
     let patterns: Vec<_> = tables.into_iter().flat_map(|name| name.lists().do_tables).collect();
     Ok(TableFilter::new(&[], &patterns, &[], &[])?)
+}
+
+/// Selects all tables of the users, and the marks of undos.
+pub(crate) fn all_tables() -> Result<TableFilter> {
+    Ok(TableFilter::user_tables(&[], &[], &[], &[])?.with_undo_marks())
 }

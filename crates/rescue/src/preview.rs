@@ -6,19 +6,51 @@ use binlog_catalog::internals::QualifiedName;
 use binlog_inspect::incidents::{details, statement_of, title};
 use binlog_task::Context;
 use binlog_task::advice::loss::ttl_warning;
+use binlog_task::output::masks::Masks;
+use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::list::warning_of_choice;
 use crate::plans::Plans;
-use crate::reading;
+use crate::proposal::Question;
 use crate::request::{Request, mistake_of};
 use crate::verdict::Questions;
 use crate::verdict::tally::{TableTally, Tally};
 use crate::write::DEFINITIONS_STAY;
 use crate::write::ddls::{DdlUndos, dry_run};
 use crate::write::rows::source_for;
+use crate::{group_text, reading};
 
-/// Returns the lines of the plan.
+/// The lines of a plan.
+#[derive(Debug)]
+pub struct Preview {
+    /// What the user has named.
+    pub incidents: Vec<String>,
+    groups: Vec<String>,
+    /// What would be written.
+    pub steps: Vec<String>,
+}
+
+impl Preview {
+    /// All of them.
+    pub fn lines(&self) -> Vec<String> {
+        [&self.incidents[..], &self.groups, &self.steps].concat()
+    }
+
+    /// The report for scripts.
+    pub fn to_json(&self, request: &Request, masks: &Masks) -> Value {
+        json!({
+            "plan": self.lines(),
+            "rescue": format!("{} -yes", request.command),
+            "command": request.command,
+            "proposed_command": request.proposed_command(),
+            "groups": group_text::groups_json(request, masks),
+            "questions": group_text::questions_json(request),
+        })
+    }
+}
+
+/// Returns the plan.
 ///
 /// # Errors
 /// If the binlogs or the database cannot be read.
@@ -26,15 +58,25 @@ pub async fn preview(
     cluster: &mut Cluster,
     request: &Request,
     context: &Context,
-) -> Result<Vec<String>> {
-    let mut lines = Vec::new();
-    for incident in &request.incidents {
-        lines.push(title(incident));
-        if incident.ddls.is_empty() {
-            lines.extend(details(incident, &context.masks).into_iter().map(indented));
-            lines.extend(warning_of_choice(&incident.run).map(indented));
+) -> Result<Preview> {
+    let mut incidents = Vec::new();
+    for (listed, selected) in request.listed.iter().zip(&request.incidents) {
+        if listed.ddls.is_empty() {
+            incidents.push(title(listed));
+            incidents.extend(details(listed, &context.masks).into_iter().map(indented));
+            incidents.extend(warning_of_choice(listed).map(indented));
+        } else {
+            incidents.push(title(selected));
         }
     }
+    let steps = Box::pin(steps(cluster, request, context)).await?;
+    Ok(Preview { incidents, groups: group_text::lines(request, &context.masks), steps })
+}
+
+async fn steps(cluster: &mut Cluster, request: &Request, context: &Context) -> Result<Vec<String>> {
+    let mut lines = request.proposal.notes.clone();
+    lines.extend(request.proposal.limits.iter().map(|limit| format!("WARNING: {limit}")));
+    let open = request.proposal.questions();
     for harmful in request.ddls().rev() {
         lines.push(format!("The plan for {}:", statement_of(harmful)));
         lines.extend(Box::pin(of_ddl(cluster, harmful, context)).await.into_iter().map(indented));
@@ -44,13 +86,14 @@ pub async fn preview(
     let waiting = waiting.filter(|undo| undo.other_plan.is_some());
     lines.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
 
-    let mut questions = Questions::new(&request.command, &cluster.settings.counters);
+    let mut questions = Questions::new(&request.proposed_command(), &cluster.settings.counters);
     if request.is_revert() || request.incidents.iter().any(|incident| incident.ddls.is_empty()) {
         lines.push(match &request.plans[..] {
             _ if request.is_revert() => "The plan, which repeats the mistake:".to_owned(),
             [plan] if let Some(part) = &plan.part => {
                 format!("The plan for {part}, with the children of these rows:")
             }
+            _ if !open.is_empty() => "The plan, without the open questions:".to_owned(),
             _ => "The plan:".to_owned(),
         });
         let rows = Box::pin(of_rows(cluster, request, &mut plans, &mut questions, context)).await?;
@@ -61,7 +104,10 @@ pub async fn preview(
          computed from the damaged rows."
             .to_owned(),
     );
-    lines.extend(questions.lines());
+    // An open group may be the cause of a conflict.
+    if !open.iter().any(Question::is_likely) {
+        lines.extend(questions.lines());
+    }
     Ok(lines)
 }
 

@@ -189,9 +189,12 @@ fn lacks_history(error: &RangeError) -> bool {
     )
 }
 
-/// Whether [`read`] has failed because the directory of a stopped pump ends before the present.
-pub(crate) fn ends_early(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(RangeError::EndsAboveWatermark { .. }))
+/// If reading has failed because the directory of a stopped pump ends before the present: its end.
+pub(crate) fn end_of_source(error: &anyhow::Error) -> Option<CommitTs> {
+    let RangeError::EndsAboveWatermark { watermark, .. } = error.downcast_ref()? else {
+        return None;
+    };
+    Some(*watermark)
 }
 
 impl Reading {

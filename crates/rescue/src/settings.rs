@@ -1,13 +1,52 @@
 //! The settings of `reparo rescue`.
 
+use std::collections::BTreeSet;
+
 use binlog_changes::MemoryLimits;
 use binlog_database::Destination;
 use binlog_range::RangeSettings;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::condition::Condition;
+use binlog_types::CommitTs;
 
 /// The default of [`RescueSettings::batch_rows`].
 pub const DEFAULT_BATCH_ROWS: usize = 2000;
+
+/// In `-except`, this word takes an incident as it is listed, and keeps all that `-also` lacks.
+pub(crate) const OTHER_GROUPS: &str = "others";
+
+/// What the user says about the groups of a plan.
+#[derive(Clone, Debug, Default)]
+pub struct GroupAnswers {
+    /// The ids of the groups that are mistakes.
+    pub also: BTreeSet<String>,
+    /// The ids of those to keep.
+    pub except: BTreeSet<String>,
+    /// The end of the binlogs from which the groups were made.
+    pub as_of: Option<CommitTs>,
+}
+
+impl GroupAnswers {
+    /// Adds an answer.
+    pub fn add(&mut self, group: &str, is_mistake: bool) {
+        (if is_mistake { &mut self.also } else { &mut self.except }).insert(group.to_owned());
+    }
+
+    pub(crate) fn keeps_others(&self) -> bool {
+        self.except.contains(OTHER_GROUPS)
+    }
+
+    /// Appends the flags to a command.
+    pub fn command(&self, start: &str) -> String {
+        let mut command = start.to_owned();
+        command.extend(self.as_of.map(|end| format!(" -as-of {end}")));
+        for (flag, ids) in [("-also", &self.also), ("-except", &self.except)] {
+            let ids = Vec::from_iter(ids.iter().map(String::as_str)).join(",");
+            command.extend((!ids.is_empty()).then(|| format!(" {flag} {ids}")));
+        }
+        command
+    }
+}
 
 /// Where to search, and the user's answers.
 #[derive(Clone, Debug)]
@@ -20,6 +59,12 @@ pub struct RescueSettings {
     pub has_source: bool,
     /// Bring back only these rows of the selected tables, and their children.
     pub condition: Option<Condition>,
+    /// Whether the user has selected tables or a period, so that the list has all transactions.
+    pub has_selection: bool,
+    /// How many ordinary groups a list or a plan shows. `None`: a few.
+    pub shown_groups: Option<usize>,
+    /// `-also`, `-except` and `-as-of`.
+    pub answers: GroupAnswers,
     /// The columns to which the application only adds, as `DB.TABLE.COLUMN`.
     pub counters: Vec<String>,
     /// The columns whose newer values are right, as `DB.TABLE.COLUMN`.

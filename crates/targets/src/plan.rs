@@ -16,17 +16,20 @@ pub struct Plan {
     pub id: String,
     /// The id in the list.
     pub incident: String,
-    /// The commit_ts of the incident's first member.
+    /// No mistake is older.
     pub first: CommitTs,
     /// The harmed tables, by their names at the time.
     pub tables: BTreeSet<QualifiedName>,
     /// The mistaken transactions. They may be too many for one row, so they are stored apart.
     #[serde(skip)]
     pub transactions: BTreeSet<RecordId>,
-    /// The DDLs that have removed data. If there are any, mistaken inserts are a load.
+    /// The DDLs that have removed data. Mistaken inserts into a dropped table are a load.
     pub ddls: Vec<DdlMistake>,
     /// `None`: all changes of the transactions are mistakes.
     pub part: Option<Part>,
+    /// The groups that the user has kept with `-except`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub kept_groups: BTreeSet<String>,
     /// Binlogs lack the transactions, which are the deletes of a TTL.
     pub needs_capture: bool,
     /// The labels no longer count. What the runs have written is still skipped.
@@ -118,6 +121,15 @@ impl Plan {
         let id =
             digest.map_or(incident.to_owned(), |digest| format!("{incident}-part-{digest:.12}"));
         Plan { id, incident: incident.to_owned(), first, part, ..Plan::default() }
+    }
+
+    /// For a plan with other transactions than its incident. The same ones get the same id.
+    pub fn add_transactions_to_id(&mut self) {
+        let mut digest = Sha256::new();
+        for record in &self.transactions {
+            digest.update(format!("{}-{} ", record.commit_ts, record.start_ts));
+        }
+        self.id += &format!("-with-{:.12x}", digest.finalize());
     }
 }
 

@@ -11,6 +11,7 @@ use crate::advice::inherited_flags::InheritedFlags;
 use crate::backup_to_load::BackupToLoad;
 use crate::output::masks::Masks;
 use crate::selection::changed_columns::ChangedColumns;
+use crate::selection::text_search::TextSearch;
 
 /// The stop signal of one task, and the options that several commands share.
 #[derive(Debug, Default)]
@@ -25,6 +26,8 @@ pub struct Context {
     pub masks: Masks,
     /// `-changed`: select only the updates of exactly these columns.
     pub changed: Option<ChangedColumns>,
+    /// `-find`: select only the changes that contain a text.
+    pub find: Option<TextSearch>,
     /// `-old-collations`: the source compares texts by their bytes.
     pub old_collations: bool,
     /// `-live`: the running TiDB. It knows who ran a statement, and suggested commands name it.

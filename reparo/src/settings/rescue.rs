@@ -1,13 +1,14 @@
 //! The settings of `reparo rescue`.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use binlog_cli::{EarlyExit, shell_word};
 use binlog_database::Destination;
-use binlog_rescue::{DEFAULT_BATCH_ROWS, RescueSettings};
+use binlog_rescue::{DEFAULT_BATCH_ROWS, GroupAnswers, RescueSettings};
 use binlog_task::Error;
 use binlog_task::request::settings::require_keys;
-use binlog_types::Ts;
+use binlog_types::{CommitTs, Ts};
 use toml::Value;
 
 use super::inheritance::inherited_flags;
@@ -82,6 +83,13 @@ impl RescueTask {
         if !flags.condition.is_empty() && flags.table.is_empty() {
             return invalid("-where needs -table, because an incident can have several tables");
         }
+        if !flags.find.is_empty() && (!flags.condition.is_empty() || !reverts.is_empty()) {
+            return invalid("-find lists the changes with a text, so leave out -where and -revert");
+        }
+        let answers = group_answers(&flags)?;
+        if incidents.is_empty() && !answers.command("").is_empty() {
+            return invalid("-also, -except and -as-of answer a plan, so they need its -incident");
+        }
         if flags.batch == 0 {
             flags.batch = DEFAULT_BATCH_ROWS as i64;
         }
@@ -100,6 +108,11 @@ impl RescueTask {
         require_keys(&range, "rescue")?;
         let settings = RescueSettings {
             live,
+            has_selection: !(flags.db.is_empty() && flags.table.is_empty())
+                || range.bounds.after != CommitTs::ZERO
+                || range.bounds.through.is_some(),
+            shown_groups: positive(flags.groups),
+            answers,
             range,
             has_source: invocation.has_source(),
             condition: invocation.request()?.condition,
@@ -121,8 +134,27 @@ impl RescueTask {
     }
 }
 
+fn group_answers(flags: &Flags) -> Result<GroupAnswers, Error> {
+    if flags.as_of < 0 || flags.groups < 0 {
+        return invalid("-as-of and -groups must not be negative");
+    }
+    let [also, except] = [&flags.also, &flags.except].map(|ids| {
+        BTreeSet::from_iter(
+            ids.iter().map(|id| id.trim().to_lowercase()).filter(|id| !id.is_empty()),
+        )
+    });
+    if let Some(id) = also.intersection(&except).next() {
+        return invalid(format!("-also and -except both name {id}: choose one"));
+    }
+    let as_of = (flags.as_of > 0).then_some(CommitTs::new(flags.as_of.cast_unsigned()));
+    Ok(GroupAnswers { also, except, as_of })
+}
+
+/// The flags with a value that a printed command sets itself.
+const PRINTED: [&str; 7] = ["incident", "revert", "stop", "also", "except", "as-of", "groups"];
 /// The flags that select rows, or answer for them.
-const CHOICES: [&str; 7] = ["start", "db", "table", "where", "counters", "keep-newer", "new-ids"];
+const CHOICES: [&str; 8] =
+    ["find", "start", "db", "table", "where", "counters", "keep-newer", "new-ids"];
 
 /// The command line without `left_out`, and without the flags that a printed command sets itself.
 fn repeated_command(args: &[OsString], left_out: &[&str]) -> String {
@@ -131,11 +163,15 @@ fn repeated_command(args: &[OsString], left_out: &[&str]) -> String {
     while let Some(word) = args.next() {
         let flag = word.strip_prefix('-').unwrap_or_default().trim_start_matches('-');
         let name = flag.split('=').next().unwrap_or_default();
-        let has_value = matches!(name, "incident" | "revert" | "stop") || left_out.contains(&name);
+        let has_value = PRINTED.contains(&name) || left_out.contains(&name);
         if has_value && !flag.contains('=') {
             args.next();
         } else if !has_value && !matches!(name, "yes" | "dry-run") {
             words.push(shell_word(&word));
+            // The text may look like a flag.
+            if flag == "find" {
+                words.extend(args.next().map(|text| shell_word(&text)));
+            }
         }
     }
     words.join(" ")

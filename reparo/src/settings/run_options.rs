@@ -7,6 +7,7 @@ use binlog_task::advice::inherited_flags::InheritedFlags;
 use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::changed_columns::ChangedColumns;
+use binlog_task::selection::text_search::TextSearch;
 use binlog_task::{Context, Error};
 
 use super::invocation::parse_size;
@@ -28,6 +29,7 @@ pub(crate) struct RunOptions {
     pub(crate) undo: UndoOptions,
     pub(crate) activity: ActivityLimits,
     pub(crate) changed: Option<ChangedColumns>,
+    pub(crate) find: Option<TextSearch>,
     pub(crate) old_collations: bool,
     pub(crate) live: Option<MySqlDestination>,
     pub(crate) full_backup: Option<BackupToLoad>,
@@ -40,6 +42,7 @@ impl RunOptions {
             allow_doubts: flags.allow_doubts,
             dump_form: dump_form(flags)?,
             changed: ChangedColumns::parse(&flags.changed)?,
+            find: TextSearch::parse(&flags.find)?,
             old_collations: flags.old_collations,
             full_backup: flags.backup_to_load(false),
             ..RunOptions::default()
@@ -63,6 +66,7 @@ impl RunOptions {
         let mut context = crate::library::context();
         context.dump_form = self.dump_form.clone();
         context.changed.clone_from(&self.changed);
+        context.find.clone_from(&self.find);
         context.old_collations = self.old_collations;
         context.live.clone_from(&self.live);
         context.full_backup.clone_from(&self.full_backup);

@@ -74,8 +74,9 @@ impl Task {
         now: Ts,
     ) -> Result<(Self, LogSettings), EarlyExit> {
         let (task, log, options) = Self::load_with_options(command, args, env, now)?;
-        if options.changed.is_some() || options.undo.with_ddl {
-            let text = "-changed and -with-ddl work only in the program reparo, not in its library";
+        if options.find.is_some() || options.changed.is_some() || options.undo.with_ddl {
+            let text =
+                "-find, -changed and -with-ddl work only in the program reparo, not in its library";
             return Err(EarlyExit::Usage(text.to_owned()));
         }
         Ok((task, log))

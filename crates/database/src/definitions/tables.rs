@@ -125,6 +125,13 @@ pub fn statistics(
     })
 }
 
+/// The number of rows of each table that has at most so many, by the server's statistics.
+pub fn small_tables(max_rows: u64) -> Query<BTreeMap<QualifiedName, u64>> {
+    Query::new(format!("{STATISTICS} WHERE table_rows <= {max_rows}"), |rows| {
+        rows.iter().filter_map(|row| Some((row.table(0), row.number(2)?))).collect()
+    })
+}
+
 fn text_list(texts: &BTreeSet<&str>) -> String {
     Vec::from_iter(texts.iter().copied().map(literal::text)).join(", ")
 }

@@ -80,7 +80,9 @@ pub(super) async fn read_range(
             range.range.after = last_day;
             activity.summary.notes.push(ONLY_LAST_DAY.to_owned());
         }
-        let found = Box::pin(search_within(range, limits.max_read_bytes, context)).await?;
+        let found =
+            Box::pin(search_within(range, &Default::default(), limits.max_read_bytes, context))
+                .await?;
         add_incidents(&mut activity, &found.finder, range.range);
         range.range = whole;
     }

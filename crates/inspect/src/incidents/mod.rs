@@ -2,6 +2,8 @@
 
 mod text;
 
+use std::collections::BTreeMap;
+
 use binlog_accidents::incidents::{Finder, Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 use binlog_range::{CheckedRange, Counting, ReadBytes};
@@ -9,7 +11,9 @@ use binlog_task::reading::read_events::read_and_count;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, SourceGap};
 
-pub use self::text::{details, incident_json, statement_of, title, warning_of_swap};
+pub use self::text::{
+    details, incident_json, sample_text, statement_of, summary_of, title, warning_of_swap,
+};
 
 /// So little is read whole, which also finds what no count of a minute shows.
 const SMALL_RANGE_BYTES: u64 = 256 << 20;
@@ -29,22 +33,29 @@ pub struct Search {
     pub finder: Finder,
     /// The gaps that were found while reading.
     pub gaps: Vec<SourceGap>,
+    /// How many transactions the pumps have only counted.
+    pub counted_transactions: u64,
     /// What the last pass has read and skipped.
     pub bytes: ReadBytes,
 }
 
 /// Lets the pumps count the range, and then reads the minutes that stand out. The filter of `range`
-/// must let the marks of undos through.
+/// must let the marks of undos through. `table_rows` has the sizes of the tables.
 ///
 /// # Errors
 /// If the range cannot be read.
-pub async fn search(range: &CheckedRange, context: &Context) -> Result<Search, Error> {
-    search_within(range, SMALL_RANGE_BYTES, context).await
+pub async fn search(
+    range: &CheckedRange,
+    table_rows: &BTreeMap<QualifiedName, u64>,
+    context: &Context,
+) -> Result<Search, Error> {
+    search_within(range, table_rows, SMALL_RANGE_BYTES, context).await
 }
 
 /// Like [`search`], but reads a small range whole only if that adds at most `max_read_bytes`.
 pub(crate) async fn search_within(
     range: &CheckedRange,
+    table_rows: &BTreeMap<QualifiedName, u64>,
     max_read_bytes: u64,
     context: &Context,
 ) -> Result<Search, Error> {
@@ -52,7 +63,9 @@ pub(crate) async fn search_within(
     let mut times = Vec::new();
     let mut margin_millis = 0;
     loop {
-        let search = Box::pin(read(range, &times, context)).await?;
+        let search =
+            Box::pin(read(range, Finder::with_table_rows(table_rows.clone()), &times, context))
+                .await?;
         if !search.finder.has_counts() {
             return Ok(search);
         }
@@ -77,13 +90,19 @@ fn widened(range: Range, millis: u64) -> Range {
     Range { after: range.after.ts().minus_millis(millis).into(), through: through.into() }
 }
 
-async fn read(range: &CheckedRange, times: &[Range], context: &Context) -> Result<Search, Error> {
+async fn read(
+    range: &CheckedRange,
+    mut finder: Finder,
+    times: &[Range],
+    context: &Context,
+) -> Result<Search, Error> {
     let counting = Counting { interval_millis: 60_000, top: 1, uncounted: times.to_vec() };
     let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await?;
-    let mut finder = Finder::default();
+    let mut counted_transactions = 0;
     read_and_count(range.range, &mut reader, "searching", context, |batch, minutes| {
         batch.events.iter().for_each(|event| finder.add_event(event));
         for (millis, counted) in minutes {
+            counted_transactions += counted.transactions;
             for ((database, table), rows) in counted.tables {
                 let table = QualifiedName { database, table };
                 for (verb, rows) in [Verb::Insert, Verb::Update, Verb::Delete].into_iter().zip(rows)
@@ -98,5 +117,5 @@ async fn read(range: &CheckedRange, times: &[Range], context: &Context) -> Resul
     finder.end_transaction();
     let bytes = reader.read_bytes();
     tracing::debug!(read_bytes = bytes.read, skipped_bytes = bytes.skipped, "done searching");
-    Ok(Search { finder, gaps: reader.gaps().to_vec(), bytes })
+    Ok(Search { finder, gaps: reader.gaps().to_vec(), counted_transactions, bytes })
 }

@@ -1,7 +1,8 @@
 //! Describes an incident in a few lines.
 
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, StaleSwap, Verb};
+use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, StaleSwap, Verb};
+use binlog_catalog::RowChange;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_types::{local_time, utc};
@@ -57,10 +58,21 @@ pub fn details(incident: &Incident, masks: &Masks) -> Vec<String> {
     lines.extend(incident.run.rows.iter().map(|(effect, rows)| rows_text(effect, *rows)));
     let samples = incident.run.samples.iter().take(2);
     shorten(&mut lines, MAX_DETAILS - samples.len());
-    lines.extend(samples.map(|change| {
-        format!("such as {} {}", change_text(change, masks), values_text(change, masks))
-    }));
+    lines.extend(samples.map(|change| format!("such as {}", sample_text(change, masks))));
     lines.iter().map(|line| one_line(line, MAX_CHARS)).collect()
+}
+
+/// Shows a change on one line, without what looks like a password or a token.
+pub fn sample_text(change: &RowChange, masks: &Masks) -> String {
+    let masks = &masks.with_secrets();
+    one_line(&format!("{} {}", change_text(change, masks), values_text(change, masks)), MAX_CHARS)
+}
+
+/// Counts the changed rows on one line.
+pub fn summary_of(run: &Run) -> String {
+    let mut parts = Vec::from_iter(run.rows.iter().map(|(effect, rows)| rows_text(effect, *rows)));
+    shorten(&mut parts, MAX_NAMED_TABLES + 1);
+    one_line(&parts.join("; "), 2 * MAX_CHARS)
 }
 
 /// Says that a table may have lost changes, and where to read on.

@@ -15,6 +15,7 @@ use binlog_types::{CommitTs, SchemaVersion};
 
 use crate::decode::batch_in_progress::{BatchInProgress, NextAction};
 use crate::decode::filter_event::filter_event;
+use crate::decode::text_sieve::TextSieve;
 use crate::pump::budget::ByteBudget;
 use crate::{
     Error, EventBatch, EventFilter, FeedMember, Member, MergedStream, SchemaFetcher, SchemaStart,
@@ -29,6 +30,7 @@ pub struct EventStream {
     schema: SchemaFetcher,
     interpreter: Interpreter,
     filter: EventFilter,
+    sieve: Option<TextSieve>,
     status: StreamStatus,
     /// The schema history is fetched up to this version. −1: nothing yet.
     fetched_version: SchemaVersion,
@@ -122,6 +124,7 @@ impl EventStream {
             schema,
             interpreter,
             filter,
+            sieve: None,
             fetched_version: SchemaVersion(-1),
             schema_grown: false,
             decoding: None,
@@ -134,6 +137,15 @@ impl EventStream {
             through,
             before_early_ddl: None,
         }
+    }
+
+    /// May leave out the transactions in whose bytes `has_text` finds nothing. Call this before the
+    /// first batch.
+    pub fn skip_transactions_without(
+        &mut self,
+        has_text: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
+    ) {
+        self.sieve = Some(TextSieve(Box::new(has_text)));
     }
 
     /// Changes the pumps to read from, like [`MergedStream::set_members`].
@@ -166,7 +178,10 @@ impl EventStream {
                 return Ok(self.decoded_batch.take().unwrap_or_default());
             }
             if self.decoding.is_none() {
-                let batch = self.stream.next().await?;
+                let mut batch = self.stream.next().await?;
+                if let Some(sieve) = &self.sieve {
+                    sieve.apply(&mut batch, self.fetched_version);
+                }
                 self.interpreter.decode_ahead(batch.records.iter().map(|record| &record.payload));
                 self.decoding = Some(BatchInProgress::new(batch));
             }

@@ -12,3 +12,4 @@ pub(crate) mod events;
 pub(crate) mod filter_event;
 pub(crate) mod skipped_commits;
 mod skipping;
+mod text_sieve;

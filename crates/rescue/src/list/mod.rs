@@ -1,24 +1,25 @@
 //! Lists the incidents of a range.
 //!
-//! `matching` applies `-where`, `earlier_drops` looks beyond the last day, and `deadline` says how
-//! much time is left.
+//! `incidents` finds what stands out, and `matching` applies `-where`. `groups` has all other
+//! transactions, and those of `-find`. `earlier_drops` looks beyond the last day. `deadline` says
+//! how much time is left for an `entry`.
 
 mod deadline;
 mod earlier_drops;
+mod entry;
+mod groups;
+mod incidents;
 mod matching;
 
-use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use anyhow::{Result, bail, ensure};
 use binlog_accidents::Undone;
-use binlog_accidents::incidents::{Incident, MAX_PAUSE_MILLIS, RESCUE_PREFIX, RescueState, Run};
-use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{DDL_UNDO_FINISHED, QualifiedName};
-use binlog_inspect::incidents::{
-    SEARCH_MILLIS, details, incident_json, search, title, warning_of_swap,
-};
+use binlog_accidents::incidents::{Finder, Incident, MAX_PAUSE_MILLIS, RESCUE_PREFIX, RescueState};
+use binlog_catalog::internals::DDL_UNDO_FINISHED;
+use binlog_groups::GroupId;
+use binlog_inspect::incidents::SEARCH_MILLIS;
 use binlog_inspect::{Authorship, who_ran};
 use binlog_range::saved::SavedCopies;
 use binlog_range::{CheckedRange, RangeSettings, Source};
@@ -26,38 +27,36 @@ use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;
 use binlog_task::source_cluster::is_source;
-use binlog_types::{CommitTs, Range, local_time};
+use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 use serde_json::{Value, json};
 
 use self::deadline::Deadline;
-use self::matching::Matches;
-use crate::cluster::Cluster;
+use self::entry::Entry;
+pub(crate) use self::entry::warning_of_choice;
+use self::groups::GroupReader;
+use self::incidents::IncidentSearch;
+use crate::cluster::{Cluster, all_tables};
 use crate::plans::Plans;
 
 /// The text shows so many entries of one transaction, and so many others.
 const MAX_SHOWN: usize = 20;
+/// The default of `-groups`.
+const SHOWN_GROUPS: usize = 10;
 
 /// The incidents, newest first. With `-table`, the table's small changes follow them.
 #[derive(Debug)]
 pub struct Listing {
+    /// With `-find`, the groups that have the text.
     entries: Vec<Entry>,
+    is_of_a_text: bool,
+    /// The likeliest groups of the other transactions, and how many transactions are in the rest.
+    groups: Vec<Entry>,
+    unlisted_transactions: u64,
     range: Range,
     notes: Vec<String>,
     command: String,
     masks: Masks,
     copies: SavedCopies,
-}
-
-#[derive(Debug)]
-struct Entry {
-    incident: Incident,
-    /// Its rescues so far.
-    history: Vec<String>,
-    /// Its tables that the user has not selected.
-    left_out: Vec<String>,
-    author: Option<String>,
-    deadline: Option<Deadline>,
-    command: String,
 }
 
 impl Listing {
@@ -90,116 +89,149 @@ impl Listing {
         );
         ensure!(!source.range.is_empty(), "there are no changes in this range: check -start");
         source.allow_partial_counts();
-        let found = Box::pin(search(&source, context)).await?;
-
-        let gaps = source.gaps.iter().chain(&found.gaps).map(|gap| {
-            let Range { after, through } = gap.gap.range;
-            format!(
-                "Not searched from {} to {}, in {}: {}",
-                local_time(after.ts()),
-                local_time(through.ts()),
-                gap.holder,
-                gap.gap.reason
-            )
-        });
-        let mut notes: Vec<String> =
-            gaps.chain(source.feed.notes_on_tables(source.range)).collect();
-        let allows =
-            |name: &QualifiedName| settings.range.tables.allows(&name.database, &name.table);
-        let swaps = found.finder.stale_swaps().iter().rev().filter(|swap| allows(&swap.table));
-        notes.extend(swaps.map(warning_of_swap));
-        let is_selected = |incident: &Incident| incident.tables().iter().any(allows);
-        let mut incidents = found.finder.incidents(source.range);
-        incidents.retain(is_selected);
-        if !settings.range.required_names.tables.is_empty() {
-            let mut small = found.finder.small_changes();
-            let is_listed = |one: &Incident| {
-                incidents
-                    .iter()
-                    .any(|large| large.run.records.binary_search(&one.run.records[0]).is_ok())
-            };
-            small.retain(|one| is_selected(one) && !is_listed(one));
-            if !small.is_empty() && settings.condition.is_none() {
-                notes.push(format!(
-                    "{} of the entries are small changes, which may well be your application's.",
-                    small.len()
-                ));
-            }
-            incidents.extend(small);
-            if found.finder.has_counts() && settings.condition.is_none() {
-                notes.push(
-                    "So large a range may lack other small changes, too: give a later -start."
-                        .to_owned(),
-                );
-            }
-        }
-
-        if settings.condition.is_none() {
-            notes.push(
-                "-table DB.TABLE lists small changes, too. To find those that look like the \
-                 application's, also describe their rows with -where."
-                    .to_owned(),
-            );
-        } else if ids.is_empty() || ids.iter().any(|id| incidents.iter().all(|one| one.id() != *id))
-        {
-            if let Some(mut matches) = Box::pin(Matches::find(&source, settings, context)).await? {
-                incidents.retain(|incident| {
-                    matches.may_include(incident) || ids.contains(&incident.id())
-                });
-                for incident in &mut incidents {
-                    incident.run.matching_rows = matches.rows_of(incident);
-                }
-                // A small change is listed twice: with only these rows, and as a whole.
-                let large = found.finder.incidents(source.range);
-                large.iter().for_each(|one| matches.remove(one));
-                let runs = matches.into_runs(&source, &mut cluster.session, &mut notes, context);
-                incidents.extend(found.finder.chosen(Box::pin(runs).await?.into_iter()));
-                let large: HashSet<String> = large.iter().map(Incident::id).collect();
-                incidents.sort_by_key(|one| (!large.contains(&one.id()), Reverse(one.first())));
-            } else {
-                notes.push("-where matches too much to filter this list: give -start.".to_owned());
-            }
-        }
         let mut listing = Listing {
             entries: Vec::new(),
+            is_of_a_text: context.find.is_some(),
+            groups: Vec::new(),
+            unlisted_transactions: 0,
             range: source.range,
-            notes,
+            notes: source
+                .gaps
+                .iter()
+                .map(note_on_gap)
+                .chain(source.feed.notes_on_tables(source.range))
+                .collect(),
             command: format!("{} -stop {}", settings.command, source.requested_range.through),
             masks: context.masks.clone(),
             copies: SavedCopies::of(&source.feed).await,
         };
         let problems = listing.copies.problems.iter();
         listing.notes.extend(problems.map(|why| format!("Saved copies may be missing: {why}")));
-        let plans = Plans::read(&mut cluster.session).await.unwrap_or_else(|error| {
-            listing.notes.push(format!("Earlier rescues may be missing from this list: {error:#}"));
+
+        let mut incidents = Vec::new();
+        let mut finder = Finder::default();
+        let other_ids = Vec::from_iter(ids.iter().filter(|id| GroupId::parse(id).is_none()));
+        if !other_ids.is_empty() || ids.is_empty() && !listing.is_of_a_text {
+            let notes = &mut listing.notes;
+            let search =
+                IncidentSearch { cluster, source: &source, ids: &other_ids, notes, context };
+            let found;
+            (incidents, found) = Box::pin(search.run()).await?;
+            listing.notes.extend(found.gaps.iter().map(note_on_gap));
+            listing.unlisted_transactions = found.counted_transactions;
+            finder = found.finder;
+        }
+        let reader = GroupReader { source: &source, settings: &cluster.settings, context };
+        for id in ids.iter().filter_map(|id| GroupId::parse(id)) {
+            incidents.extend(Box::pin(reader.find(&id)).await?.map(Incident::of_run));
+        }
+        let standing_out = incidents.len();
+        if ids.is_empty() && cluster.settings.condition.is_none() {
+            Box::pin(listing.add_groups(reader, &mut incidents)).await?;
+        }
+        listing.add_entries(cluster, incidents, &finder, source.feed.is_captured()).await?;
+        if !listing.is_of_a_text {
+            listing.groups = listing.entries.split_off(standing_out);
+        }
+        Ok(listing)
+    }
+
+    /// Adds the likeliest groups to `incidents`, and counts the rest.
+    async fn add_groups(
+        &mut self,
+        reader: GroupReader<'_>,
+        incidents: &mut Vec<Incident>,
+    ) -> Result<()> {
+        let shown = reader.settings.shown_groups;
+        if !self.is_of_a_text && shown.is_none() {
+            if !reader.settings.has_selection {
+                self.notes.push(
+                    "This list has only what stands out. -find TEXT finds any change by a value, \
+                     such as a name. With -db, -table or -start, the list has all transactions."
+                        .to_owned(),
+                );
+                return Ok(());
+            }
+            if let counted @ 1.. = self.unlisted_transactions {
+                self.notes.push(format!(
+                    "This range is large: the pumps have only counted {counted} of its transactions. \
+                     Give a shorter one, or read them all: {} -groups {SHOWN_GROUPS}",
+                    self.command
+                ));
+                return Ok(());
+            }
+        }
+        let listed = incidents.iter().flat_map(Incident::members).collect();
+        let groups = reader.list(shown.unwrap_or(SHOWN_GROUPS), &listed).await?;
+        self.notes.extend(groups.gaps.iter().filter(|_| self.is_of_a_text).map(note_on_gap));
+        self.unlisted_transactions = groups.other_transactions;
+        if let more @ 1.. = groups.other_groups {
+            self.notes.push(format!(
+                "{more} more groups have {} transactions. To see them: {} -groups {}",
+                groups.other_transactions,
+                self.command,
+                groups.shown.len() + more
+            ));
+        }
+        if let Some((count, oldest)) = groups.forgotten {
+            self.unlisted_transactions += count;
+            self.notes.push(format!(
+                "{count} transactions before {} do not fit into this list. To see them: {} -stop \
+                 {oldest} -groups {SHOWN_GROUPS}",
+                local_time(oldest.ts()),
+                reader.settings.command
+            ));
+        }
+        incidents.extend(groups.shown.into_iter().map(Incident::of_run));
+        Ok(())
+    }
+
+    /// Adds what the plans, the saved copies and TiKV's GC mean for each incident.
+    async fn add_entries(
+        &mut self,
+        cluster: &mut Cluster,
+        incidents: Vec<Incident>,
+        finder: &Finder,
+        is_captured: bool,
+    ) -> Result<()> {
+        let Cluster { session, settings, held } = cluster;
+        let tables = &settings.range.tables;
+        let mut plans = Plans::read(session).await.unwrap_or_else(|error| {
+            self.notes.push(format!("Earlier rescues may be missing from this list: {error:#}"));
             Plans::default()
         });
+        let undone =
+            plans.mistakes_since(session, self.range.after, |plan| plan.is_complete).await?;
         for mut incident in incidents {
+            let id = incident.id();
             let mut history = plans.history(incident.first());
             // The account may still lack the right to see the plans.
             if history.is_empty() {
-                history.extend(found.finder.rescues_of(&incident).iter().map(history_line));
+                history.extend(finder.rescues_of(&incident).iter().map(history_line));
                 history.dedup();
             }
-            if plans.is_reverted(&incident.id()) {
+            if plans.is_reverted(&id) {
                 incident.undone = Undone::Partly;
+            } else if plans.is_finished(&id) || incident.members().all(|one| undone.contains(&one))
+            {
+                incident.undone = Undone::Yes;
             }
-            let copies = incident.ddls.iter().flat_map(|one| listing.copies.of_job(one.ddl.job_id));
+            let copies = incident.ddls.iter().flat_map(|one| self.copies.of_job(one.ddl.job_id));
             let unusable =
                 copies.filter(|copy| !copy.is_complete() && incident.undone != Undone::Yes);
-            listing
-                .notes
+            self.notes
                 .extend(unusable.take(MAX_SHOWN).map(|copy| format!("Note: {}.", copy.describe())));
             let has_ttl = incident.ddls.iter().any(|harmful| harmful.sets_ttl);
-            let needs_tikv =
-                settings.range.source == Source::Tikv || has_ttl && !source.feed.is_captured();
-            let deadline = cluster.held.and_then(|held| {
-                Deadline::of(&incident, &settings.range.tables, &listing.copies, held, needs_tikv)
-            });
-            let command = listing.command_for(&incident.id());
-            let others = incident.tables().into_iter().filter(|name| !allows(name));
+            let needs_tikv = settings.range.source == Source::Tikv || has_ttl && !is_captured;
+            let deadline = held
+                .and_then(|held| Deadline::of(&incident, tables, &self.copies, held, needs_tikv));
+            let others = incident
+                .tables()
+                .into_iter()
+                .filter(|name| !tables.allows(&name.database, &name.table));
             let left_out = others.map(|name| name.to_string()).collect();
-            listing.entries.push(Entry {
+            let command = self.command_for(&id);
+            self.entries.push(Entry {
                 incident,
                 history,
                 left_out,
@@ -208,12 +240,15 @@ impl Listing {
                 command,
             });
         }
-        Ok(listing)
+        Ok(())
     }
 
     /// Without `-start`, adds the open incidents before the range whose data a pump has saved.
     pub async fn add_earlier_drops(&mut self, cluster: &mut Cluster, context: &Context) {
-        if cluster.settings.range.bounds.after != CommitTs::ZERO || self.copies.all.is_empty() {
+        if cluster.settings.range.bounds.after != CommitTs::ZERO
+            || self.is_of_a_text
+            || self.copies.all.is_empty()
+        {
             return;
         }
         // The account may still lack the right to read the marks.
@@ -239,6 +274,8 @@ impl Listing {
             settings.range.bounds.through = Some(period.through);
             settings.range.required_names = Default::default();
             settings.condition = None;
+            settings.has_selection = false;
+            settings.shown_groups = None;
             settings.command += &format!(" -start {}", period.after.ts().next());
             let asked = std::mem::replace(&mut cluster.settings, settings);
             let earlier = Box::pin(Listing::search(cluster, context)).await;
@@ -291,21 +328,38 @@ impl Listing {
         self.range.through.ts().minus_millis(MAX_PAUSE_MILLIS) < incident.range().through.ts()
     }
 
-    /// Searches up to the present. Returns the new command for an incident that has got another id.
+    /// Searches up to the present. Returns the new command for an incident that has got another id,
+    /// unless the user has `decided` on all of its members.
     pub(crate) async fn sequel(
         cluster: &mut Cluster,
-        first: CommitTs,
         id: &str,
+        decided: &BTreeSet<RecordId>,
         context: &Context,
     ) -> Result<Option<String>> {
         cluster.settings.range.bounds.through = None;
         cluster.settings.condition = None;
-        let listing = Listing::search(cluster, context).await?;
+        let listing = Listing::search_for(cluster, &[id.to_owned()], context).await?;
         let mut open =
             listing.entries.iter().filter(|entry| entry.is_open()).map(|entry| &entry.incident);
-        Ok(open
-            .find(|one| one.first() == first && one.id() != id)
-            .map(|one| listing.command_for(&one.id())))
+        let grown =
+            open.find(|one| Some(one.first()) == Incident::first_in_id(id) && one.id() != id);
+        let grown = grown.filter(|one| !one.members().all(|member| decided.contains(&member)));
+        Ok(grown.map(|one| listing.command_for(&one.id())))
+    }
+
+    /// The incidents, and then the groups.
+    pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
+        self.shown().chain(&self.groups).map(|entry| &entry.incident)
+    }
+
+    /// What the list lacks.
+    pub fn notes(&self) -> &[String] {
+        &self.notes
+    }
+
+    /// What was searched.
+    pub fn range(&self) -> Range {
+        self.range
     }
 
     pub(crate) fn command_for(&self, ids: &str) -> String {
@@ -320,7 +374,7 @@ impl Listing {
             let seen =
                 if entry.incident.run.records.len() == 1 { &mut single } else { &mut others };
             *seen += 1;
-            *seen <= MAX_SHOWN
+            *seen <= MAX_SHOWN || self.is_of_a_text
         })
     }
 
@@ -334,28 +388,22 @@ impl Listing {
 
     /// The report for scripts. It has all incidents.
     pub fn to_json(&self) -> Value {
-        let incidents = self.entries.iter().map(|entry| {
-            let mut object = incident_json(&entry.incident, &self.masks);
-
-            object["history"] = json!(entry.history);
-            object["author"] = json!(entry.author);
-            object["rescue"] = json!(entry.is_open().then_some(&entry.command));
-            object["undoable_until"] = json!(entry.deadline.and_then(Deadline::time));
-            object
-        });
+        let objects =
+            |entries: &[Entry]| Vec::from_iter(entries.iter().map(|one| one.to_json(&self.masks)));
         json!({
             "after": self.range.after.to_string(),
             "through": self.range.through.to_string(),
             "notes": self.notes,
-            "incidents": Vec::from_iter(incidents),
+            "incidents": objects(&self.entries),
+            "groups": objects(&self.groups),
+            "unlisted_transactions": self.unlisted_transactions,
         })
     }
 }
 
-impl Entry {
-    fn is_open(&self) -> bool {
-        self.incident.undone != Undone::Yes
-    }
+fn note_on_gap(SourceGap { holder, gap }: &SourceGap) -> String {
+    let [after, through] = [gap.range.after, gap.range.through].map(|at| local_time(at.ts()));
+    format!("Not searched from {after} to {through}, in {holder}: {}", gap.reason)
 }
 
 fn history_line(state: &RescueState) -> String {
@@ -363,17 +411,6 @@ fn history_line(state: &RescueState) -> String {
         "a rescue of it {}",
         if *state == RescueState::Reverted { "was taken back" } else { "has run" }
     )
-}
-
-/// Warns that the rescue of chosen transactions goes beyond the rows of `-where`.
-pub(crate) fn warning_of_choice(run: &Run) -> Option<String> {
-    run.choice.as_ref()?;
-    Some(format!(
-        "only -where has chosen these transactions, by {} of their {} changed rows. The rescue \
-         takes back ALL their changes",
-        run.matching_rows,
-        run.rows.values().sum::<u64>()
-    ))
 }
 
 /// Opens the range with all tables, because a cascade may leave the selected ones.
@@ -385,50 +422,45 @@ async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
         CommitTs::ZERO => through.ts().minus_millis(SEARCH_MILLIS).into(),
         after => after,
     };
-    let all = TableFilter::user_tables(&[], &[], &[], &[])?.with_undo_marks();
+
     let settings = RangeSettings {
         required_names: asked.required_names.clone(),
-        ..cluster.range(Range { after, through }, all)
+        ..cluster.range(Range { after, through }, all_tables()?)
     };
     Ok(CheckedRange::open_with_gaps(&settings).await?)
 }
 
 impl fmt::Display for Listing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for entry in self.shown() {
-            writeln!(f, "{}", title(&entry.incident))?;
-            if entry.is_open() {
-                for line in details(&entry.incident, &self.masks) {
-                    writeln!(f, "  {line}")?;
-                }
-                if let Some(warning) = warning_of_choice(&entry.incident.run) {
-                    writeln!(f, "  {warning}")?;
-                } else if let rows @ 1.. = entry.incident.run.matching_rows {
-                    writeln!(f, "  -where selects {rows} of its changed rows")?;
-                }
-                if !entry.incident.ddls.is_empty() && !entry.left_out.is_empty() {
-                    writeln!(f, "  the command leaves out {}", entry.left_out.join(", "))?;
-                }
-                entry.history.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
-                if let Some(author) = &entry.author {
-                    writeln!(f, "  run by {author}")?;
-                }
-                if let Some(deadline) = entry.deadline {
-                    writeln!(f, "  {deadline}")?;
-                }
-                writeln!(f, "    {}", entry.command)?;
-            }
-            writeln!(f)?;
-        }
+        self.shown().try_for_each(|entry| entry.write(f, false, &self.masks))?;
         if let more @ 1.. = self.entries.len() - self.shown().count() {
             writeln!(f, "{more} more are not shown. Give -stop, -table or -format json.")?;
         }
+        if !self.groups.is_empty() {
+            writeln!(f, "The other transactions, with the likeliest mistakes first:\n")?;
+        }
+
+        self.groups.iter().try_for_each(|entry| entry.write(f, true, &self.masks))?;
         self.notes.iter().try_for_each(|note| writeln!(f, "{note}"))?;
         let mut range = self.range_text();
         if self.entries.iter().any(|entry| entry.incident.first() <= self.range.after) {
             range += ", or earlier";
         }
         match self.entries.iter().filter(|entry| entry.is_open()).count() {
+            0 if self.is_of_a_text => write!(
+                f,
+                "No open change with this text {range}. An earlier -start searches further back. \
+                 Masked columns and the rows of a DROP or a TRUNCATE are not searched."
+            ),
+            open if self.is_of_a_text => write!(
+                f,
+                "{open} change(s) with this text {range}, newest first. Each command shows all \
+                 that belongs to its change, and asks."
+            ),
+            0 if self.groups.iter().any(Entry::is_open) => write!(
+                f,
+                "No open incident {range} stands out, but you can rescue any of these groups."
+            ),
             0 => write!(f, "No open incident {range}. An earlier -start searches further back."),
             open => write!(
                 f,

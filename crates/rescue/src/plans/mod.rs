@@ -11,7 +11,7 @@ mod undos;
 use std::collections::{BTreeSet, HashMap};
 
 use anyhow::{Context as _, Result};
-use binlog_accidents::incidents::{RESCUE_PREFIX, RescueState};
+use binlog_accidents::incidents::{Incident, RESCUE_PREFIX, RescueState};
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_database::{Session, literal};
 use binlog_targets::Plan;
@@ -115,6 +115,25 @@ impl Plans {
         Ok(())
     }
 
+    /// The transactions of some whole plans that count, and have run since `start`.
+    pub(crate) async fn mistakes_since(
+        &mut self,
+        session: &mut Session,
+        start: CommitTs,
+        is_wanted: impl Fn(&Plan) -> bool,
+    ) -> Result<BTreeSet<RecordId>> {
+        let mut records = BTreeSet::new();
+        for at in 0..self.all.len() {
+            let plan = &self.all[at];
+            let is_recent = plan.ended_at.is_none_or(|end| end >= start);
+            if is_recent && !plan.is_reverted && plan.part.is_none() && is_wanted(plan) {
+                self.load_transactions(session, at).await?;
+                records.extend(&self.all[at].transactions);
+            }
+        }
+        Ok(records)
+    }
+
     /// Adds a plan, or completes the one with its id. Returns its position.
     pub(crate) fn add(&mut self, new: &Plan) -> usize {
         let at = self.all.iter().position(|plan| plan.id == new.id).unwrap_or_else(|| {
@@ -123,6 +142,10 @@ impl Plans {
         });
         let plan = &mut self.all[at];
         plan.transactions.extend(&new.transactions);
+        if plan.is_reverted {
+            plan.kept_groups.clear();
+        }
+        plan.kept_groups.extend(new.kept_groups.clone());
         if plan.tables.is_empty() {
             plan.tables.clone_from(&new.tables);
             plan.part.clone_from(&new.part);
@@ -212,14 +235,26 @@ impl Plans {
         ddls.any(|commit_ts| commit_ts.parse().is_ok_and(|at| CommitTs::new(at) > first))
     }
 
+    /// Whether the last rescue of this incident has left nothing.
+    pub(crate) fn is_finished(&self, incident: &str) -> bool {
+        let mark = self.undo(&format!("{RESCUE_PREFIX}{incident}"));
+        mark.is_some_and(|mark| mark.state == RescueState::Finished.text())
+            && self.all.iter().all(|plan| plan.incident != incident || !plan.is_reverted)
+            && (self.all.iter().any(|plan| plan.incident == incident)
+                || self.was_finished_by_release(incident))
+    }
+
     pub(crate) fn is_reverted(&self, incident: &str) -> bool {
-        self.all.iter().any(|plan| plan.id == incident && plan.is_reverted)
+        let whole = self.all.iter().filter(|plan| plan.incident == incident && plan.part.is_none());
+        whole.map(|plan| plan.is_reverted).min().unwrap_or(false)
     }
 
     /// Tells the user what has happened to the incident that begins at `first`.
     pub(crate) fn history(&self, first: CommitTs) -> Vec<String> {
         let mut lines = Vec::new();
-        for plan in self.all.iter().filter(|plan| plan.first == first) {
+        for plan in
+            self.all.iter().filter(|plan| Incident::first_in_id(&plan.incident) == Some(first))
+        {
             let part = plan.part.as_ref().map_or("it".to_owned(), ToString::to_string);
             for run in &plan.runs {
                 let Some(undo) = self.undo(&run.id).filter(|undo| undo.has_changed_rows) else {

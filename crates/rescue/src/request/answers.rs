@@ -48,7 +48,7 @@ fn changed_columns(incident: &Incident) -> Vec<String> {
     let mut whole = Vec::from_iter(incident.ddls.iter().flat_map(|harmful| &harmful.tables));
     let samples = incident.run.samples.iter();
     whole.extend(samples.filter(|one| Verb::of(one) != Verb::Update).map(|one| &one.table));
-    for table in whole {
+    for table in whole.into_iter().chain(&incident.run.whole_tables) {
         let name = QualifiedName::of(table);
         names.extend(table.table.columns.iter().map(|column| format!("{name}.{}", column.name)));
     }

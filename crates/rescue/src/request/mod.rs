@@ -10,22 +10,34 @@ use binlog_accidents::incidents::{HarmfulDdl, Incident};
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::definitions;
 use binlog_targets::{DdlMistake, Part, Plan, Reference};
+use binlog_task::Context;
 use binlog_types::{CommitTs, Range};
 
 pub(crate) use self::answers::may_give_new_ids;
 use crate::cluster::Cluster;
 use crate::list::Listing;
 use crate::plans::Plans;
-use crate::settings::RescueSettings;
+use crate::proposal::Proposal;
+use crate::settings::{GroupAnswers, RescueSettings};
+
+const SHOWN_USUAL_GROUPS: usize = 3;
 
 /// A rescue of some incidents, or the revert of one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Request {
     /// The command that runs it, without `-yes`.
     pub command: String,
+    /// The same without the `answers`.
+    pub unanswered_command: String,
+    /// With the end of what its groups were made from.
+    pub answers: GroupAnswers,
+    /// The groups around its incidents.
+    pub proposal: Proposal,
+    /// The incidents as the list has them.
+    pub(crate) listed: Vec<Incident>,
     /// Not empty.
     pub(crate) plans: Vec<Plan>,
-    /// The selected part of each plan's incident. Empty: this is a revert.
+    /// The mistakes of each plan. Empty: this is a revert.
     pub(crate) incidents: Vec<Incident>,
     /// The positions of the plans whose incidents may have gone on after the search.
     pub(crate) may_have_grown: Vec<usize>,
@@ -36,7 +48,12 @@ impl Request {
     ///
     /// # Errors
     /// If `listing` lacks one, or if the flags do not fit them.
-    pub async fn rescue(cluster: &mut Cluster, listing: &Listing, ids: &[String]) -> Result<Self> {
+    pub async fn rescue(
+        cluster: &mut Cluster,
+        listing: &Listing,
+        ids: &[String],
+        context: &Context,
+    ) -> Result<Self> {
         let found = BTreeSet::from_iter(ids).into_iter().map(|id| listing.find(id).cloned());
         let mut incidents = found.collect::<Result<Vec<Incident>>>()?;
         let is_chosen = |incident: &Incident| incident.run.choice.is_some();
@@ -44,6 +61,8 @@ impl Request {
         let condition =
             cluster.settings.condition.as_ref().filter(|_| !incidents.iter().any(is_chosen));
         let condition = condition.map(|one| one.text().to_owned());
+        let listed = incidents.clone();
+        let mut proposal = Proposal::default();
         let mut plans = Vec::new();
         let mut may_have_grown = Vec::new();
         for incident in &mut incidents {
@@ -55,10 +74,32 @@ impl Request {
                 may_have_grown.extend(listing.may_lack_end_of(incident).then_some(plans.len()));
                 part = narrow(cluster, incident, condition.clone()).await?;
             }
-            plans.push(plan_of(incident, Plan::new(&id, first, part)));
+            let members = BTreeSet::from_iter(incident.transactions());
+            // Whoever selects a part has said what belongs to it.
+            if part.is_none() {
+                *incident = Box::pin(proposal.add(cluster, incident, &listed, context)).await?;
+                ensure!(
+                    incident.members().next().is_some(),
+                    "-except leaves nothing of {id}. Nothing was changed"
+                );
+            }
+            let mut plan = plan_of(incident, Plan::new(&id, first, part));
+            if plan.transactions != members {
+                plan.add_transactions_to_id();
+            }
+            plan.kept_groups.clone_from(&cluster.settings.answers.except);
+            plans.push(plan);
         }
+        proposal.check_answers(&cluster.settings.answers)?;
+        let answers = GroupAnswers { as_of: proposal.as_of, ..cluster.settings.answers.clone() };
+        let unanswered_command = listing.command_for(&ids.join(","));
+        let command = answers.command(&unanswered_command);
         let request = Request {
-            command: listing.command_for(&ids.join(",")),
+            command,
+            unanswered_command,
+            answers,
+            proposal,
+            listed,
             plans,
             incidents,
             may_have_grown,
@@ -90,7 +131,30 @@ impl Request {
         plans.retain(|plan| ids.iter().any(|id| names(id, plan)));
         answers::check_flags(&cluster.settings)?;
         let command = format!("{} -revert {}", cluster.settings.command, ids.join(","));
-        Ok(Request { command, plans, incidents: Vec::new(), may_have_grown: Vec::new() })
+        Ok(Request { unanswered_command: command.clone(), command, plans, ..Request::default() })
+    }
+
+    /// The command with [`Request::proposed_answers`].
+    pub fn proposed_command(&self) -> String {
+        self.proposed_answers().command(&self.unanswered_command)
+    }
+
+    /// The given answers, and the proposed ones to all open questions.
+    pub fn proposed_answers(&self) -> GroupAnswers {
+        let mut answers = self.answers.clone();
+        for group in self.proposal.groups().filter(|group| group.topic().is_some()) {
+            answers.add(&group.id, group.is_likely);
+        }
+        answers
+    }
+
+    /// Reads a sample for each group that a plan shows.
+    ///
+    /// # Errors
+    /// If the binlogs cannot be read.
+    pub async fn add_samples(&mut self, cluster: &Cluster, context: &Context) -> Result<()> {
+        let usual = cluster.settings.shown_groups.unwrap_or(SHOWN_USUAL_GROUPS);
+        Box::pin(self.proposal.add_samples(usual, context)).await
     }
 
     pub(crate) fn is_revert(&self) -> bool {
@@ -144,10 +208,10 @@ pub(crate) fn mistake_of(harmful: &HarmfulDdl) -> DdlMistake {
 }
 
 fn plan_of(incident: &Incident, empty: Plan) -> Plan {
-    let runs = incident.ddls.iter().map(|harmful| &harmful.load).chain([&incident.run]);
     Plan {
+        first: incident.transactions().map(|one| one.commit_ts).fold(empty.first, Ord::min),
         tables: incident.tables(),
-        transactions: runs.flat_map(|run| &run.records).copied().collect(),
+        transactions: incident.transactions().collect(),
         ddls: incident.ddls.iter().filter(|harmful| harmful.loses_data).map(mistake_of).collect(),
         ..empty
     }

@@ -1,13 +1,14 @@
 //! Names what may or may not belong to an incident.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
-use binlog_accidents::incidents::Run;
-use binlog_targets::{Fate, Plan, Target, Targets};
+use binlog_accidents::incidents::Incident;
+use binlog_groups::Reason;
+use binlog_targets::{Target, Targets};
 
 use super::rows::Writer;
 use crate::list::Listing;
-use crate::plans::Plans;
-use crate::reading;
 use crate::verdict::saved_rows::SavedRows;
 
 impl Writer<'_> {
@@ -21,7 +22,13 @@ impl Writer<'_> {
             one.is_only_loaded.then(|| "it was deleted as a part of the load".to_owned())
         };
         saved.save(&mut self.cluster.session, targets, reason).await?;
-        self.verdict.differences.push(format!(
+        let mut groups = self.request.proposal.groups();
+        let is_confirmed = groups.any(|one| {
+            one.run.records.contains(first) && self.request.answers.also.contains(&one.id)
+        });
+        let lines =
+            if is_confirmed { &mut self.verdict.notes } else { &mut self.verdict.differences };
+        lines.push(format!(
             "perhaps {rows} inserts of the application. They were deleted with the load, and the \
              old table lacked them: {}",
             saved.query(&self.cluster.session)
@@ -31,12 +38,15 @@ impl Writer<'_> {
 
     pub(super) async fn name_doubtful_members(&mut self) -> Result<()> {
         let request = self.request;
+        self.verdict.add_groups(request, &self.context.masks);
         for (incident, plan) in request.incidents.iter().zip(&request.plans) {
-            self.save_possible_ends(plan, &incident.run, "the last few rows of the loop").await?;
-            let has_load = incident.ddls.iter().any(|one| !one.load.records.is_empty());
-            for harmful in incident.ddls.iter().filter(|_| has_load) {
-                self.save_possible_ends(plan, &harmful.load, "some single rows of the dump")
-                    .await?;
+            if plan.part.is_some()
+                && let ends @ 1.. = incident.possible_ends().count()
+            {
+                self.verdict.differences.push(format!(
+                    "perhaps the last few rows of the loop or the dump. {ends} small transactions \
+                     were taken for the application's. The plan for the whole incident shows them"
+                ));
             }
             if let unlisted @ 1.. = incident.run.unlisted {
                 self.verdict.differences.push(format!(
@@ -46,42 +56,29 @@ impl Writer<'_> {
                 ));
             }
         }
-        for plan in request.may_have_grown.iter().map(|at| &request.plans[*at]) {
-            let sequel = Listing::sequel(self.cluster, plan.first, &plan.incident, self.context);
-            if let Some(command) = Box::pin(sequel).await? {
-                self.verdict.differences.push(format!(
-                    "the incident went on after it was listed. Stop its cause, and run\n    {command}"
-                ));
-                self.verdict.questions = Default::default();
-            }
+        if let Some(command) = Box::pin(self.command_for_the_rest()).await? {
+            self.verdict.differences.push(format!(
+                "the incident went on after it was listed. Stop its cause, and run\n    {command}"
+            ));
+            self.verdict.questions = Default::default();
         }
         Ok(())
     }
 
-    async fn save_possible_ends(&mut self, plan: &Plan, run: &Run, what: &str) -> Result<()> {
-        let ends = &run.possible_ends;
-        let Some((first, last)) = ends.first().zip(ends.last()) else { return Ok(()) };
-        let mut plans = Plans::default();
-        let own = plans.add(&Plan {
-            tables: plan.tables.clone(),
-            transactions: ends.iter().copied().collect(),
-            ..Plan::new("", first.commit_ts, None)
-        });
-        let changes =
-            Box::pin(reading::read(self.cluster, &mut plans, &[own], last.commit_ts, self.context))
-                .await?;
-        let reason = |one: &Target| {
-            (one.fate != Fate::Stays || one.conflict.is_some())
-                .then(|| "this change was taken for the application's".to_owned())
-        };
-        let saved = SavedRows::left(first.commit_ts);
-        saved.save(&mut self.cluster.session, changes.targets, reason).await?;
-        self.verdict.differences.push(format!(
-            "perhaps {what}. {} small transactions were taken for the application's. This shows \
-             their rows: {}",
-            ends.len(),
-            saved.query(&self.cluster.session)
-        ));
-        Ok(())
+    /// `None`: no incident has gone on.
+    async fn command_for_the_rest(&mut self) -> Result<Option<String>> {
+        let Writer { request, context, .. } = *self;
+        let mut shown = BTreeSet::from_iter(request.listed.iter().flat_map(Incident::members));
+        let groups = request.proposal.groups().filter(|group| group.reason != Reason::Usual);
+        shown.extend(groups.flat_map(|group| &group.run.records));
+        for plan in request.may_have_grown.iter().map(|at| &request.plans[*at]) {
+            if let Some(command) =
+                Box::pin(Listing::sequel(self.cluster, &plan.incident, &shown, context)).await?
+            {
+                return Ok(Some(command));
+            }
+        }
+        let has_gone_on = request.proposal.has_gone_on(self.cluster, context).await?;
+        Ok(has_gone_on.then(|| request.unanswered_command.clone()))
     }
 }

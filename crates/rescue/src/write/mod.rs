@@ -51,8 +51,10 @@ pub async fn run(
         true => Subject::Part,
         false => Subject::Incident,
     };
-    let mut verdict =
-        Verdict::new(subject, Questions::new(&request.command, &cluster.settings.counters));
+    let mut verdict = Verdict::new(
+        subject,
+        Questions::new(&request.proposed_command(), &cluster.settings.counters),
+    );
     if cluster.session.is_sqlite() {
         return Box::pin(run_in_sqlite(cluster, request, context, verdict))
             .await
@@ -62,9 +64,13 @@ pub async fn run(
     log.begin(request.range()).await;
     let plans = Plans::read_in_turn(&mut cluster.session, &turn).await?;
     if !request.is_revert()
-        && request.plans.iter().all(|one| plans.was_finished_by_release(&one.incident))
+        && request.plans.iter().all(|one| {
+            (one.id == one.incident || one.part.is_some())
+                && plans.was_finished_by_release(&one.incident)
+        })
     {
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
+        verdict.add_groups(request, &context.masks);
         return Ok(verdict);
     }
     let is_done =
@@ -92,6 +98,7 @@ async fn run_in_sqlite(
     let mut targets = reading::read(cluster, &mut plans, &own, now, context).await?.targets;
     let tally = Tally::of(&mut targets, false, &context.masks)?;
     verdict.add_rows(&tally, &targets.remarks, None);
+    verdict.add_groups(request, &context.masks);
     verdict.returned_rows = sqlite::write(&mut cluster.session, targets).await?;
     Ok(verdict)
 }
@@ -198,7 +205,7 @@ impl Writer<'_> {
         let has_only_ddls = has_ddls && request.plans.iter().all(|one| one.transactions.is_empty());
         let mut rows = match self.write_rows().await {
             // The undo of a DDL can do without the newest binlogs, and says what it assumes.
-            Err(error) if has_only_ddls && reading::ends_early(&error) => None,
+            Err(error) if has_only_ddls && reading::end_of_source(&error).is_some() => None,
             rows => Some(rows?),
         };
         ddls.move_rows(self.cluster, self.context, false).await?;
@@ -243,7 +250,10 @@ impl Writer<'_> {
         let Rows { reading, tally, has_failed, .. } = rows;
         let session = &mut self.cluster.session;
         for plan in self.request.plans.iter().filter(|plan| plan.part.is_none()) {
-            SavedRows::left(plan.first).clear(session).await?;
+            let own = self.plans.all.iter().filter(|other| other.incident == plan.incident);
+            for first in BTreeSet::from_iter(own.map(|other| other.first)) {
+                SavedRows::left(first).clear(session).await?;
+            }
         }
         let saved = SavedRows::left(self.request.first());
         let mut targets = reading.targets;
@@ -275,7 +285,9 @@ impl Writer<'_> {
             }
             return Ok(());
         }
-        let ids = Vec::from_iter(named().map(|plan| plan.id.as_str())).join(",");
+        // Each answer makes another plan of the same incident.
+        let ids = named().map(|plan| if plan.part.is_some() { &*plan.id } else { &*plan.incident });
+        let ids = Vec::from_iter(ids).join(",");
         notes.push(format!(
             "To take the rescue back: {} -revert {ids}",
             self.cluster.settings.bare_command

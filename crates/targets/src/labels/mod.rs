@@ -290,17 +290,15 @@ impl Labeller<'_> {
         plans.retain(|plan| {
             self.choices.get(plan).is_none_or(|one| one.changes.contains(change.number))
         });
-        let is_load = |plan: &usize| {
-            !facts.plans[*plan].ddls.is_empty() && matches!(change.kind, ChangeKind::Insert(_))
-        };
-        // Loaded rows are better than none, so they stay until the old ones can return.
         let earlier = &self.sorting.lineages[layout.lineage].versions[..=layout.version];
-        let is_blocked = |plan: &usize| {
+        let drop_before_load = |plan: &usize| {
             let drop =
                 earlier.iter().rfind(|one| one.step.is_drop && one.step.plans.contains(plan));
-            drop.is_none_or(|drop| drop.step.copy.is_none())
+            drop.filter(|_| matches!(change.kind, ChangeKind::Insert(_)))
         };
-        plans.retain(|plan| !is_load(plan) || !is_blocked(plan));
+        let is_load = |plan: &usize| drop_before_load(plan).is_some();
+        // Loaded rows are better than none, so they stay until the old ones can return.
+        plans.retain(|plan| drop_before_load(plan).is_none_or(|drop| drop.step.copy.is_some()));
         let role = match change.origin.author {
             _ if facts.any_counts(&plans) && plans.iter().all(is_load) => Role::Load,
             _ if facts.any_counts(&plans) => Role::Mistake,

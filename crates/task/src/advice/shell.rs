@@ -66,12 +66,16 @@ pub enum Target {
 impl CommonFlags {
     /// Returns the command that lists the incidents above `after`.
     pub fn rescue_command(&self, after: CommitTs) -> String {
+        format!("{} -start {}", self.rescue_command_for_the_last_day(), after.ts().next())
+    }
+
+    /// Returns the command that lists the incidents of its default range.
+    pub fn rescue_command_for_the_last_day(&self) -> String {
         let server = self.server.as_deref().unwrap_or(UNKNOWN_SERVER);
         let mut words = vec![format!("reparo rescue -live {} {}", shell_word(server), self.source)];
         let inherited =
             self.inherited_by("undo").filter(|flag| RESCUE_INHERITS.contains(&flag.name));
         words.extend(inherited.map(|flag| flag.text.clone()));
-        words.push(format!("-start {}", after.ts().next()));
         words.join(" ")
     }
 

@@ -19,6 +19,7 @@ use crate::error::Error;
 #[derive(Clone, Debug, Default)]
 pub struct Masks {
     masks: Arc<[Mask]>,
+    hides_secrets: bool,
     /// The unknown columns already warned about. Clones share the set, so each warning appears
     /// once.
     warned_columns: Arc<Mutex<BTreeSet<String>>>,
@@ -62,17 +63,26 @@ impl Masks {
             }
             masks.push(mask);
         }
-        Ok(Masks { masks: masks.into(), warned_columns: Arc::default() })
+        Ok(Masks { masks: masks.into(), ..Masks::default() })
+    }
+
+    /// For samples that nobody has asked for: also hides what looks like a password or a token.
+    #[must_use]
+    pub fn with_secrets(&self) -> Self {
+        Masks { hides_secrets: true, ..self.clone() }
     }
 
     /// Whether no column is hidden.
     pub fn is_empty(&self) -> bool {
-        self.masks.is_empty()
+        self.masks.is_empty() && !self.hides_secrets
     }
 
     /// Whether a column is masked. If `database` is `None`, only the table and column names must
     /// match.
     pub(crate) fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
+        if self.hides_secrets && looks_like_a_secret(column) {
+            return true;
+        }
         // Reparo's own tables have copies of rows, but not the names of their origin.
         let is_copy = database.into_iter().chain([table]).any(|n| n.starts_with(SCRATCH_PREFIX));
         self.masks.iter().any(|mask| {
@@ -117,6 +127,27 @@ impl Masks {
             }
         }
     }
+}
+
+fn looks_like_a_secret(column: &str) -> bool {
+    const PARTS: [&str; 11] = [
+        "passw",
+        "passphrase",
+        "secret",
+        "token",
+        "credential",
+        "apikey",
+        "accesskey",
+        "privatekey",
+        "sessionkey",
+        "sessionid",
+        "activationkey",
+    ];
+    const WORDS: [&str; 8] = ["pass", "pw", "pwd", "salt", "hash", "otp", "totp", "pin"];
+    let column = column.to_ascii_lowercase();
+    let joined = column.replace('_', "");
+    PARTS.iter().any(|part| joined.contains(part))
+        || column.split('_').any(|word| WORDS.contains(&word))
 }
 
 fn invalid(text: &str) -> Error {
@@ -220,6 +251,18 @@ mod tests {
         assert!(masks.hides(Some("shop"), "_reparo_7_users", "email"));
         assert!(masks.hides(Some("_reparo_7_0"), "users", "email"));
         assert!(!masks.hides(Some("shop"), "_reparo_7_users", "id"));
+    }
+
+    #[test]
+    fn only_samples_hide_what_looks_like_a_secret() {
+        let of_samples = Masks::default().with_secrets();
+        for column in ["user_pass", "passwd", "encryptedPassword", "API_KEY", "reset_token"] {
+            assert!(of_samples.hides(None, "t", column), "{column}");
+            assert!(!Masks::default().hides(None, "t", column), "{column}");
+        }
+        for column in ["passenger", "meta_key", "shipping"] {
+            assert!(!of_samples.hides(None, "t", column), "{column}");
+        }
     }
 
     #[test]

@@ -149,7 +149,11 @@ impl User<'_> {
         let plan =
             self.shell.run(&format!("{} -dry-run", browser.text("#answer > .command code")), 0)?;
         let lines = plan.lines().skip_while(|line| !line.contains("6 similar transactions"));
-        let lines: Vec<&str> = lines.take_while(|line| !line.contains("-counters")).collect();
+        let mut lines: Vec<&str> = lines.take_while(|line| !line.contains("-counters")).collect();
+        // The page has the groups in a table.
+        let [groups, steps] = ["Mistakes", "The plan"]
+            .map(|title| lines.iter().position(|line| line.starts_with(title)));
+        lines.drain(groups.zip(steps).map_or(0..0, |(start, end)| start..end));
         ensure!(lines.len() > 5, plan.clone());
         lines
             .iter()

@@ -61,6 +61,7 @@ impl EventStream {
         objects: Vec<SchemaObject>,
         complete: SchemaVersion,
     ) -> Result<(), Error> {
+        self.sieve.take_if(|sieve| sieve.is_defeated_by(&objects));
         self.interpreter
             .add_schema_objects(objects, complete.max(SchemaVersion(0)))
             .map_err(|source| Error::InvalidSchemaHistory { source: Box::new(source) })?;

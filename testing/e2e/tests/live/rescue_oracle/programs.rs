@@ -167,7 +167,8 @@ impl<'a> Programs<'a> {
             ensure!(!ids.is_empty(), "{command} lists nothing: {text}");
             self.incidents.insert(mistake, ids.join(","));
         }
-        Ok(format!("{command} -incident {}", self.incidents[&mistake]))
+        // The scenario says what the mistake is.
+        Ok(format!("{command} -except others -incident {}", self.incidents[&mistake]))
     }
 
     /// Gives those answers that reparo takes for this incident.

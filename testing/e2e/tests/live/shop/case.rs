@@ -22,7 +22,8 @@ impl Case {
             "CREATE DATABASE shop; USE shop; {}",
             tables.replace("$ROWS", &format!("{NUMBERS} SELECT"))
         ))?;
-        let case = Case { client, user: User::new(site, site.source.now()?)? };
+        let mut case = Case { client, user: User::new(site, site.source.now()?)? };
+        case.user.trusts_the_list = true;
         case.sql(accident)?;
         Ok(case)
     }

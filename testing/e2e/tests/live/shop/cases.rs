@@ -301,11 +301,20 @@ pub(super) fn doubtful_end(site: &mut Site) -> Result<()> {
     let application = "DELETE FROM t WHERE id = 100; DO SLEEP(1);";
     let batches = "DELETE FROM t ORDER BY id LIMIT 49; DO SLEEP(1);".repeat(3);
     let mut case = Case::new(site, tables, &format!("{application} {batches}"))?;
+    case.user.trusts_the_list = false;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "perhaps the last few rows of the loop")?;
-    let query = case.user.transcript.lines().find_map(|line| line.split_once("SELECT * "));
-    let query = format!("SELECT before_accident {}", query.context("no query")?.1);
-    case.expect(&query, "`id` = 99")
+    case.run(&command, 1, "question(s) are open")?;
+    case.expect("SELECT COUNT(*), MAX(id) FROM t", "98 98")?;
+    let group = case
+        .user
+        .transcript
+        .split_once("shop.t (id = 99)")
+        .and_then(|(before, _)| before.lines().next_back());
+    let id = group
+        .and_then(|line| line.split_whitespace().next())
+        .context(case.user.transcript.clone())?;
+    case.run(&format!("{command} -also {id} -except others"), 0, "is undone: 1 rows")?;
+    case.expect("SELECT COUNT(*), MAX(id) FROM t", "99 99")
 }
 
 /// The application's new row has the key of an old one, and must not get its values.

@@ -13,6 +13,7 @@ mod several;
 mod strangers;
 pub(crate) mod upgrade;
 mod user;
+mod whole_actions;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -38,7 +39,8 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 69] = [
+pub(crate) const TESTS: [(&str, Test); 70] = [
+    ("rescue_finds_the_whole_accident", whole_actions::all),
     ("rescue_of_three_incidents_as_one", several::three_as_one),
     ("rescue_and_revert_of_a_busy_counter", several::busy_counter),
     ("rescue_of_a_late_load", several::late_load),
@@ -69,7 +71,7 @@ pub(crate) const TESTS: [(&str, Test); 69] = [
     ("rescue_keeps_the_ids_of_a_waiting_table", cases::ids_of_a_waiting_table),
     ("rescue_of_rows_and_then_their_columns", cases::rows_and_then_their_columns),
     ("rescue_of_columns_and_then_a_schema_load", cases::columns_and_then_a_schema_load),
-    ("rescue_saves_the_doubtful_end_of_a_loop", cases::doubtful_end),
+    ("rescue_asks_about_the_doubtful_end_of_a_loop", cases::doubtful_end),
     ("rescue_of_a_shortened_ttl", cases::shortened_ttl),
     ("rescue_of_a_corrected_ttl", cases::corrected_ttl),
     ("rescue_of_a_column_and_then_its_table", cases::column_and_then_its_table),
@@ -207,6 +209,12 @@ fn judge(site: &mut Site, templates: &[&str], rng: &mut SmallRng) -> Result<usiz
         let commands = user.list("")?;
         rescue_all(&mut user, commands, rng)
     });
+    if let Some((_, rest)) = user.transcript.split_once("their groups were left.") {
+        eprintln!(
+            "the next seed has a question:{}",
+            rest.split("-also takes").next().unwrap_or(rest)
+        );
+    }
     let result =
         ending.and_then(|ending| check_ending(site, &shop.ledger, &before, &mut user, &ending));
     result.with_context(|| format!("\n{}", user.transcript))
@@ -291,7 +299,8 @@ fn judge_on_monday(site: &mut Site, template: &str, rng: &mut SmallRng) -> Resul
 }
 
 fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) -> Result<()> {
-    sleep(Duration::from_secs(2));
+    // A plan learns from this time what is usual.
+    sleep(Duration::from_secs(10));
     client.sql("ALTER TABLE shop.sessions ADD innocent INT")?;
     for (position, script) in scripts.iter().enumerate() {
         let result = client.run_script(&format!("USE shop;\n{script}"));
@@ -314,7 +323,9 @@ fn have_accidents(client: &SqlClient, scripts: &[String], rng: &mut SmallRng) ->
 fn rescue_all(user: &mut User, commands: Vec<String>, rng: &mut SmallRng) -> Result<Ending> {
     let mut ending = Ending { commands, ..Ending::default() };
     let is_job = |line: &str| line.contains("transaction") && line.contains("shop.sessions");
-    ensure!(!user.transcript.lines().any(is_job), "an innocent job is listed");
+    let mut incidents =
+        user.transcript.lines().take_while(|line| !line.starts_with("The other transactions"));
+    ensure!(!incidents.any(is_job), "an innocent job is listed");
     ensure!(!user.transcript.contains("ADD innocent"), "an innocent ALTER is listed");
     for _ in 0..ending.commands.len().min(2) {
         ending.complaints.clear();

@@ -10,6 +10,8 @@ pub(super) struct User {
     shell: Shell,
     pub(super) first_command: String,
     pub(super) transcript: String,
+    /// Knows that each entry of the list is a whole mistake, and so gets no question about groups.
+    pub(super) trusts_the_list: bool,
 }
 
 pub(super) struct Answer {
@@ -22,7 +24,12 @@ impl User {
     pub(super) fn new(site: &Site, start: Ts) -> Result<Self> {
         let first_command =
             format!("reparo rescue -live {} -start {start}", site.source.client().url());
-        Ok(User { shell: Shell::new()?, first_command, transcript: String::new() })
+        Ok(User {
+            shell: Shell::new()?,
+            first_command,
+            transcript: String::new(),
+            trusts_the_list: false,
+        })
     }
 
     pub(super) fn run(&mut self, command: &str) -> Result<Answer> {
@@ -36,7 +43,10 @@ impl User {
         let Answer { code, text } = self.run(&format!("{} {flags}", self.first_command))?;
         ensure!(code == Some(0) && !text.contains("[INFO]"), "the list is wrong: {text}");
         let commands = text.lines().map(str::trim).filter(|line| line.starts_with("reparo rescue"));
-        Ok(commands.map(str::to_owned).collect())
+        let answer = if self.trusts_the_list { " -except others" } else { "" };
+        Ok(commands
+            .map(|line| line.replace(" -incident", &format!("{answer} -incident")))
+            .collect())
     }
 
     /// Runs a command, and answers its questions. Updates `command` to the last one.

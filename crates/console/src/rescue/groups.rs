@@ -1,0 +1,58 @@
+//! The table of a plan's groups. `console.js` makes the command of its check boxes.
+
+use binlog_groups::{Group, Label, Reason};
+use binlog_inspect::incidents::{sample_text, summary_of};
+use binlog_monitor::page::Tone;
+use binlog_rescue::{GroupAnswers, Request, reason_text};
+use binlog_task::output::masks::Masks;
+use maud::{Markup, html};
+
+use crate::text;
+
+/// An open question shows its proposed answer.
+pub(super) fn table(request: &Request, masks: &Masks) -> Markup {
+    let as_of = request.answers.as_of;
+    let command =
+        GroupAnswers { as_of, ..GroupAnswers::default() }.command(&request.unanswered_command);
+    html! {
+        @for period in request.proposal.periods() { p.dim { (period) } }
+        table.list #groups data-command=(command) data-as-of=[as_of] {
+            thead { tr { th { "Take back" } th { "Transactions" } th { "Changes" } th { "Why" } } }
+            tbody { @for group in request.proposal.groups() { (row(group, masks)) } }
+        }
+    }
+}
+
+fn row(group: &Group, masks: &Masks) -> Markup {
+    let (tone, label, is_checked) = match group.label {
+        Label::Mistake => (Tone::Bad, "mistake", true),
+        Label::Question => (Tone::Warning, "question", group.is_likely),
+        Label::Kept => (Tone::Plain, "kept", false),
+    };
+    // The state for which the command needs no answer.
+    let implied = match group.reason {
+        Reason::Named => Some("true"),
+        Reason::Usual | Reason::Rescued => Some("false"),
+        _ => None,
+    };
+    html! {
+        tr {
+            td {
+                label {
+                    input type="checkbox" value=(group.id) checked[is_checked] data-implied=[implied]
+                        autocomplete="off" disabled;
+                    span class={ "badge " (tone.class()) } { (label) }
+                }
+            }
+            td { (text::number(group.run.records.len() as u64)) }
+            td {
+                bdi { (summary_of(&group.run)) }
+                @for change in &group.run.samples {
+                    @let sample = sample_text(change, masks);
+                    div.detail.dim title=(sample) { bdi { (sample) } }
+                }
+            }
+            td { bdi { (reason_text(group)) } }
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! One entry of the list.
+
+use std::fmt;
+
+use binlog_accidents::Undone;
+use binlog_accidents::incidents::Incident;
+use binlog_groups::GroupId;
+use binlog_inspect::incidents::{details, incident_json, title};
+use binlog_task::output::masks::Masks;
+use serde_json::{Value, json};
+
+use super::deadline::Deadline;
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) incident: Incident,
+    /// Its rescues so far.
+    pub(super) history: Vec<String>,
+    /// Its tables that the user has not selected.
+    pub(super) left_out: Vec<String>,
+    pub(super) author: Option<String>,
+    pub(super) deadline: Option<Deadline>,
+    pub(super) command: String,
+}
+
+impl Entry {
+    pub(super) fn is_open(&self) -> bool {
+        self.incident.undone != Undone::Yes
+    }
+
+    pub(super) fn to_json(&self, masks: &Masks) -> Value {
+        let mut object = incident_json(&self.incident, masks);
+        object["history"] = json!(self.history);
+        object["author"] = json!(self.author);
+        object["rescue"] = json!(self.is_open().then_some(&self.command));
+        object["undoable_until"] = json!(self.deadline.and_then(Deadline::time));
+        object
+    }
+
+    pub(super) fn write(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        is_ordinary: bool,
+        masks: &Masks,
+    ) -> fmt::Result {
+        writeln!(f, "{}", title(&self.incident))?;
+        if self.is_open() {
+            for line in details(&self.incident, masks) {
+                writeln!(f, "  {line}")?;
+            }
+            if let Some(warning) = warning_of_choice(&self.incident) {
+                writeln!(f, "  {warning}")?;
+            } else if let rows @ 1.. = self.incident.run.matching_rows {
+                writeln!(f, "  -where selects {rows} of its changed rows")?;
+            }
+            if !self.incident.ddls.is_empty() && !self.left_out.is_empty() {
+                writeln!(f, "  the command leaves out {}", self.left_out.join(", "))?;
+            }
+            self.history.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
+            if let Some(author) = &self.author {
+                writeln!(f, "  run by {author}")?;
+            }
+            if let Some(deadline) = self.deadline {
+                writeln!(f, "  {deadline}")?;
+            }
+            match is_ordinary {
+                // A script that adds -yes to each command must not take the daily work back.
+                true => writeln!(f, "  its plan: {} -dry-run", self.command)?,
+                false => writeln!(f, "    {}", self.command)?,
+            }
+        }
+        writeln!(f)
+    }
+}
+
+/// Warns that the rescue of chosen transactions goes beyond the rows of `-where`.
+pub(crate) fn warning_of_choice(incident: &Incident) -> Option<String> {
+    let run = &incident.run;
+    (run.choice.is_some() && GroupId::parse(&incident.id()).is_none()).then(|| {
+        format!(
+            "only -where has chosen these transactions, by {} of their {} changed rows. The rescue \
+         takes back ALL their changes",
+            run.matching_rows,
+            run.rows.values().sum::<u64>()
+        )
+    })
+}

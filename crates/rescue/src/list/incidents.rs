@@ -1,0 +1,124 @@
+//! Searches for what stands out, and applies `-db`, `-table` and `-where` to it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
+
+use anyhow::Result;
+use binlog_accidents::MIN_ROWS;
+use binlog_accidents::incidents::{Finder, Incident};
+use binlog_catalog::internals::QualifiedName;
+use binlog_database::definitions::small_tables;
+use binlog_inspect::incidents::{Search, search, warning_of_swap};
+use binlog_range::CheckedRange;
+use binlog_task::Context;
+use binlog_types::local_time;
+
+use super::matching::Matches;
+use crate::cluster::Cluster;
+
+pub(super) struct IncidentSearch<'a> {
+    pub(super) cluster: &'a mut Cluster,
+    pub(super) source: &'a CheckedRange,
+    /// These are returned even if a list would leave them out.
+    pub(super) ids: &'a [&'a String],
+    pub(super) notes: &'a mut Vec<String>,
+    pub(super) context: &'a Context,
+}
+
+impl IncidentSearch<'_> {
+    /// The incidents come newest first. With `-table`, the table's small changes follow them.
+    pub(super) async fn run(mut self) -> Result<(Vec<Incident>, Search)> {
+        let table_rows = self.rows_of_small_tables().await;
+        let found = Box::pin(search(self.source, &table_rows, self.context)).await?;
+        let finder = &found.finder;
+        let settings = &self.cluster.settings;
+        let allows =
+            |name: &QualifiedName| settings.range.tables.allows(&name.database, &name.table);
+        let swaps = finder.stale_swaps().iter().rev().filter(|swap| allows(&swap.table));
+        self.notes.extend(swaps.map(warning_of_swap));
+        self.notes.extend(finder.forgotten_through().map(|end| {
+            format!(
+                "This range has too many bursts of changes, so a loop before {} may be missing. To \
+                 see it, give -stop {end}.",
+                local_time(end.ts())
+            )
+        }));
+
+        let is_selected = |incident: &Incident| incident.tables().iter().any(allows);
+        let is_asked_for = |incident: &Incident| self.ids.contains(&&incident.id());
+        let has_condition = settings.condition.is_some();
+        let mut incidents = finder.incidents_with_repeated_writes(self.source.range);
+        incidents.retain(|one| {
+            is_selected(one) && (!one.run.has_few_rows || has_condition || is_asked_for(one))
+        });
+
+        // Whether a change is large for its table depends on statistics that move.
+        let has_tables = !settings.range.required_names.tables.is_empty();
+        let is_listed = |one: &Incident| {
+            incidents
+                .iter()
+                .any(|large| large.run.records.binary_search(&one.run.records[0]).is_ok())
+        };
+        let mut small = finder.small_changes();
+        small
+            .retain(|one| (has_tables || is_asked_for(one)) && is_selected(one) && !is_listed(one));
+        if !small.is_empty() && !has_condition {
+            self.notes.push(format!(
+                "{} of the entries are small changes, which may well be your application's.",
+                small.len()
+            ));
+        }
+        incidents.extend(small);
+
+        let has_all = !self.ids.is_empty()
+            && incidents.iter().filter(|one| is_asked_for(one)).count() == self.ids.len();
+        if has_condition && !has_all {
+            Box::pin(self.apply_condition(finder, &mut incidents)).await?;
+        }
+        Ok((incidents, found))
+    }
+
+    /// With `-where`, the small changes are all listed anyway.
+    async fn rows_of_small_tables(&mut self) -> BTreeMap<QualifiedName, u64> {
+        if self.cluster.session.is_sqlite() || self.cluster.settings.condition.is_some() {
+            return BTreeMap::new();
+        }
+        self.cluster.session.read(small_tables(2 * MIN_ROWS)).await.unwrap_or_else(|error| {
+            self.notes.push(format!("The changes of small tables may be missing: {error}"));
+            BTreeMap::new()
+        })
+    }
+
+    async fn apply_condition(
+        &mut self,
+        finder: &Finder,
+        incidents: &mut Vec<Incident>,
+    ) -> Result<()> {
+        let IncidentSearch { source, ids, context, .. } = *self;
+        let Some(mut matches) =
+            Box::pin(Matches::find(source, &self.cluster.settings, context)).await?
+        else {
+            self.notes.push("-where matches too much to filter this list: give -start.".to_owned());
+            return Ok(());
+        };
+        incidents.retain(|incident| matches.may_include(incident) || ids.contains(&&incident.id()));
+        for incident in incidents.iter_mut() {
+            incident.run.matching_rows = matches.rows_of(incident);
+        }
+        let large = finder.incidents_with_repeated_writes(source.range);
+        large.iter().for_each(|one| matches.remove(one));
+        let runs =
+            Box::pin(matches.into_runs(source, &mut self.cluster.session, self.notes, context))
+                .await?;
+        // A small change with other rows is listed twice: with only these rows, and as a whole.
+        incidents.retain(|one| {
+            one.run.rows.values().sum::<u64>() > one.run.matching_rows as u64
+                || runs.iter().all(|whole| whole.records != one.run.records)
+                || ids.contains(&&one.id())
+        });
+        incidents.extend(finder.chosen(runs.into_iter()));
+        let large: HashSet<String> = large.iter().map(Incident::id).collect();
+        incidents.sort_by_key(|one| (!large.contains(&one.id()), Reverse(one.first())));
+        Ok(())
+    }
+}

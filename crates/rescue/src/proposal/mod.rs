@@ -1,0 +1,333 @@
+//! Which groups belong to the named incidents: what the evidence proposes, and what the user says.
+//!
+//! `window` reads the binlogs for `binlog_groups`.
+
+mod window;
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+use binlog_accidents::incidents::{Incident, Run};
+use binlog_groups::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
+use binlog_range::CheckedRange;
+use binlog_task::Context;
+use binlog_types::{CommitTs, Range, RecordId, local_time};
+
+use self::window::{Window, survey_around, widened};
+use crate::cluster::Cluster;
+use crate::plans::Plans;
+use crate::reading::end_of_source;
+use crate::samples::Samples;
+use crate::settings::{GroupAnswers, OTHER_GROUPS};
+
+/// The groups around the incidents of one command.
+#[derive(Debug, Default)]
+pub struct Proposal {
+    surveys: Vec<Surveyed>,
+    /// The end of what was read, if a later command could read more.
+    pub(crate) as_of: Option<CommitTs>,
+    /// Why a part of the mistake may be in no group.
+    pub(crate) limits: Vec<String>,
+    pub(crate) notes: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Surveyed {
+    incident: Incident,
+    survey: Survey,
+    source: CheckedRange,
+    samples: Samples,
+}
+
+/// The open groups with one kind of evidence.
+#[derive(Debug)]
+pub struct Question<'a> {
+    /// The evidence.
+    pub topic: Topic,
+    /// Not empty.
+    pub groups: Vec<&'a Group>,
+}
+
+impl Question<'_> {
+    /// Whether the proposed answer takes any group back.
+    pub fn is_likely(&self) -> bool {
+        self.groups.iter().any(|group| group.is_likely)
+    }
+}
+
+/// What the user has said about the groups of one incident, now or in earlier commands.
+struct Answers {
+    given: GroupAnswers,
+    members: BTreeSet<RecordId>,
+    kept_before: BTreeSet<String>,
+    /// The transactions of the plans that count: of this incident, and of all.
+    own: BTreeSet<RecordId>,
+    rescued: BTreeSet<RecordId>,
+}
+
+fn has_all(records: &BTreeSet<RecordId>, group: &Group) -> bool {
+    group.run.records.iter().all(|record| records.contains(record))
+}
+
+impl Answers {
+    async fn read(cluster: &mut Cluster, incident: &Incident) -> Result<Self> {
+        let id = incident.id();
+        let session = &mut cluster.session;
+        // The account may still lack the right to read the plans.
+        let mut plans = Plans::read(session).await.unwrap_or_default();
+        let own_plans = plans.all.iter().filter(|plan| plan.incident == id && !plan.is_reverted);
+        Ok(Answers {
+            given: cluster.settings.answers.clone(),
+            members: incident.members().collect(),
+            kept_before: own_plans.flat_map(|plan| plan.kept_groups.clone()).collect(),
+            own: plans
+                .mistakes_since(session, incident.first(), |plan| plan.incident == id)
+                .await?,
+            rescued: plans.mistakes_since(session, incident.first(), |_| true).await?,
+        })
+    }
+
+    fn is_mistake(&self, group: &Group) -> Option<bool> {
+        if self.given.also.contains(&group.id) || has_all(&self.own, group) {
+            return Some(true);
+        }
+        if self.given.except.contains(&group.id) || self.kept_before.contains(&group.id) {
+            return Some(false);
+        }
+        let is_settled = self.given.keeps_others() || has_all(&self.rescued, group);
+        (is_settled && group.label != Label::Kept).then(|| has_all(&self.members, group))
+    }
+}
+
+impl Proposal {
+    /// Surveys the time around one of the `listed` incidents. Returns it with the transactions that
+    /// are mistakes now.
+    pub(crate) async fn add(
+        &mut self,
+        cluster: &mut Cluster,
+        incident: &Incident,
+        listed: &[Incident],
+        context: &Context,
+    ) -> Result<Incident> {
+        let given = &cluster.settings.answers;
+        if given.keeps_others() && given.also.len() + given.except.len() == 1 {
+            return Ok(incident.clone());
+        }
+        let now = cluster.now().await?;
+        let mut end = given.as_of.or(self.as_of).unwrap_or(now).min(now);
+        ensure!(
+            end >= incident.range().through,
+            "-as-of lies before the end of the incident: leave it out"
+        );
+        let answers = Answers::read(cluster, incident).await?;
+        let earlier = self.groups().filter(|group| group.reason != Reason::Usual);
+        let others = listed
+            .iter()
+            .flat_map(Incident::members)
+            .chain(earlier.flat_map(|group| group.run.records.clone()));
+        let taken = &others.filter(|record| !answers.members.contains(record)).collect();
+        // An id of 0.3.0 takes back no more than it did then.
+        let named = Named { incident, may_grow: GroupId::parse(&incident.id()).is_some(), taken };
+        let found = loop {
+            match Box::pin(survey_around(
+                cluster,
+                named,
+                end,
+                |one| answers.is_mistake(one),
+                context,
+            ))
+            .await
+            {
+                Err(error) if let Some(last) = end_of_source(&error).filter(|last| *last < end) => {
+                    end = last
+                }
+                result => break result?,
+            }
+        };
+        let Some((mut survey, window)) = found else {
+            self.limits
+                .push("its time has too many transactions to look for its other parts".to_owned());
+            return Ok(incident.clone());
+        };
+        for group in &mut survey.groups {
+            let is_rescued = has_all(&answers.rescued, group);
+            ensure!(
+                !is_rescued || !answers.given.except.contains(&group.id),
+                "-except {}: an earlier rescue has taken this group back. Run its -revert first. Nothing was changed",
+                group.id
+            );
+            if is_rescued && group.label == Label::Kept {
+                group.reason = Reason::Rescued;
+            }
+        }
+        self.as_of = self.as_of.or((window.source.requested_range.through == end).then_some(end));
+        self.add_remarks(&survey, &window, listed);
+        let decided = with_mistakes(incident, &survey);
+        self.surveys.push(Surveyed {
+            incident: incident.clone(),
+            survey,
+            source: window.source,
+            samples: window.samples,
+        });
+        Ok(decided)
+    }
+
+    fn add_remarks(&mut self, survey: &Survey, window: &Window, listed: &[Incident]) {
+        let near = widened(survey.period, survey.margin_millis);
+        if survey.is_unfinished {
+            self.limits.push(format!(
+                "it may go on beyond the time {}, but one plan holds no more",
+                range_text(near)
+            ));
+        }
+        let gaps = window
+            .gaps
+            .iter()
+            .filter(|one| one.gap.range.after < near.through && one.gap.range.through > near.after);
+        self.limits.extend(gaps.map(|gap| format!("a part of it may lie in a gap: {gap}")));
+        let mut ddls = window
+            .ddls
+            .iter()
+            .filter(|(at, _)| near.contains(*at) && !listed.iter().any(|one| one.has_member(*at)));
+        self.notes.extend(ddls.next().map(|(_, statement)| {
+            format!(
+                "NOTE: this rescue leaves {} DDL(s) of the same time that have deleted data, such as {statement:.100}. The plain list has their command.",
+                1 + ddls.count()
+            )
+        }));
+    }
+
+    /// Checks that `-also` and `-except` name only groups of this proposal.
+    pub(crate) fn check_answers(&self, given: &GroupAnswers) -> Result<()> {
+        let known = BTreeSet::from_iter(self.groups().map(|group| &group.id));
+        for id in given.also.iter().chain(given.except.iter().filter(|id| *id != OTHER_GROUPS)) {
+            ensure!(
+                known.contains(id),
+                "this plan has no group {id}, or it has other members now. Nothing was changed. Run \
+                 the command without -also, -except and -yes, and take the line that it prints"
+            );
+        }
+        Ok(())
+    }
+
+    /// Says whether a mistake has gone on after the end of what the plan has read.
+    pub(crate) async fn has_gone_on(
+        &self,
+        cluster: &mut Cluster,
+        context: &Context,
+    ) -> Result<bool> {
+        let Some(as_of) = self.as_of.filter(|_| !cluster.settings.answers.keeps_others()) else {
+            return Ok(false);
+        };
+        for Surveyed { incident, survey, .. } in &self.surveys {
+            if widened(survey.period, REACH_MILLIS.cast_unsigned()).through <= as_of {
+                continue;
+            }
+            let declined =
+                self.groups().filter(|one| one.label == Label::Kept && one.reason != Reason::Usual);
+            let declined =
+                BTreeSet::from_iter(declined.flat_map(|group| group.run.records.clone()));
+            let rescued = Answers::read(cluster, incident).await?.rescued;
+            let named = Named { incident, may_grow: false, taken: &BTreeSet::new() };
+            let now = cluster.now().await?;
+            let found = match Box::pin(survey_around(cluster, named, now, |_| None, context)).await
+            {
+                Err(error) if end_of_source(&error).is_some() => None,
+                result => result?,
+            };
+            let is_new = |Group { run, is_likely, .. }: &Group| {
+                *is_likely
+                    && !run.records.iter().any(|one| declined.contains(one))
+                    && run.records.iter().any(|one| one.commit_ts > as_of && !rescued.contains(one))
+            };
+            if found.is_some_and(|(later, _)| later.groups.iter().any(is_new)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Reads a sample for each group. Of the usual ones, only the first `usual` get one.
+    pub(crate) async fn add_samples(&mut self, usual: usize, context: &Context) -> Result<()> {
+        for Surveyed { survey, source, samples, .. } in &mut self.surveys {
+            let count = usual.saturating_add(
+                survey.groups.iter().filter(|one| one.reason != Reason::Usual).count(),
+            );
+            let runs = survey.groups.iter_mut().take(count).map(|group| &mut group.run);
+            samples.fill(runs.collect(), source, |_| true, context).await?;
+        }
+        Ok(())
+    }
+
+    /// All groups. For each incident, the named ones come first.
+    pub fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.surveys.iter().flat_map(|one| &one.survey.groups)
+    }
+
+    /// The open questions.
+    pub fn questions(&self) -> Vec<Question<'_>> {
+        let topics = BTreeSet::from_iter(self.groups().filter_map(Group::topic));
+        let question = |topic| Question {
+            topic,
+            groups: self.groups().filter(|one| one.topic() == Some(topic)).collect(),
+        };
+        topics.into_iter().map(question).collect()
+    }
+
+    /// Says which time the groups account for.
+    pub fn periods(&self) -> impl Iterator<Item = String> {
+        self.surveys.iter().map(|Surveyed { survey, .. }| {
+            format!(
+                "All transactions {}, and within {} s of that. Tied ones within {} s.",
+                range_text(survey.period),
+                survey.margin_millis / 1000,
+                REACH_MILLIS / 1000
+            )
+        })
+    }
+}
+
+fn range_text(range: Range) -> String {
+    format!("from {} to {}", local_time(range.after.ts().next()), local_time(range.through.ts()))
+}
+
+/// The DDLs of `incident`, and the transactions of the groups that are mistakes.
+fn with_mistakes(incident: &Incident, survey: &Survey) -> Incident {
+    let mut run = Run {
+        unlisted: incident.run.unlisted,
+        samples: incident.run.samples.clone(),
+        ..Run::default()
+    };
+    for group in survey.groups.iter().filter(|group| group.label == Label::Mistake) {
+        run.records.extend(&group.run.records);
+        run.whole_tables.extend(group.run.whole_tables.clone());
+        for (effect, rows) in &group.run.rows {
+            *run.rows.entry(effect.clone()).or_default() += rows;
+        }
+    }
+    // A member that the survey has not seen must fail the reading of the history.
+    let mut unseen = BTreeSet::from_iter(incident.transactions());
+    for record in survey.groups.iter().flat_map(|group| &group.run.records) {
+        unseen.remove(record);
+    }
+    if !unseen.is_empty() {
+        run.records.extend(unseen);
+        run.rows.extend(incident.run.rows.clone());
+    }
+    run.records.sort_unstable();
+    // The survey may have found the end of a loop that was too long for the list.
+    let is_alike = |one: &&Group| {
+        one.label == Label::Mistake
+            && one.reason != Reason::Named
+            && one.run.rows.keys().eq(incident.run.rows.keys())
+    };
+    let found = survey.groups.iter().filter(is_alike).map(|one| one.run.records.len() as u64);
+    run.unlisted = run.unlisted.saturating_sub(found.sum());
+    let mut ddls = incident.ddls.clone();
+    for harmful in &mut ddls {
+        if !harmful.load.records.iter().all(|one| run.records.binary_search(one).is_ok()) {
+            harmful.load = Run::default();
+        }
+    }
+    Incident { run, ddls, undone: incident.undone }
+}

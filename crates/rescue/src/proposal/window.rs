@@ -1,0 +1,141 @@
+//! Reads the time around an incident, and has its groups surveyed.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use binlog_accidents::incidents::Incident;
+use binlog_catalog::{Event, RowChange};
+use binlog_database::definitions::all_foreign_keys;
+use binlog_groups::{DeclaredKey, Group, Limits, Named, REACH_MILLIS, Survey, Timeline, survey};
+use binlog_range::{CheckedRange, RangeSettings};
+use binlog_targets::Reference;
+use binlog_task::Context;
+use binlog_task::reading::read_events::read_events;
+use binlog_types::{CommitTs, Range, SourceGap, Ts};
+
+use crate::cluster::{Cluster, all_tables};
+use crate::samples::Samples;
+
+/// How much is read before and after the mistake: the first of these that fits into memory.
+const WIDTHS_MILLIS: [u64; 3] = [900_000, 90_000, 10_000];
+/// How often a mistake that outgrows its window gets a larger one.
+const MAX_WIDENINGS: usize = 8;
+
+/// The transactions of some databases in a range.
+pub(super) struct Window {
+    pub(super) source: CheckedRange,
+    timeline: Timeline,
+    pub(super) samples: Samples,
+    pub(super) gaps: Vec<SourceGap>,
+    /// The DDLs that delete data.
+    pub(super) ddls: Vec<(CommitTs, String)>,
+}
+
+pub(super) fn widened(range: Range, millis: u64) -> Range {
+    let through = Ts::compose(range.through.ts().physical() + millis, 0);
+    Range { after: range.after.ts().minus_millis(millis).into(), through: through.into() }
+}
+
+/// Reads nothing above `end`. `None`: even the shortest window has too many transactions.
+pub(super) async fn survey_around(
+    cluster: &mut Cluster,
+    named: Named<'_>,
+    end: CommitTs,
+    answer: impl Fn(&Group) -> Option<bool>,
+    context: &Context,
+) -> Result<Option<(Survey, Window)>> {
+    let until_end = |range: Range| Range { through: range.through.min(end), ..range };
+    let mut period = named.incident.range();
+    let mut widths = &WIDTHS_MILLIS[..];
+    let mut widenings = 0;
+    while let [width, narrower @ ..] = widths {
+        let range = until_end(widened(period, *width));
+        // Without the values, all near groups become questions. Without the time, some are unseen.
+        let needs_values = narrower.len() > 1;
+        let Some(window) =
+            Box::pin(read(cluster, named.incident, range, needs_values, context)).await?
+        else {
+            widths = narrower;
+            continue;
+        };
+        let run = |answer: &dyn Fn(&Group) -> Option<bool>| {
+            survey(&window.timeline, window.source.range, named, answer)
+        };
+        let has_room = |found: &Survey| {
+            range.covers(until_end(widened(found.period, REACH_MILLIS.cast_unsigned())))
+        };
+        let mut found = run(&answer);
+        // The window must not depend on the answers, or they would change the groups.
+        if let Some(unanswered) = (!has_room(&found)).then(|| run(&|_| None))
+            && !has_room(&unanswered)
+            && !narrower.is_empty()
+            && widenings < MAX_WIDENINGS
+        {
+            period = unanswered.period;
+            widenings += 1;
+            continue;
+        }
+        found.is_unfinished |= !has_room(&found);
+        return Ok(Some((found, window)));
+    }
+    Ok(None)
+}
+
+/// `None`: the range does not fit into a timeline.
+async fn read(
+    cluster: &mut Cluster,
+    incident: &Incident,
+    range: Range,
+    needs_values: bool,
+    context: &Context,
+) -> Result<Option<Window>> {
+    let mut timeline = Timeline::new(Limits::OF_PLANS, declared_keys(cluster).await?);
+    // All tables are read, because a transaction may reach into another database.
+    let settings = RangeSettings { allow_gaps: true, ..cluster.range(range, all_tables()?) };
+    let source = Box::pin(CheckedRange::open_with_gaps(&settings)).await?;
+    let databases = BTreeSet::from_iter(incident.tables().into_iter().map(|name| name.database));
+    let is_near = |change: &RowChange| databases.contains(&*change.table.schema);
+    let fits = |timeline: &Timeline| {
+        timeline.forgotten == 0 && !(needs_values && timeline.lacks_values_from.is_some())
+    };
+    let mut samples = Samples::default();
+    let reach = widened(incident.range(), REACH_MILLIS.cast_unsigned());
+    let mut ddls = Vec::new();
+    let mut reader = source.open_reader().await?;
+    read_events(source.range, &mut reader, "looking around", context, |event| {
+        match event {
+            Event::Transaction(txn) => {
+                timeline.add_transaction(txn, txn.changes.iter().any(is_near));
+                if reach.contains(txn.commit_ts) {
+                    samples.offer(txn, is_near);
+                }
+            }
+            Event::Ddl(ddl) => {
+                timeline.add_ddl(ddl);
+                if databases.contains(&ddl.schema) && binlog_accidents::incidents::loses_data(ddl) {
+                    ddls.push((ddl.commit_ts, ddl.query.clone()));
+                }
+            }
+        }
+        Ok(fits(&timeline))
+    })
+    .await?;
+    timeline.end_transaction();
+    let inner_gaps = source.gaps.iter().filter(|one| one.gap.range.through > source.range.after);
+    let gaps = inner_gaps.chain(reader.gaps()).cloned().collect();
+    Ok(fits(&timeline).then_some(Window { source, timeline, samples, gaps, ddls }))
+}
+
+async fn declared_keys(cluster: &mut Cluster) -> Result<Vec<DeclaredKey>> {
+    if cluster.session.is_sqlite() {
+        return Ok(Vec::new());
+    }
+    let keys = cluster.session.read(all_foreign_keys()).await?;
+    Ok(keys
+        .iter()
+        .map(|key| {
+            let Reference { child, child_columns, parent, parent_columns } = key.into();
+            DeclaredKey { child, child_columns, parent, parent_columns }
+        })
+        .collect())
+}
