@@ -50,6 +50,10 @@ pub(super) fn undo(session: &mut Session) -> anyhow::Result<Report> {
     drain::undo_beside_writer(Work::wrong_prices(&session.options)?, &Destination::mariadb()?)
 }
 
+pub(super) fn click(session: &mut Session) -> anyhow::Result<Report> {
+    drain::find_and_plan(Work::click(&session.options)?)
+}
+
 type Measure = fn(Work, usize, &Destination) -> anyhow::Result<drain::Outcome>;
 
 fn run(

@@ -165,6 +165,9 @@ const BENCHMARKS: &[Benchmark] = &[
                 the default rate beside a writer" },
     Benchmark { name: "incidents", run: incidents::run, baseline: None,
         about: "reparo finds a loop in a day of --num transactions; shows how much it reads" },
+    Benchmark { name: "click", run: drain::click, baseline: None,
+        about: "reparo finds one click among --num transactions by a text, and plans its rescue; \
+                beside a bare scan, and their decoding" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
         about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a \
                 MySQL serve them to mysqlbinlog and to a replica" },

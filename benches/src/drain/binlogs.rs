@@ -102,6 +102,11 @@ impl Work {
         Generator::new(options.seed)?.make_wrong_prices(options.num)
     }
 
+    /// The second phase has `options.num` small transactions, and a click in their middle.
+    pub(crate) fn click(options: &Options) -> anyhow::Result<Self> {
+        Generator::new(options.seed)?.make_click(options.num)
+    }
+
     /// The capture in `dir`. All timestamps are moved by the same amount, to [`AHEAD_MS`] from now.
     fn from_capture(dir: &Path) -> anyhow::Result<Self> {
         let name =
@@ -173,6 +178,9 @@ impl Work {
 
 /// Rows of one of the large transactions.
 const BULK: u64 = 500;
+/// The rows of [`Work::click`], and a value of the last one.
+pub(super) const CLICK_ROWS: u64 = 200;
+pub(super) const CLICK_TEXT: &str = "alice@example.com";
 const DATABASE: &str = "sb";
 
 struct Generator {
@@ -286,6 +294,26 @@ impl Generator {
             ..Binlog::default()
         });
         bytes
+    }
+
+    /// A transaction every millisecond. The click deletes its rows one by one.
+    fn make_click(mut self, others: u64) -> anyhow::Result<Work> {
+        let table = self.tables[4].clone();
+        for number in 0..others {
+            self.ts += Ts::compose(1, 0).raw();
+            let (changed, mutation) = self.change(number as i64)?;
+            self.transaction(vec![(changed, vec![mutation])]);
+            if let Some(step @ ..CLICK_ROWS) = number.checked_sub(others / 2) {
+                let mut row = self.row(number as i64);
+                if step == CLICK_ROWS - 1 {
+                    row[2] = Some(Value::Text(CLICK_TEXT.into()));
+                }
+                self.transaction(vec![(table.id, vec![delete_row(&table, number as i64, &row)?])]);
+            }
+        }
+        self.work.size.small_transactions = others;
+        self.work.ends.small = CommitTs::new(self.ts);
+        Ok(self.work)
     }
 
     fn text(&mut self, length: usize) -> Value {

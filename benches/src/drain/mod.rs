@@ -11,6 +11,7 @@
 
 mod bare_producer;
 mod binlogs;
+mod click;
 mod destination;
 mod mysql_binlog;
 mod net;
@@ -28,6 +29,7 @@ use crate::process::{self, Usage};
 use crate::report::Report;
 
 pub(crate) use binlogs::Work;
+pub(crate) use click::find_and_plan;
 pub(crate) use destination::{Destination, durable_mariadb};
 pub(crate) use mysql_binlog::write_and_serve;
 pub(crate) use net::compare_with_replay;

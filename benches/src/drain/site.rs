@@ -10,7 +10,7 @@ use binlog_database::MySqlDestination;
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Binlog, WriteBinlogReq};
 use binlog_proto::store::store_client::StoreClient;
-use binlog_proto::store::{HelloRequest, PutSchemaRequest};
+use binlog_proto::store::{HelloRequest, PutSchemaRequest, ScanRequest};
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, RunningPumps, Source};
 use binlog_reparo::{DestinationSettings, RestoreSettings};
 use binlog_server::Pump;
@@ -149,6 +149,20 @@ impl Site {
             );
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
+    }
+
+    /// Receives all records up to `through`, and decodes none. Returns their bytes.
+    pub(super) async fn scan(&self, through: CommitTs) -> anyhow::Result<u64> {
+        let mut pump =
+            StoreClient::new(self.channel().await?).max_decoding_message_size(usize::MAX);
+        let cluster_id = self.cluster.cluster_id().0;
+        let request = ScanRequest { cluster_id, through: through.raw(), ..ScanRequest::default() };
+        let mut stream = pump.scan(request).await?.into_inner();
+        let mut bytes = 0;
+        while let Some(response) = stream.message().await? {
+            bytes += response.fragments.iter().map(|one| one.payload.len() as u64).sum::<u64>();
+        }
+        Ok(bytes)
     }
 
     async fn channel(&self) -> anyhow::Result<Channel> {
