@@ -3,6 +3,8 @@
 from application import Application
 from apps.airflow import Airflow
 from apps.gitea import Gitea
+from apps.roundcube import Roundcube
+from apps.trac import Trac
 from apps.wordpress import WordPress
 
-APPLICATIONS: list[type[Application]] = [WordPress, Gitea, Airflow]
+APPLICATIONS: list[type[Application]] = [WordPress, Gitea, Airflow, Trac, Roundcube]
