@@ -39,8 +39,10 @@ pub enum Label {
 pub enum Reason {
     /// The user has named it.
     Named,
-    /// It is a part of what the user has named, but sets other values than the rest.
+    /// It has other values than the rest of its shape in the mistake.
     OtherValues,
+    /// It has run during a transaction of the mistake, or follows from other work.
+    OtherClient,
     /// One of these columns belongs to the group, and the other to the mistake.
     Reference {
         /// `TABLE.COLUMN`.
@@ -103,6 +105,7 @@ impl fmt::Display for Reason {
             Reason::Named => "you have named it",
             Reason::OtherValues => "other values than the rest of its group",
             Reason::Reference { child, parent } => return write!(f, "{child} refers to {parent}"),
+            Reason::OtherClient => "seems to come from another client",
             Reason::SameRows => "the same rows as the mistake",
             Reason::Refill => "fills a table that the mistake has emptied",
             Reason::InStep => "in step with the mistake",

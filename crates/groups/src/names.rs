@@ -19,10 +19,11 @@ pub(crate) fn words(name: &str) -> Vec<String> {
 /// a prefix, and columns a role, so only the last words count.
 pub(crate) fn names_table(column: &[String], table: &[String], key: &[String]) -> bool {
     let stem = column.strip_suffix(key.last().map(std::slice::from_ref).unwrap_or_default());
+    let has_prefix = table.len() > column.len();
     let Some((word, table)) = stem.unwrap_or(column).last().zip(table.last()) else { return false };
     let has_key = stem.is_some();
     key.len() > 1 && column == key
-        || is_singular_of(word, table)
+        || is_singular_of(word, table) && (has_key || !has_prefix || word != table)
         || word.strip_suffix("id").is_some_and(|word| is_singular_of(word, table))
         || has_key && word.len() >= MIN_ABBREVIATION && is_abbreviation_of(word, table)
 }
@@ -58,6 +59,7 @@ mod tests {
             ("post_id", "site_postmeta", "meta_id", false),
             ("post_count", "posts", "id", false),
             ("rider_id", "rides", "id", false),
+            ("index", "issue_index", "id", false),
             ("id", "s", "id", false),
         ] {
             let found = names_table(&words(column), &words(table), &words(key));

@@ -7,13 +7,11 @@ use binlog_accidents::incidents::{Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 use binlog_types::{CommitTs, Range};
 
-use super::evidence::{Circumstances, Class, Finding, Weight};
+use super::evidence::{Circumstances, Class, Finding};
 use super::new_tables::starts_of_shapes;
-use super::odd_ones::prevailing;
 use super::period::{MIN_SLACK_MILLIS, Period};
 use super::rates::Times;
-use super::ties::{Standing, Tie, Ties};
-use crate::group::Reason;
+use super::ties::{Tie, Ties};
 use crate::timeline::fields::{FieldId, Trace};
 use crate::timeline::{EntryId, Timeline, millis};
 
@@ -164,31 +162,8 @@ impl Round<'_> {
         if !untied.is_empty() {
             untied.sort_unstable();
             let class = Class { entries: &untied, times: &self.shapes.times_of(&untied), ..all };
-            if let Some(mut finding) = self.weigh_untied(class) {
-                findings.extend(self.split_off_other_steps(class, &mut finding));
-                findings.push(finding);
-            }
+            findings.extend(self.weigh_untied(class));
         }
-    }
-
-    /// The mistake may count down where the application counts up.
-    fn split_off_other_steps(&self, class: Class<'_>, finding: &mut Finding) -> Option<Finding> {
-        let timeline = class.timeline;
-        if finding.weight != Weight::Likely(Standing::Mixed) {
-            return None;
-        }
-        let step = prevailing(timeline, &finding.entries, |one| one.differences)?;
-        let has_step = |id: &EntryId| timeline.entry(*id).assignment.differences == step;
-        let entries = Vec::from_iter(finding.entries.extract_if(.., |id| !has_step(id)));
-        let alike = Vec::from_iter(class.entries.iter().copied().filter(has_step));
-        let core = class.period.core();
-        let weight = if entries.len() as f64 > 3.0 * (finding.usual + 1.0) {
-            finding.weight
-        } else {
-            Weight::Doubtful
-        };
-        finding.usual = self.shapes.times_of(&alike).calm_rate(&core).expected_in(&core);
-        Some(Finding { entries, weight, reason: Reason::OtherValues, usual: 0.0 })
     }
 
     /// A value of the named transactions, such as their author, may tell the rest of their loop

@@ -1,5 +1,6 @@
 //! Weighs the evidence of one *class*: the open transactions with the same shape, size and tie.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use binlog_accidents::USUAL_RANK;
@@ -8,7 +9,7 @@ use binlog_accidents::incidents::Verb;
 use super::period::{
     MIN_MARGIN_MILLIS, MIN_SLACK_MILLIS, Period, REACH_MILLIS, Span, length, slack_of,
 };
-use super::rates::{Rate, Times};
+use super::rates::{MIN_BURST, Rate, Times};
 use super::ties::{Basis, Relation, Standing, Tie};
 use crate::group::Reason;
 use crate::timeline::{EntryId, Timeline};
@@ -206,12 +207,11 @@ impl Class<'_> {
             period.reach()
         });
         if !attached.is_empty() && !is_chance(&attached) {
-            return self.tied(
-                tie,
-                breadth,
-                attached,
-                !is_usual_shape || self.episodes_by_chance() < FEW,
-            );
+            // Everybody may go on using a row that is only updated.
+            let alike = if tie.other_verb == Verb::Update { self.times_of_shape } else { times };
+            let is_likely = alike.episodes_by_chance(period) < FEW
+                || !is_usual_shape && tie.other_verb != Verb::Update;
+            return self.tied(tie, breadth, attached, is_likely);
         }
         if is_chance(&near)
             || self.may_have_made_the_rows(tie) && near.end <= times.within(&core).start
@@ -236,10 +236,28 @@ impl Class<'_> {
         episodes.filter(|times| !self.period.margin().contains(&times[0])).count()
     }
 
-    /// How many episodes would fall into the core, by those at other times.
     fn episodes_by_chance(&self) -> f64 {
-        let share = length(&self.period.core()) as f64 / length(&self.times.known).max(1) as f64;
-        self.other_episodes() as f64 * share
+        self.times.episodes_by_chance(self.period)
+    }
+
+    /// A visitor's request, too, may be a burst. It comes again, and does not span the mistake.
+    fn is_one_of_many_requests(&self, positions: &Range<usize>) -> bool {
+        let Period { first, last, .. } = self.period;
+        let inside =
+            self.times.all[positions.clone()].iter().filter(|time| (first..=last).contains(time));
+        let quarters =
+            BTreeSet::from_iter(inside.map(|time| 4 * (time - first) / (last - first + 1)));
+        last - first > self.period.slack
+            && quarters.len() < 3
+            && self.episodes_by_chance() >= FEW / 4.0
+    }
+
+    /// The application does this now and then, and it is more than the update of one column, which
+    /// a click may well need for a total.
+    fn is_a_known_request(&self) -> bool {
+        let is_small =
+            matches!(self.timeline.shape(self.entries[0]), [only] if only.columns.len() == 1);
+        self.other_episodes() >= USUAL_RANK && !is_small
     }
 
     pub(super) fn weigh_timing(&self) -> Option<Finding> {
@@ -269,6 +287,9 @@ impl Class<'_> {
             let (standing, why) = match rate.count {
                 _ if attached.is_empty() => return doubtful(times.within(&burst), Reason::GoesOn),
                 _ if may_go_on => (Standing::Timed, Reason::GoesOn),
+                _ if self.is_one_of_many_requests(&attached) => {
+                    return doubtful(attached, Reason::Rare);
+                }
                 0 => (Standing::Timed, Reason::Rare),
                 _ if times.within(&core).is_empty() => return doubtful(attached, Reason::GoesOn),
                 _ => (Standing::Mixed, Reason::InStep),
@@ -301,7 +322,11 @@ impl Class<'_> {
         };
         let is_likely = share * self.episodes_by_chance() < FEW / 4.0
             && (is_named_shape || share * rare_by_chance < FEW / 2.0)
-            && !(is_refill && self.rows(&attached) == 1);
+            && !(is_refill && self.rows(&attached) == 1)
+            && (may_go_on || !self.is_a_known_request())
+            || attached.len() >= MIN_BURST
+                && attached == times.within(&period.reach())
+                && !self.is_one_of_many_requests(&attached);
         let weight = if is_likely { Weight::Likely(Standing::Timed) } else { Weight::Doubtful };
         self.finding(attached, weight, reason(Reason::Rare))
     }

@@ -2,7 +2,8 @@
 //!
 //! In each round, `ties` connects the open transactions with the newest members, and `evidence`
 //! weighs their `classes` by the `rates` around the `period`. The best findings become members.
-//! `odd_ones` splits the named groups, and `new_tables` says how much of the past is known.
+//! `odd_ones` splits the named groups, and `strangers` the others. `new_tables` says how much of
+//! the past is known.
 
 mod classes;
 mod evidence;
@@ -10,6 +11,7 @@ mod new_tables;
 mod odd_ones;
 mod period;
 mod rates;
+mod strangers;
 mod ties;
 
 use std::cmp::Reverse;
@@ -22,6 +24,7 @@ use self::classes::Shapes;
 use self::evidence::{Finding, Weight};
 pub use self::period::REACH_MILLIS;
 use self::period::{Period, slack_of};
+use self::strangers::Strangers;
 use self::ties::{Standing, Ties, common_values};
 use crate::group::{Group, Label, Reason, digest};
 use crate::timeline::{EntryId, Timeline, millis};
@@ -148,6 +151,8 @@ struct Growth<'a> {
     shapes: Shapes<'a>,
     ties: Ties<'a>,
     period: Period,
+    /// The entries that count as a part of the mistake, in order.
+    members: Vec<EntryId>,
     /// The times of the members that tell the pace.
     beats: Vec<i64>,
     rounds: usize,
@@ -176,6 +181,7 @@ impl<'a> Growth<'a> {
                 has_pace: false,
             },
             beats,
+            members: Vec::new(),
             rounds: 0,
         }
     }
@@ -252,6 +258,8 @@ impl<'a> Growth<'a> {
             self.period.first = self.period.first.min(start.max(end - REACH_MILLIS));
             self.period.last = self.period.last.max(end);
         }
+        self.members.extend(&members);
+        self.members.sort_unstable();
         self.beats.sort_unstable();
         self.period.has_pace = self.beats.len() >= MIN_BEATS;
         self.period.slack = slack_of(&self.beats);
@@ -267,7 +275,7 @@ impl<'a> Growth<'a> {
         let mut all = Vec::new();
         loop {
             self.rounds += 1;
-            let findings = self.shapes.weigh(&self.open, &self.ties, self.period);
+            let mut findings = self.shapes.weigh(&self.open, &self.ties, self.period);
             // A tie may yet explain a rare shape, and tell its innocent transactions apart.
             let rank = |finding: &Finding| (finding.weight, finding.reason == Reason::Rare);
             let best = findings.iter().map(rank).min();
@@ -275,18 +283,15 @@ impl<'a> Growth<'a> {
                 Some((Weight::Likely(standing), _)) if self.rounds < MAX_ROUNDS => Some(standing),
                 _ => None,
             };
-            let (mut taken, others): (Vec<_>, Vec<_>) =
-                findings.into_iter().partition(|one| standing.is_none() || Some(rank(one)) == best);
-            taken.iter().for_each(|finding| self.close(&finding.entries));
-            standing.inspect(|standing| self.adopt(&taken, *standing));
-            all.append(&mut taken);
-            // Without the rest of their group, these would look usual in the next round.
-            for odd in others.into_iter().filter(|one| {
-                standing == Some(Standing::Mixed) && one.reason == Reason::OtherValues
-            }) {
-                self.close(&odd.entries);
-                all.push(odd);
+            findings.retain(|finding| standing.is_none() || Some(rank(finding)) == best);
+            findings.iter().for_each(|finding| self.close(&finding.entries));
+            if let Some(standing) = standing {
+                let Growth { timeline, ref ties, period, ref open, ref members, .. } = *self;
+                let strangers = Strangers { timeline, ties, period, open, members };
+                all.extend(findings.iter_mut().flat_map(|finding| strangers.split_off(finding)));
+                self.adopt(&findings, standing);
             }
+            all.append(&mut findings);
             if best.is_none() || self.rounds >= MAX_ROUNDS {
                 return all;
             }

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use super::period::{Period, REACH_MILLIS, Span, length};
+use super::period::{MIN_SLACK_MILLIS, Period, REACH_MILLIS, Span, length};
 
 /// A burst has at most this chance among random arrivals.
 const BURST_CHANCE: f64 = 0.001;
-const MIN_BURST: usize = 3;
+pub(super) const MIN_BURST: usize = 3;
 /// A flank has so many slots. Steady work is seen in at least as many.
 const SLOTS: i64 = 3;
 /// A job recurs after so many equal pauses, which differ by at most so many milliseconds.
@@ -90,15 +90,19 @@ impl Times {
             let is_used = |slot: &i64| self.rate(&(edge(*slot)..=edge(slot + 1) - 1)).count > 0;
             (0..SLOTS).filter(is_used).count() as i64
         });
-        match (before, after) {
-            (SLOTS, _)
-                if self.calm_rate(span).count * 4 < self.rate(&flanks[0]).count && after < 2 =>
-            {
-                Some(self.rate(&flanks[0]))
-            }
-            (1.., _) if before + after >= SLOTS => Some(self.calm_rate(span)),
-            _ => None,
+        let [earlier, later] = flanks.each_ref().map(|flank| self.rate(flank));
+        if before == 0 || before + after < SLOTS && (before < 2 || earlier.count <= MIN_BURST) {
+            return None;
         }
+        let is_higher =
+            |count, flank, other: Rate| other.log_chance(count, flank) < BURST_CHANCE.ln();
+        if is_higher(earlier.count, &flanks[0], later) {
+            // That was somebody else's burst, or the mistake has stopped the work.
+            return if after >= 2 { Some(later) } else { (before == SLOTS).then_some(earlier) };
+        }
+        let both =
+            Rate { count: earlier.count + later.count, millis: earlier.millis + later.millis };
+        Some(if is_higher(later.count, &flanks[1], earlier) { earlier } else { both })
     }
 
     /// Extends `span` in both directions, for as long as the next time is within `max_pause`.
@@ -147,6 +151,19 @@ impl Times {
     /// The runs of times that have no pause above `max_pause`.
     pub(super) fn episodes(&self, max_pause: i64) -> impl Iterator<Item = &[i64]> {
         self.all.chunk_by(move |one, next| next - one <= max_pause)
+    }
+
+    /// How many episodes would fall into the core: by all others, or by those within reach.
+    pub(super) fn episodes_by_chance(&self, period: Period) -> f64 {
+        let core = period.core();
+        let others = self
+            .episodes(MIN_SLACK_MILLIS)
+            .filter(|times| !times.iter().any(|time| core.contains(time)));
+        let starts =
+            Times { all: others.map(|times| times[0]).collect(), known: self.known.clone() };
+        let [before, after] = self.flanks(&core);
+        let expected = |span: Span| starts.rate(&span).expected_in(&core);
+        expected(*before.start()..=*after.end()).max(expected(self.known.clone()))
     }
 
     /// Whether all that is near `period` belongs to a job that runs by the clock.

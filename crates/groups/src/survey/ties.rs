@@ -125,6 +125,15 @@ impl<'a> Ties<'a> {
         self.kinds[self.of_entries[entry as usize] as usize]
     }
 
+    pub(super) fn parents_of(&self, field: FieldId) -> &[FieldId] {
+        &self.parents[field]
+    }
+
+    /// Whether a field is neither a key nor a known reference.
+    pub(super) fn is_plain(&self, field: FieldId) -> bool {
+        !self.timeline.fields.all[field].is_key && self.parents[field].is_empty()
+    }
+
     pub(super) fn is_confirmed(&self, entry: EntryId, tie: Tie) -> bool {
         self.confirmed.contains(&(self.timeline.entry(entry).shape, tie.other_field))
     }
@@ -222,7 +231,7 @@ impl<'a> Ties<'a> {
         for entry in entries {
             for own in by_field(self.timeline.traces(*entry)) {
                 let field = own[0].field();
-                if fields[field].is_key || !self.parents[field].is_empty() {
+                if !self.is_plain(field) {
                     continue;
                 }
                 for (key, values) in &keys {

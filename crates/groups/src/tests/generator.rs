@@ -28,6 +28,8 @@ pub(super) struct Scenario {
     pub(super) world: World,
     /// The transaction that a search has found.
     pub(super) found: RecordId,
+    /// A second or more lies between its transactions.
+    pub(super) is_slow: bool,
     pub(super) description: String,
 }
 
@@ -66,7 +68,7 @@ pub(super) fn generate(seed: u64) -> Scenario {
     let description = format!(
         "seed {seed}: {click:?} of {documents_per_account} every {pace} ms, {references:?}, a visitor every {visitors_pause} ms, twin after {delay:?}"
     );
-    Scenario { world: generator.world, found, description }
+    Scenario { world: generator.world, found, is_slow: pace >= 1000, description }
 }
 
 impl Generator {

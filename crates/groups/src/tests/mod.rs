@@ -16,12 +16,22 @@ use self::world::{LIMITS, incident_of, range};
 
 const SEEDS: u64 = 200;
 
+/// Numbers of seeds.
+#[derive(Clone, Copy, Debug, Default)]
+struct Score {
+    all: u64,
+    /// No transaction of the click is kept without a question.
+    found: u64,
+    right: u64,
+    right_as_proposed: u64,
+}
+
 #[test]
 fn a_click_is_found_among_its_neighbours_at_any_pace() {
-    let [mut found, mut right, mut proposed] = [0; 3];
+    let [mut fast, mut slow] = [Score::default(); 2];
     let mut misses = String::new();
     for seed in 0..SEEDS {
-        let Scenario { world, found: named, description } = generate(seed);
+        let Scenario { world, found: named, is_slow, description } = generate(seed);
         let timeline = world.timeline(LIMITS, range());
         let ending = answer_all(&timeline, &incident_of([named]), &world.accident);
         let text =
@@ -40,17 +50,16 @@ fn a_click_is_found_among_its_neighbours_at_any_pace() {
         let accident = without_tags(&world.accident);
         let is_found = accident.is_subset(&ending.pointed_out());
         let is_right = without_tags(&ending.taken_back()) == accident;
-        found += u64::from(is_found);
-        right += u64::from(is_right);
-        proposed += u64::from(without_tags(&ending.proposed()) == accident);
-        misses.extend(
-            (without_tags(&ending.proposed()) != accident)
-                .then(|| format!("found: {is_found}, right: {is_right}, {text}")),
-        );
+        let score = if is_slow { &mut slow } else { &mut fast };
+        score.all += 1;
+        score.found += u64::from(is_found);
+        score.right += u64::from(is_right);
+        score.right_as_proposed += u64::from(without_tags(&ending.proposed()) == accident);
+        misses.extend((!is_right).then(|| format!("found: {is_found}, {text}")));
     }
-    let figures = format!(
-        "of {SEEDS} seeds, {found} are found whole, {right} end right, and {proposed} with the proposed answers"
-    );
-    assert!(found * 20 >= SEEDS * 19 && right * 10 >= SEEDS * 9, "{misses}{figures}");
-    println!("{figures}");
+    println!("{misses}of {SEEDS} seeds, fast: {fast:?}, slow: {slow:?}");
+    assert!(fast.found == fast.all && 100 * fast.right >= 95 * fast.all);
+    assert!(100 * fast.right_as_proposed >= 40 * fast.all);
+    // A slow click runs into the next one, and then no group tells them apart.
+    assert!(100 * slow.found >= 90 * slow.all && 100 * slow.right >= 70 * slow.all);
 }
