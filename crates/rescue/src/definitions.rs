@@ -90,6 +90,20 @@ pub(crate) async fn add_lost_parts(
     }
     cluster.session.execute("SET SESSION foreign_key_checks = 0").await?;
     verdict.notes.extend(ddls.iter().flat_map(exchange_notes));
+    for part in ddls.iter().flat_map(|harmful| &harmful.replaced_indexes) {
+        if let Some(Present { name, shown }) = present(cluster, &part.table).await?
+            && !has_part(&shown, part)
+            && cluster.settings.range.tables.allows(&name.database, &name.table)
+            && let Some(definition) = parts::definition(part)
+        {
+            verdict.differences.push(format!(
+                "{name} lacks {}. Another index has its columns, but your migrations may need its \
+                 name: ALTER TABLE {} ADD {definition}",
+                part.name,
+                mysql_table(&name.database, &name.table)
+            ));
+        }
+    }
     Ok(())
 }
 

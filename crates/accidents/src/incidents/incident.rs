@@ -82,6 +82,9 @@ pub struct HarmfulDdl {
     pub sets_ttl: bool,
     /// What the tables still lacked at the end of the incident.
     pub lost_parts: Vec<LostPart>,
+    /// The dropped indexes whose columns still have one of another name. Their DDLs may be no
+    /// members, so the first member has those of the whole migration.
+    pub replaced_indexes: Vec<LostPart>,
     /// The rows that were loaded in the place of the lost ones.
     pub load: Run,
     /// The partitions whose rows its tables had got.

@@ -111,7 +111,11 @@ impl Migrations {
 
     pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {
         self.ended.iter().chain([&self.open.harmful]).filter_map(|all| {
-            let ddls: Vec<HarmfulDdl> = all.iter().filter(|one| does_harm(one)).cloned().collect();
+            let mut ddls = all.clone();
+            let replaced =
+                Vec::from_iter(ddls.iter_mut().flat_map(|one| one.replaced_indexes.drain(..)));
+            ddls.retain(does_harm);
+            ddls.first_mut()?.replaced_indexes = replaced;
             ddls.iter().any(needs_rescue).then(|| Incident {
                 run: Run::default(),
                 ddls,
@@ -160,6 +164,7 @@ impl Migration {
             loses_data: false,
             sets_ttl: false,
             lost_parts: Vec::new(),
+            replaced_indexes: Vec::new(),
             load: Run::default(),
             exchanges: Vec::new(),
         };
@@ -196,7 +201,7 @@ impl Migration {
                 _ => {}
             }
         }
-        if does_harm(&harmful) {
+        if does_harm(&harmful) || !harmful.replaced_indexes.is_empty() {
             self.harmful.push(harmful);
         }
     }
@@ -243,6 +248,11 @@ impl Migration {
         harmful.sets_ttl |= ddl.job_type == job_type::ALTER_TTL_INFO
             && may_expire_more(&before.table, &after.table);
         harmful.lost_parts.extend(parts_of(before).filter(|part| !has_part(&after.table, part)));
+        if ddl.job_type == job_type::DROP_INDEX {
+            harmful
+                .replaced_indexes
+                .extend(parts_of(before).filter(|part| has_other_name(&after.table, part)));
+        }
         harmful.tables.push(before.clone());
     }
 
@@ -253,9 +263,13 @@ impl Migration {
                 && part.table.table.name == table.table.name
                 && has_part(&table.table, part)
         };
-        self.harmful
-            .iter_mut()
-            .for_each(|harmful| harmful.lost_parts.retain(|part| !is_back(part)));
+        for harmful in &mut self.harmful {
+            let back = harmful.lost_parts.extract_if(.., |part| is_back(part));
+            let is_dropped_alone = harmful.ddl.job_type == job_type::DROP_INDEX;
+            harmful
+                .replaced_indexes
+                .extend(back.filter(|part| is_dropped_alone && has_other_name(&table.table, part)));
+        }
     }
 }
 
@@ -286,6 +300,12 @@ fn has_part(table: &Table, part: &LostPart) -> bool {
             table.indexes.iter().any(|new| old.is_some_and(|old| replaces(new, old)))
         }
     }
+}
+
+fn has_other_name(table: &Table, part: &LostPart) -> bool {
+    part.kind == PartKind::Index
+        && has_part(table, part)
+        && table.indexes.iter().all(|index| !index.name.is_same_name(&part.name))
 }
 
 fn replaces(new: &Index, old: &Index) -> bool {

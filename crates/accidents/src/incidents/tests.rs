@@ -382,3 +382,18 @@ fn half_of_a_small_table_is_an_incident_unless_that_recurs() {
         assert_eq!(counted.minutes.large_for_their_tables().len(), expected);
     }
 }
+
+#[test]
+fn an_index_whose_twin_stays_is_no_member_but_is_remembered() {
+    let mut before = table("items");
+    let indexes = &mut Arc::make_mut(&mut before.table).indexes;
+    indexes.push(binlog_catalog::Index { name: "twin".into(), ..indexes[0].clone() });
+    let Event::Ddl(mut drop) = ddl(1, SchemaChange::AlterTable { before, after: table("items") })
+    else {
+        panic!("no DDL")
+    };
+    drop.job_type = binlog_catalog::meta::job_type::DROP_INDEX;
+    let events = [Event::Ddl(drop), ddl(2, SchemaChange::DropTable(table("log")))];
+    assert_eq!([&events[..1], &events].map(|events| sizes(events, &[])), [vec![], vec![1]]);
+    assert_eq!(finder(&events, &[]).incidents(range())[0].ddls[0].replaced_indexes[0].name, "twin");
+}
