@@ -69,8 +69,8 @@ binlog_cli::settings! {
             incident: String = text("ID,…"),
             /// These groups of the plan are mistakes, too.
             also: Vec<String> = list("GROUP,…").repeatable(),
-            /// Keep these groups of the plan. `others` takes the incident back as it is listed,
-            /// and keeps all that -also does not name.
+            /// Keep these groups of the plan. `others` answers all open questions: it takes the
+            /// incident back as it is listed, and keeps the rest.
             except: Vec<String> = list("GROUP,…").repeatable(),
             /// Make the groups from the binlogs up to here. A plan prints it, so that its groups
             /// stay as you have seen them.

@@ -122,10 +122,16 @@ async fn ask_questions(request: &Request, context: &Context) -> Result<GroupAnsw
     Ok(answers)
 }
 
-/// An empty answer is the `default`, and an unknown one is no.
+/// An empty answer is the `default`.
 async fn ask(question: &str, default: bool) -> Result<bool> {
-    let answer =
-        terminal::ask(&format!("{question} {} ", if default { "[Y/n]" } else { "[y/N]" })).await?;
-    let answer = answer.trim().to_lowercase();
-    Ok(if answer.is_empty() { default } else { answer == "y" || answer == "yes" })
+    let choices = if default { "[Y/n]" } else { "[y/N]" };
+    loop {
+        match terminal::ask(&format!("{question} {choices} ")).await?.trim().to_lowercase().as_str()
+        {
+            "" => return Ok(default),
+            "y" | "yes" => return Ok(true),
+            "n" | "no" => return Ok(false),
+            _ => say("Type y or n."),
+        }
+    }
 }

@@ -33,4 +33,5 @@ pub use followed_key::FollowedKey;
 pub use look::{LookSettings, LookSummary, bytes_text, find_changes, look};
 pub use own_undos::{OwnUndos, SeenEvent};
 pub use requests::{activity_settings, look_settings};
+pub use statement_text::without_secrets;
 pub use window::{BackupWindow, Window, window};

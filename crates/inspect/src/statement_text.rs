@@ -1,6 +1,7 @@
 //! Prepares users' statements for a report.
 
 use binlog_catalog::sql::{Token, TokenKind, tokens};
+use binlog_task::output::masks::looks_like_a_secret;
 use binlog_types::HIDDEN_VALUE;
 
 /// TiDB appends the values of a prepared statement after this, partly without quotes.
@@ -43,9 +44,21 @@ fn is_value(token: &Token<'_>) -> bool {
         || ["TRUE", "FALSE", "NULL"].iter().any(|word| token.is_word(word))
 }
 
+/// Hides the values of a statement that seems to name a password or a token.
+pub fn without_secrets(statement: &str) -> String {
+    let mut words = statement.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    if words.any(looks_like_a_secret) { without_values(statement) } else { statement.to_owned() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_statement_with_a_secret_loses_its_values() {
+        assert!(!without_secrets("update u set `password`='new'").contains("new"));
+        assert!(without_secrets("update u set city='new'").contains("new"));
+    }
 
     #[test]
     fn no_value_is_left() {

@@ -12,7 +12,7 @@ use binlog_types::CommitTs;
 /// The default of [`RescueSettings::batch_rows`].
 pub const DEFAULT_BATCH_ROWS: usize = 2000;
 
-/// In `-except`, this word takes an incident as it is listed, and keeps all that `-also` lacks.
+/// In `-except`, this word answers all open questions: only listed members are mistakes.
 pub(crate) const OTHER_GROUPS: &str = "others";
 
 /// What the user says about the groups of a plan.

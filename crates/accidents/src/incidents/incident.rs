@@ -162,7 +162,7 @@ impl Incident {
     /// The smallest range with all members.
     pub fn range(&self) -> Range {
         Range {
-            after: self.first().ts().prev().into(),
+            after: self.members().min().unwrap_or_default().commit_ts.ts().prev().into(),
             through: self.members().max().unwrap_or_default().commit_ts,
         }
     }

@@ -18,6 +18,8 @@ use crate::timeline::{EntryId, Timeline};
 const FEW: f64 = 0.2;
 /// So is any number with at most this chance.
 const SMALL_CHANCE: f64 = 0.02;
+/// So many members tell the pace of the mistake.
+const MIN_BEATS: usize = 30;
 /// A tie is *thin* if it has less than one row for so many keys of the mistake.
 const THIN: u64 = 8;
 
@@ -86,7 +88,8 @@ impl Class<'_> {
     /// The part of a burst that no break in its own pace separates from the mistake.
     fn attached_part_of(&self, burst: &Span) -> Range<usize> {
         let all = self.times.within(burst);
-        let limit = if self.period.has_pace { self.period.margin_millis() } else { REACH_MILLIS };
+        let limit =
+            if self.period.beats >= MIN_BEATS { self.period.margin_millis() } else { REACH_MILLIS };
         let attached =
             self.attached(slack_of(&self.times.all[all.clone()]).clamp(self.period.slack, limit));
         attached.start.max(all.start)..attached.end.min(all.end)
@@ -94,7 +97,8 @@ impl Class<'_> {
 
     /// Steady work is kept, unless it has hit a very short mistake, or has risen with it.
     fn beside_steady_work(&self, rate: Rate, reason: Reason) -> Option<Finding> {
-        [self.period.core(), self.period.widened(0)].iter().find_map(|span| {
+        let between_members = (self.period.beats >= MIN_BURST).then(|| self.period.widened(0));
+        [self.period.core()].iter().chain(&between_members).find_map(|span| {
             let positions = self.times.within(span);
             // The times of a TSO are rough.
             let span = &(span.start() - 50..=span.end() + 50);
@@ -126,10 +130,14 @@ impl Class<'_> {
 
     /// Only the deletes of a deleted row's children need no question.
     fn is_certain(&self, tie: Tie, positions: &Range<usize>) -> bool {
+        // A part of a key may recur for each tenant, and a `parent_id` may mean any table.
+        let [child, parent] = [tie.field, tie.other_field].map(|at| &self.timeline.fields.all[at]);
         tie.removes_children()
             && (tie.standing, tie.basis) == (Standing::Certain, Basis::Known)
             && tie.has_all_rows
-            && self.timeline.shape(self.entries[0]).iter().all(|one| one.verb == Verb::Delete)
+            && matches!(self.timeline.shape(self.entries[0]), [only] if only.verb == Verb::Delete)
+            && parent.is_key
+            && parent.table != child.table
             && self.is_rare_shape(&self.period.core())
             && *positions == self.attached(self.period.slack)
     }

@@ -32,14 +32,13 @@ use crate::timeline::{EntryId, Timeline, millis};
 /// A usual click takes fewer than twenty.
 const MAX_ROUNDS: usize = 200;
 
-/// So many members tell the pace of the mistake.
-const MIN_BEATS: usize = 30;
-
 /// Where a survey begins.
 #[derive(Clone, Copy, Debug)]
 pub struct Named<'a> {
     /// What the user calls a mistake.
     pub incident: &'a Incident,
+    /// The entries that the user has named. Each may set other values. Together they are `incident`.
+    pub entries: &'a [Incident],
     /// Whether other transactions may become mistakes without a question.
     pub may_grow: bool,
     /// The transactions that other incidents of the same command account for.
@@ -70,7 +69,7 @@ pub fn survey(
     answer: impl Fn(&Group) -> Option<bool>,
 ) -> Survey {
     let mut growth = Growth::new(timeline, known, named);
-    let mut findings = growth.begin();
+    let mut findings = growth.begin(named.entries);
     let mut groups = Vec::new();
     let mut stage = 0;
     loop {
@@ -178,7 +177,7 @@ impl<'a> Growth<'a> {
                 first,
                 last: beats.last().map_or(first, |last| *last),
                 slack: 0,
-                has_pace: false,
+                beats: 0,
             },
             beats,
             members: Vec::new(),
@@ -202,13 +201,18 @@ impl<'a> Growth<'a> {
     }
 
     /// Returns the findings for the members of the incident.
-    fn begin(&mut self) -> Vec<Finding> {
+    fn begin(&mut self, entries: &[Incident]) -> Vec<Finding> {
         let named = self.entries_of(&self.incident.run.records);
         self.shapes
             .named
             .extend(named.iter().map(|(shape, all)| (*shape, common_values(self.timeline, all))));
-        let mut findings =
-            Vec::from_iter(named.values().flat_map(|all| odd_ones::split(self.timeline, all)));
+        let mut findings = Vec::new();
+        for entry in entries {
+            for alike in self.entries_of(&entry.run.records).values() {
+                findings.extend(odd_ones::split(self.timeline, alike));
+                self.close(alike);
+            }
+        }
 
         // A dump drops, creates and fills one table after the other. With a single table, the
         // application may have been faster.
@@ -261,7 +265,7 @@ impl<'a> Growth<'a> {
         self.members.extend(&members);
         self.members.sort_unstable();
         self.beats.sort_unstable();
-        self.period.has_pace = self.beats.len() >= MIN_BEATS;
+        self.period.beats = self.beats.len();
         self.period.slack = slack_of(&self.beats);
         members.retain(|id| {
             standing != Standing::Mixed

@@ -18,11 +18,11 @@ pub(super) fn starts_of_shapes(timeline: &Timeline, mistake: CommitTs) -> Vec<Co
         if commit_ts >= mistake || empty.is_empty() {
             break;
         }
-        for effect in &timeline.shapes[entry.shape as usize] {
-            if effect.verb == Verb::Insert
-                && let Some(start) =
-                    starts.get_mut(&effect.table).filter(|start| **start < commit_ts)
+        let shape = &timeline.shapes[entry.shape as usize];
+        for effect in shape {
+            if let Some(start) = starts.get_mut(&effect.table).filter(|start| **start < commit_ts)
                 && empty.remove(&effect.table)
+                && shape.iter().all(|one| one.verb == Verb::Insert)
             {
                 *start = commit_ts;
             }

@@ -2,17 +2,35 @@
 
 use std::collections::HashMap;
 
+use binlog_accidents::MIN_ROWS;
+
 use super::evidence::{Finding, Weight};
 use super::ties::Standing;
 use crate::group::Reason;
 use crate::timeline::assignment::Assignment;
 use crate::timeline::{EntryId, Timeline};
 
+/// If more than one in so many are strange in the same way, that is how the mistake works.
+pub(super) const RARITY: usize = 8;
+
 /// Splits named `entries` of one shape. Some of the findings may be empty.
-pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> [Finding; 3] {
+pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> Vec<Finding> {
     let values = prevailing(timeline, entries, |one| one.values);
     let differences = prevailing(timeline, entries, |one| one.differences);
-    let weight_of = |id: EntryId| {
+    if differences.is_none() && are_edits_of_one_row(timeline, entries) {
+        let newest = [(Weight::Likely(Standing::Certain), Reason::Named)].into_iter();
+        let evidence = newest.chain(std::iter::repeat((Weight::Doubtful, Reason::SameRows)));
+        let singles = entries.iter().rev().zip(evidence);
+        return singles
+            .map(|(id, (weight, reason))| Finding {
+                entries: vec![*id],
+                weight,
+                reason,
+                usual: 0.0,
+            })
+            .collect();
+    }
+    let weight_alone = |id: EntryId| {
         let own = timeline.entry(id).assignment;
         match (
             values.map(|usual| own.values == usual),
@@ -24,6 +42,14 @@ pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> [Finding; 3] {
             _ => Weight::Doubtful,
         }
     };
+    // Many other values are no stray write, but the way in which the mistake computes them.
+    let odd = entries.iter().filter(|id| weight_alone(**id) == Weight::Doubtful).count();
+    let worst = if odd > entries.len().div_ceil(RARITY) {
+        Weight::Likely(Standing::Timed)
+    } else {
+        Weight::Doubtful
+    };
+    let weight_of = |id| weight_alone(id).min(worst);
     [
         (Weight::Likely(Standing::Certain), Reason::Named),
         (Weight::Likely(Standing::Timed), Reason::OtherValues),
@@ -33,6 +59,17 @@ pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> [Finding; 3] {
         let entries = entries.iter().copied().filter(|id| weight_of(*id) == weight).collect();
         Finding { entries, weight, reason, usual: 0.0 }
     })
+    .into()
+}
+
+/// Any one of these may be the mistake.
+fn are_edits_of_one_row(timeline: &Timeline, entries: &[EntryId]) -> bool {
+    let keys = |id: EntryId| {
+        timeline.traces(id).iter().filter(|one| timeline.fields.all[one.field()].is_key)
+    };
+    entries.len() < MIN_ROWS as usize
+        && keys(entries[0]).count() == 1
+        && entries.iter().all(|id| keys(*id).eq(keys(entries[0])))
 }
 
 /// The hash that more than half of the rows have.

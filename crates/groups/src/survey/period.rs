@@ -19,8 +19,8 @@ pub(super) struct Period {
     pub(super) last: i64,
     /// The longest pause that fits the pace of the mistake.
     pub(super) slack: i64,
-    /// Enough members have shown that pace.
-    pub(super) has_pace: bool,
+    /// How many members have shown that pace.
+    pub(super) beats: usize,
 }
 
 impl Period {

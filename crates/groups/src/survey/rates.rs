@@ -91,7 +91,7 @@ impl Times {
             (0..SLOTS).filter(is_used).count() as i64
         });
         let [earlier, later] = flanks.each_ref().map(|flank| self.rate(flank));
-        if before == 0 || before + after < SLOTS && (before < 2 || earlier.count <= MIN_BURST) {
+        if before == 0 || before + after < SLOTS && (before < 2 || earlier.count < MIN_BURST) {
             return None;
         }
         let is_higher =

@@ -4,15 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::evidence::{Finding, Weight};
-use super::odd_ones::prevailing;
+use super::odd_ones::{RARITY, prevailing};
 use super::period::Period;
 use super::ties::{Standing, Ties};
 use crate::group::Reason;
 use crate::timeline::fields::Trace;
 use crate::timeline::{EntryId, Timeline};
 
-/// If more than one in so many are strange in the same way, that is how the mistake works.
-const RARITY: usize = 8;
 /// More strangers of one kind form a single group.
 const MAX_SINGLE_GROUPS: usize = 5;
 

@@ -321,7 +321,9 @@ fn by_field(traces: &[Trace]) -> impl Iterator<Item = &[Trace]> {
 /// A foreign key, or else the name of a column, tells to which keys a field refers.
 fn known_parents(fields: &Fields) -> Vec<Vec<FieldId>> {
     let mut keys = HashMap::<&str, Vec<_>>::new();
-    for (id, key) in fields.all.iter().enumerate().filter(|(_, field)| field.is_key) {
+    for (id, key) in
+        fields.all.iter().enumerate().filter(|(_, field)| field.is_key || field.is_second_key)
+    {
         if let [column] = &key.columns[..] {
             let names = (id, words(&key.table.table), words(column));
             keys.entry(&key.table.database).or_default().push(names);
@@ -332,14 +334,16 @@ fn known_parents(fields: &Fields) -> Vec<Vec<FieldId>> {
         let [column] = &field.columns[..] else { continue };
         let column = words(column);
         let mut named = Vec::from_iter(keys.get(&*field.table.database).into_iter().flatten());
-        named.retain(|(id, table, key)| match fields.all[*id].table == field.table {
-            true => names_parent(&column),
-            // Two tables may each count their rows in a column of the same name.
-            false => names_table(
-                &column,
-                table,
-                &key[if field.is_key { key.len().max(1) - 1 } else { 0 }..],
-            ),
+        named.retain(|(id, table, key)| {
+            let parent = &fields.all[*id];
+            // Two tables may each have a key of the same name, so then only its last word counts.
+            let skipped =
+                if field.is_key || !parent.is_key { key.len().saturating_sub(1) } else { 0 };
+            let is_named = match parent.table == field.table {
+                true => names_parent(&column),
+                false => names_table(&column, table, &key[skipped..]),
+            };
+            is_named && (parent.is_key || column.len() > key.len() && column.ends_with(key))
         });
         // `user_id` refers to `user`, and not to `team_user`.
         let other_words = |table: &[String]| {

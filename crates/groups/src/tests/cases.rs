@@ -135,7 +135,12 @@ fn document_with_details() -> (World, Incident) {
 fn deleted_children_are_mistakes_but_for_a_released_id_only_a_question() {
     let (world, incident) = document_with_details();
     for (may_grow, label) in [(true, Label::Mistake), (false, Label::Question)] {
-        let named = Named { incident: &incident, may_grow, taken: &BTreeSet::new() };
+        let named = Named {
+            incident: &incident,
+            entries: std::slice::from_ref(&incident),
+            may_grow,
+            taken: &BTreeSet::new(),
+        };
         let groups = survey(&world.timeline(LIMITS, range()), range(), named, |_| None).groups;
         assert_eq!((groups[1].label, groups[1].run.records.len()), (label, 5));
         assert_eq!(groups[1].reason.to_string(), "x_details.document_id refers to x_documents.id");
@@ -199,4 +204,43 @@ fn a_full_timeline_counts_what_it_forgets_and_keeps_the_newest() {
 fn the_digest_in_an_id_is_frozen() {
     let record = RecordId { commit_ts: CommitTs::new(10), start_ts: StartTs::new(8) };
     assert_eq!(crate::group::digest(&[record]), "fa64a899");
+}
+
+#[test]
+fn many_other_values_in_a_named_loop_are_proposed_as_a_part_of_it() {
+    let (world, records) = with_accident(
+        10,
+        (1..=24).map(|id| vec![Set((TAGS, id, 0), STATE, if id % 6 == 3 { id } else { 1 })]),
+    );
+    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+}
+
+#[test]
+fn the_counter_update_of_a_visitor_is_told_from_those_of_the_click() {
+    let count = Set((DOCUMENTS, 9, 0), STATE, 1);
+    let (mut world, records) =
+        with_accident(40, (1..=40).flat_map(|id| [vec![Delete((TAGS, id, 0))], vec![count]]));
+    for step in 0..100 {
+        let now = step * 6000 + step * step * 370 % 2500 + 1001;
+        world.commit(now, [Insert((NOTES, step as i64, 9))]);
+        world.commit(now + 1, [count]);
+    }
+    let ending = ends_right(&world, records.into_iter().step_by(2));
+    assert!(ending.first.iter().any(|group| group.reason == Reason::OtherClient));
+    assert_eq!(ending.proposed(), world.accident);
+}
+
+#[test]
+fn of_several_edits_of_one_row_only_the_last_needs_no_question() {
+    let (mut world, records) =
+        with_accident(2000, (1..=5).map(|value| vec![Set((TAGS, 1, 0), STATE, value)]));
+    world.accident = [records[4]].into();
+    ends_right(&world, records);
+}
+
+#[test]
+fn children_that_are_deleted_together_with_other_rows_are_a_question() {
+    let (mut world, records) = with_accident(0, [vec![Delete((ACCOUNTS, 1, 0))]]);
+    world.commit(START + 10, [Delete((DOCUMENTS, 5, 1)), Delete((TAGS, 3, 0))]);
+    assert_eq!(ends_right(&world, records).first[1].label, Label::Question);
 }

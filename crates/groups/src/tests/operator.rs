@@ -32,7 +32,12 @@ pub(super) fn answer_all(
     incident: &Incident,
     accident: &BTreeSet<RecordId>,
 ) -> Ending {
-    let named = Named { incident, may_grow: true, taken: &BTreeSet::new() };
+    let named = Named {
+        incident,
+        entries: std::slice::from_ref(incident),
+        may_grow: true,
+        taken: &BTreeSet::new(),
+    };
     let mut answers = BTreeMap::new();
     let mut plans = Vec::new();
     loop {

@@ -30,6 +30,8 @@ pub(crate) struct Field {
     pub(crate) columns: Vec<String>,
     /// It identifies the row.
     pub(crate) is_key: bool,
+    /// It is unique, or the `id` in a longer key, so a column may be named after it.
+    pub(crate) is_second_key: bool,
 }
 
 /// Says that a transaction has changed a row with this value in this field. Traces sort by field,
@@ -102,13 +104,27 @@ impl Fields {
             let columns = Vec::from_iter(offsets.iter().map(|at| table.columns[*at].name.clone()));
             let id = *self.by_name.entry(folded(&name, &columns)).or_insert(self.all.len());
             if id == self.all.len() {
-                self.all.push(Field { table: name.clone(), columns, is_key: false });
+                self.all.push(Field {
+                    table: name.clone(),
+                    columns,
+                    is_key: false,
+                    is_second_key: false,
+                });
             }
             self.all[id].is_key |= key.as_ref() == Some(&offsets);
+            self.all[id].is_second_key |=
+                matches!(offsets[..], [only] if is_second_key(table, only));
             (id, offsets)
         };
         lists.into_iter().map(add).collect()
     }
+}
+
+fn is_second_key(table: &Table, offset: usize) -> bool {
+    let is_id = table.columns[offset].name.is_same_name("id");
+    let mut unique =
+        table.indexes.iter().filter(|index| index.unique && (is_id || index.columns.len() == 1));
+    unique.any(|index| index.columns.iter().any(|part| part.offset == offset))
 }
 
 /// A TINYINT is mostly a flag or a state, and a text without an index mostly content.

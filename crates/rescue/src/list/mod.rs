@@ -20,7 +20,7 @@ use binlog_accidents::incidents::{Finder, Incident, MAX_PAUSE_MILLIS, RESCUE_PRE
 use binlog_catalog::internals::DDL_UNDO_FINISHED;
 use binlog_groups::GroupId;
 use binlog_inspect::incidents::SEARCH_MILLIS;
-use binlog_inspect::{Authorship, who_ran};
+use binlog_inspect::{Authorship, who_ran, without_secrets};
 use binlog_range::saved::SavedCopies;
 use binlog_range::{CheckedRange, RangeSettings, Source};
 use binlog_task::Context;
@@ -298,9 +298,9 @@ impl Listing {
         for entry in self.entries.iter_mut().take(MAX_SHOWN).filter(|entry| entry.is_open()) {
             let first = entry.incident.members().next().unwrap_or_default();
             if let Authorship::Logged(statements) = Box::pin(who_ran(first, context)).await {
-                entry.author = statements
-                    .first()
-                    .map(|one| format!("{}@{}: {}", one.user, one.host, one.statement));
+                entry.author = statements.first().map(|one| {
+                    format!("{}@{}: {}", one.user, one.host, without_secrets(&one.statement))
+                });
             }
         }
     }

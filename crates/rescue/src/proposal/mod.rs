@@ -1,18 +1,20 @@
 //! Which groups belong to the named incidents: what the evidence proposes, and what the user says.
 //!
-//! `window` reads the binlogs for `binlog_groups`.
+//! `window` reads the binlogs for `binlog_groups`, and `members` applies its labels.
 
+mod members;
 mod window;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
-use binlog_accidents::incidents::{Incident, Run};
+use binlog_accidents::incidents::{Incident, Verb};
 use binlog_groups::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
 use binlog_range::CheckedRange;
 use binlog_task::Context;
 use binlog_types::{CommitTs, Range, RecordId, local_time};
 
+use self::members::{joined, with_mistakes};
 use self::window::{Window, survey_around, widened};
 use crate::cluster::Cluster;
 use crate::plans::Plans;
@@ -70,18 +72,20 @@ fn has_all(records: &BTreeSet<RecordId>, group: &Group) -> bool {
 }
 
 impl Answers {
-    async fn read(cluster: &mut Cluster, incident: &Incident) -> Result<Self> {
-        let id = incident.id();
+    async fn read(cluster: &mut Cluster, incidents: &[Incident]) -> Result<Self> {
+        let ids = Vec::from_iter(incidents.iter().map(Incident::id));
+        let incident = &incidents[0];
         let session = &mut cluster.session;
         // The account may still lack the right to read the plans.
         let mut plans = Plans::read(session).await.unwrap_or_default();
-        let own_plans = plans.all.iter().filter(|plan| plan.incident == id && !plan.is_reverted);
+        let own_plans =
+            plans.all.iter().filter(|plan| ids.contains(&plan.incident) && !plan.is_reverted);
         Ok(Answers {
             given: cluster.settings.answers.clone(),
-            members: incident.members().collect(),
+            members: incidents.iter().flat_map(Incident::members).collect(),
             kept_before: own_plans.flat_map(|plan| plan.kept_groups.clone()).collect(),
             own: plans
-                .mistakes_since(session, incident.first(), |plan| plan.incident == id)
+                .mistakes_since(session, incident.first(), |plan| ids.contains(&plan.incident))
                 .await?,
             rescued: plans.mistakes_since(session, incident.first(), |_| true).await?,
         })
@@ -94,40 +98,67 @@ impl Answers {
         if self.given.except.contains(&group.id) || self.kept_before.contains(&group.id) {
             return Some(false);
         }
-        let is_settled = self.given.keeps_others() || has_all(&self.rescued, group);
-        (is_settled && group.label != Label::Kept).then(|| has_all(&self.members, group))
+        let keeps_others = self.given.keeps_others() || self.kept_before.contains(OTHER_GROUPS);
+        let is_settled = keeps_others && group.label == Label::Question
+            || group.label != Label::Kept && has_all(&self.rescued, group);
+        is_settled.then(|| has_all(&self.members, group))
     }
 }
 
 impl Proposal {
-    /// Surveys the time around one of the `listed` incidents. Returns it with the transactions that
-    /// are mistakes now.
+    /// Surveys the time around some of the `listed` incidents. Returns these by their ids, with the
+    /// transactions that are mistakes now.
     pub(crate) async fn add(
         &mut self,
         cluster: &mut Cluster,
-        incident: &Incident,
+        mut incidents: Vec<Incident>,
         listed: &[Incident],
         context: &Context,
-    ) -> Result<Incident> {
-        let given = &cluster.settings.answers;
-        if given.keeps_others() && given.also.len() + given.except.len() == 1 {
-            return Ok(incident.clone());
+    ) -> Result<BTreeMap<String, Incident>> {
+        incidents.sort_by_key(Incident::first);
+        // Apart, each would take what is tied to the other for chance.
+        let are_near = |one: &Incident, next: &Incident| {
+            next.first() <= widened(one.range(), REACH_MILLIS.cast_unsigned()).through
+        };
+        let mut decided = BTreeMap::new();
+        for near in incidents.chunk_by(are_near) {
+            decided.extend(
+                near.iter()
+                    .map(Incident::id)
+                    .zip(self.add_near(cluster, near, listed, context).await?),
+            );
         }
+        Ok(decided)
+    }
+
+    async fn add_near(
+        &mut self,
+        cluster: &mut Cluster,
+        near: &[Incident],
+        listed: &[Incident],
+        context: &Context,
+    ) -> Result<Vec<Incident>> {
+        // An id of 0.3.0 takes back no more than it did then.
+        let may_grow = near.iter().all(|incident| GroupId::parse(&incident.id()).is_some());
+        let given = &cluster.settings.answers;
+        if !may_grow && given.keeps_others() && given.also.len() + given.except.len() == 1 {
+            return Ok(near.to_vec());
+        }
+        let incident = &joined(near);
         let now = cluster.now().await?;
         let mut end = given.as_of.or(self.as_of).unwrap_or(now).min(now);
         ensure!(
             end >= incident.range().through,
             "-as-of lies before the end of the incident: leave it out"
         );
-        let answers = Answers::read(cluster, incident).await?;
+        let answers = Answers::read(cluster, near).await?;
         let earlier = self.groups().filter(|group| group.reason != Reason::Usual);
         let others = listed
             .iter()
             .flat_map(Incident::members)
             .chain(earlier.flat_map(|group| group.run.records.clone()));
         let taken = &others.filter(|record| !answers.members.contains(record)).collect();
-        // An id of 0.3.0 takes back no more than it did then.
-        let named = Named { incident, may_grow: GroupId::parse(&incident.id()).is_some(), taken };
+        let named = Named { incident, entries: near, may_grow, taken };
         let found = loop {
             match Box::pin(survey_around(
                 cluster,
@@ -147,7 +178,7 @@ impl Proposal {
         let Some((mut survey, window)) = found else {
             self.limits
                 .push("its time has too many transactions to look for its other parts".to_owned());
-            return Ok(incident.clone());
+            return Ok(near.to_vec());
         };
         for group in &mut survey.groups {
             let is_rescued = has_all(&answers.rescued, group);
@@ -162,7 +193,7 @@ impl Proposal {
         }
         self.as_of = self.as_of.or((window.source.requested_range.through == end).then_some(end));
         self.add_remarks(&survey, &window, listed);
-        let decided = with_mistakes(incident, &survey);
+        let decided = with_mistakes(near, &survey);
         self.surveys.push(Surveyed {
             incident: incident.clone(),
             survey,
@@ -179,6 +210,21 @@ impl Proposal {
                 "it may go on beyond the time {}, but one plan holds no more",
                 range_text(near)
             ));
+        }
+        let declined = survey.groups.iter().filter(|one| {
+            one.is_likely && one.label == Label::Kept && one.reason != Reason::Rescued
+        });
+        for effect in
+            declined.flat_map(|group| group.run.rows.keys()).filter(|one| one.verb == Verb::Delete)
+        {
+            for Group { id, reason, .. } in
+                survey.groups.iter().filter(|one| one.label == Label::Mistake)
+            {
+                if matches!(reason, Reason::Reference { parent, .. } if parent.starts_with(&format!("{}.", effect.table.table)))
+                {
+                    self.notes.push(format!("NOTE: the rows of {id} may return without their parents: {reason}, but you keep deletes of those"));
+                }
+            }
         }
         let gaps = window
             .gaps
@@ -227,8 +273,13 @@ impl Proposal {
                 self.groups().filter(|one| one.label == Label::Kept && one.reason != Reason::Usual);
             let declined =
                 BTreeSet::from_iter(declined.flat_map(|group| group.run.records.clone()));
-            let rescued = Answers::read(cluster, incident).await?.rescued;
-            let named = Named { incident, may_grow: false, taken: &BTreeSet::new() };
+            let rescued = Answers::read(cluster, std::slice::from_ref(incident)).await?.rescued;
+            let named = Named {
+                incident,
+                entries: std::slice::from_ref(incident),
+                may_grow: false,
+                taken: &BTreeSet::new(),
+            };
             let now = cluster.now().await?;
             let found = match Box::pin(survey_around(cluster, named, now, |_| None, context)).await
             {
@@ -289,45 +340,4 @@ impl Proposal {
 
 fn range_text(range: Range) -> String {
     format!("from {} to {}", local_time(range.after.ts().next()), local_time(range.through.ts()))
-}
-
-/// The DDLs of `incident`, and the transactions of the groups that are mistakes.
-fn with_mistakes(incident: &Incident, survey: &Survey) -> Incident {
-    let mut run = Run {
-        unlisted: incident.run.unlisted,
-        samples: incident.run.samples.clone(),
-        ..Run::default()
-    };
-    for group in survey.groups.iter().filter(|group| group.label == Label::Mistake) {
-        run.records.extend(&group.run.records);
-        run.whole_tables.extend(group.run.whole_tables.clone());
-        for (effect, rows) in &group.run.rows {
-            *run.rows.entry(effect.clone()).or_default() += rows;
-        }
-    }
-    // A member that the survey has not seen must fail the reading of the history.
-    let mut unseen = BTreeSet::from_iter(incident.transactions());
-    for record in survey.groups.iter().flat_map(|group| &group.run.records) {
-        unseen.remove(record);
-    }
-    if !unseen.is_empty() {
-        run.records.extend(unseen);
-        run.rows.extend(incident.run.rows.clone());
-    }
-    run.records.sort_unstable();
-    // The survey may have found the end of a loop that was too long for the list.
-    let is_alike = |one: &&Group| {
-        one.label == Label::Mistake
-            && one.reason != Reason::Named
-            && one.run.rows.keys().eq(incident.run.rows.keys())
-    };
-    let found = survey.groups.iter().filter(is_alike).map(|one| one.run.records.len() as u64);
-    run.unlisted = run.unlisted.saturating_sub(found.sum());
-    let mut ddls = incident.ddls.clone();
-    for harmful in &mut ddls {
-        if !harmful.load.records.iter().all(|one| run.records.binary_search(one).is_ok()) {
-            harmful.load = Run::default();
-        }
-    }
-    Incident { run, ddls, undone: incident.undone }
 }

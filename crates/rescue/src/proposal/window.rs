@@ -89,11 +89,16 @@ async fn read(
     needs_values: bool,
     context: &Context,
 ) -> Result<Option<Window>> {
-    let mut timeline = Timeline::new(Limits::OF_PLANS, declared_keys(cluster).await?);
+    let keys = declared_keys(cluster).await?;
+    let own = BTreeSet::from_iter(incident.tables().into_iter().map(|name| name.database));
+    let pairs = keys.iter().map(|key| [&key.child.database, &key.parent.database]);
+    let connected = pairs.filter(|pair| pair.iter().any(|name| own.contains(*name)));
+    let databases = BTreeSet::from_iter(connected.flatten().chain(&own).cloned());
+    let mut timeline = Timeline::new(Limits::OF_PLANS, keys);
     // All tables are read, because a transaction may reach into another database.
     let settings = RangeSettings { allow_gaps: true, ..cluster.range(range, all_tables()?) };
     let source = Box::pin(CheckedRange::open_with_gaps(&settings)).await?;
-    let databases = BTreeSet::from_iter(incident.tables().into_iter().map(|name| name.database));
+
     let is_near = |change: &RowChange| databases.contains(&*change.table.schema);
     let fits = |timeline: &Timeline| {
         timeline.forgotten == 0 && !(needs_values && timeline.lacks_values_from.is_some())

@@ -74,21 +74,27 @@ impl Request {
                 may_have_grown.extend(listing.may_lack_end_of(incident).then_some(plans.len()));
                 part = narrow(cluster, incident, condition.clone()).await?;
             }
+            plans.push(Plan::new(&id, first, part));
+        }
+        // Whoever selects a part has said what belongs to it.
+        let whole = listed.iter().zip(&plans).filter(|(_, plan)| plan.part.is_none());
+        let whole = whole.map(|(incident, _)| incident.clone()).collect();
+        let mut decided = Box::pin(proposal.add(cluster, whole, &listed, context)).await?;
+        for (incident, plan) in incidents.iter_mut().zip(&mut plans) {
             let members = BTreeSet::from_iter(incident.transactions());
-            // Whoever selects a part has said what belongs to it.
-            if part.is_none() {
-                *incident = Box::pin(proposal.add(cluster, incident, &listed, context)).await?;
+            if let Some(mistakes) = decided.remove(&plan.incident) {
                 ensure!(
-                    incident.members().next().is_some(),
-                    "-except leaves nothing of {id}. Nothing was changed"
+                    mistakes.members().next().is_some(),
+                    "nothing of {} is a mistake by these answers. Nothing was changed",
+                    plan.incident
                 );
+                *incident = mistakes;
             }
-            let mut plan = plan_of(incident, Plan::new(&id, first, part));
+            *plan = plan_of(incident, std::mem::take(plan));
             if plan.transactions != members {
                 plan.add_transactions_to_id();
             }
             plan.kept_groups.clone_from(&cluster.settings.answers.except);
-            plans.push(plan);
         }
         proposal.check_answers(&cluster.settings.answers)?;
         let answers = GroupAnswers { as_of: proposal.as_of, ..cluster.settings.answers.clone() };

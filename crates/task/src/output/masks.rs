@@ -129,7 +129,8 @@ impl Masks {
     }
 }
 
-fn looks_like_a_secret(column: &str) -> bool {
+/// Whether the name of a column suggests a password or a token.
+pub fn looks_like_a_secret(column: &str) -> bool {
     const PARTS: [&str; 11] = [
         "passw",
         "passphrase",
@@ -144,7 +145,8 @@ fn looks_like_a_secret(column: &str) -> bool {
         "activationkey",
     ];
     const WORDS: [&str; 8] = ["pass", "pw", "pwd", "salt", "hash", "otp", "totp", "pin"];
-    let column = column.to_ascii_lowercase();
+    let last_word = &column[column.rfind(char::is_uppercase).unwrap_or(0)..];
+    let column = format!("{column}_{last_word}").to_ascii_lowercase();
     let joined = column.replace('_', "");
     PARTS.iter().any(|part| joined.contains(part))
         || column.split('_').any(|word| WORDS.contains(&word))
@@ -256,7 +258,9 @@ mod tests {
     #[test]
     fn only_samples_hide_what_looks_like_a_secret() {
         let of_samples = Masks::default().with_secrets();
-        for column in ["user_pass", "passwd", "encryptedPassword", "API_KEY", "reset_token"] {
+        for column in
+            ["user_pass", "userPwd", "passwd", "encryptedPassword", "API_KEY", "reset_token"]
+        {
             assert!(of_samples.hides(None, "t", column), "{column}");
             assert!(!Masks::default().hides(None, "t", column), "{column}");
         }

@@ -198,3 +198,20 @@ fn the_check_boxes_of_the_console_make_the_command() -> Result<()> {
     assert_eq!(site.state()?, "30 120 29");
     Ok(())
 }
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn two_clicks_in_one_command_each_bring_their_children_back() -> Result<()> {
+    let site = Site::after_the_click()?;
+    let first = site.tidb.last_commit();
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    site.tidb
+        .sql("DELETE FROM site.posts WHERE user_id = 8; DELETE FROM site.users WHERE id = 8")?;
+    let list = site.json(&site.rescue("-find @example"), 0)?;
+    let ids = [0, 1].map(|at| list["incidents"][at]["id"].as_str().unwrap());
+    assert!(ids[1].starts_with(&first.to_string()), "{list}");
+    let plan = site.run(&site.rescue(&format!("-find @example -incident {}", ids.join(","))), 1)?;
+    site.run(printed_command(&plan, "reparo rescue", "-yes")?, 0)?;
+    assert_eq!(site.state()?, WHOLE);
+    Ok(())
+}
