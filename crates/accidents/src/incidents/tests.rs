@@ -363,8 +363,9 @@ fn many_writes_of_one_row_are_no_incident_but_keep_their_id() {
         before: vec![Some(Value::Int(1))],
         after: vec![Some(Value::Int(1))],
     };
-    let events =
-        with_application((0..60).map(|at| transaction(HOUR / 2 + at, update, &[("items", 1)])));
+    let events = with_application(
+        (0..60).map(|at| transaction(HOUR / 2 + 100 + at, update, &[("items", 1)])),
+    );
     assert_eq!(sizes(&events, &[range()]), [0; 0]);
     assert_eq!(finder(&events, &[range()]).incidents_with_repeated_writes(range()).len(), 1);
 }

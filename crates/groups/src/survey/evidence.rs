@@ -253,19 +253,21 @@ impl Class<'_> {
         let Period { first, last, .. } = self.period;
         let inside =
             self.times.all[positions.clone()].iter().filter(|time| (first..=last).contains(time));
-        let quarters =
-            BTreeSet::from_iter(inside.map(|time| 4 * (time - first) / (last - first + 1)));
+        let eighths =
+            BTreeSet::from_iter(inside.map(|time| 8 * (time - first) / (last - first + 1)));
         last - first > self.period.slack
-            && quarters.len() < 3
+            && eighths.len() < 6
             && self.episodes_by_chance() >= FEW / 4.0
     }
 
     /// The application does this now and then, and it is more than the update of one column, which
     /// a click may well need for a total.
     fn is_a_known_request(&self) -> bool {
-        let is_small =
-            matches!(self.timeline.shape(self.entries[0]), [only] if only.columns.len() == 1);
-        self.other_episodes() >= USUAL_RANK && !is_small
+        self.other_episodes() >= USUAL_RANK && !self.updates_one_column()
+    }
+
+    fn updates_one_column(&self) -> bool {
+        matches!(self.timeline.shape(self.entries[0]), [only] if only.columns.len() == 1)
     }
 
     pub(super) fn weigh_timing(&self) -> Option<Finding> {
@@ -291,14 +293,20 @@ impl Class<'_> {
         }
         if let Some(burst) = burst {
             let mut attached = self.attached_part_of(&burst);
-            let rate = times.calm_rate(&burst);
-            let (standing, why) = match rate.count {
+            // A counter that visitors use now and then may have one empty flank.
+            let is_counter = !may_go_on && self.updates_one_column();
+            let usual = times.calm_rate(&burst).expected_in(&burst).max(if is_counter {
+                self.episodes_by_chance()
+            } else {
+                0.0
+            });
+            let (standing, why) = match times.calm_rate(&burst).count {
                 _ if attached.is_empty() => return doubtful(times.within(&burst), Reason::GoesOn),
                 _ if may_go_on => (Standing::Timed, Reason::GoesOn),
                 _ if self.is_one_of_many_requests(&attached) => {
                     return doubtful(attached, Reason::Rare);
                 }
-                0 => (Standing::Timed, Reason::Rare),
+                0 if usual < FEW => (Standing::Timed, Reason::Rare),
                 _ if times.within(&core).is_empty() => return doubtful(attached, Reason::GoesOn),
                 _ => (Standing::Mixed, Reason::InStep),
             };
@@ -307,7 +315,7 @@ impl Class<'_> {
                 attached = times.within(&core);
             }
             let finding = self.finding(attached, Weight::Likely(standing), reason(why))?;
-            return Some(Finding { usual: rate.expected_in(&burst), ..finding });
+            return Some(Finding { usual, ..finding });
         }
         if let Some(rate) = times.steady_rate(&core) {
             if may_go_on && let Some(burst) = times.unfinished_burst(period) {

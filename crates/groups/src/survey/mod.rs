@@ -32,6 +32,9 @@ use crate::timeline::{EntryId, Timeline, millis};
 /// A usual click takes fewer than twenty.
 const MAX_ROUNDS: usize = 200;
 
+/// Up to so many doubtful transactions of a class are each a group of their own.
+const MAX_SPLIT: usize = 3;
+
 /// Where a survey begins.
 #[derive(Clone, Copy, Debug)]
 pub struct Named<'a> {
@@ -109,6 +112,17 @@ pub fn survey(
 /// Joins the findings with the same shape and evidence. Doubtful ones may need different answers.
 fn merged(timeline: &Timeline, mut findings: Vec<Finding>) -> Vec<Finding> {
     findings.retain(|finding| !finding.entries.is_empty());
+    let are_few =
+        |one: &mut Finding| one.weight == Weight::Doubtful && one.entries.len() <= MAX_SPLIT;
+    for Finding { entries, weight, reason, .. } in Vec::from_iter(findings.extract_if(.., are_few))
+    {
+        findings.extend(entries.iter().map(|id| Finding {
+            entries: vec![*id],
+            weight,
+            reason: reason.clone(),
+            usual: 0.0,
+        }));
+    }
     let key = |one: &Finding| (one.weight, one.reason.clone(), timeline.shape(one.entries[0]));
     findings.sort_by_cached_key(key);
     findings.dedup_by(|next, first| {

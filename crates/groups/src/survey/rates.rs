@@ -91,7 +91,10 @@ impl Times {
             (0..SLOTS).filter(is_used).count() as i64
         });
         let [earlier, later] = flanks.each_ref().map(|flank| self.rate(flank));
-        if before == 0 || before + after < SLOTS && (before < 2 || earlier.count < MIN_BURST) {
+        // A short past leaves slots empty by chance.
+        let fills_a_short_past =
+            2 * earlier.millis < REACH_MILLIS && before >= 2 && earlier.count >= MIN_BURST;
+        if before == 0 || before + after < SLOTS && !fills_a_short_past {
             return None;
         }
         let is_higher =

@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn a_member_of_an_enum_is_found_in_a_packed_definition() {
-        let json = format!("{{\"Elems\":[\"{}\"]}}", "gold".repeat(50)).into();
+        let json = format!("{{\"Elems\":[\"{}\"]}}", "gold".repeat(500)).into();
         let table =
             pack(SchemaObject { kind: ObjectKind::Table as i32, json, ..Default::default() });
         let sieve =
