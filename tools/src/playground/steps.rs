@@ -136,7 +136,7 @@ async fn rescue(paths: &PlaygroundPaths, mistake_ts: &str) -> anyhow::Result<()>
         bail!("reparo has not found the mistake:\n{list}");
     };
     show_output(&format!("{title}\n{damage}\n  …"))?;
-    show_output(&run_command(paths, &format!("{command} -yes")).await?.stdout)
+    show_output(&run_command(paths, &format!("{command} -except others -yes")).await?.stdout)
 }
 
 /// Causes a second accident in a new database, for the user to undo. Starts the console, and

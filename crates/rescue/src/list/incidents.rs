@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, HashSet};
 
 use anyhow::Result;
 use binlog_accidents::MIN_ROWS;
-use binlog_accidents::incidents::{Finder, Incident};
+use binlog_accidents::incidents::{Effect, Finder, Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::definitions::small_tables;
+use binlog_database::names::mysql_table;
 use binlog_inspect::incidents::{Search, search, warning_of_swap};
 use binlog_range::CheckedRange;
 use binlog_task::Context;
@@ -15,6 +16,9 @@ use binlog_types::local_time;
 
 use super::matching::Matches;
 use crate::cluster::Cluster;
+
+/// Half of a larger table stands out anyway.
+const SMALL_TABLE_ROWS: u64 = 2 * MIN_ROWS;
 
 pub(super) struct IncidentSearch<'a> {
     pub(super) cluster: &'a mut Cluster,
@@ -30,6 +34,12 @@ impl IncidentSearch<'_> {
     pub(super) async fn run(mut self) -> Result<(Vec<Incident>, Search)> {
         let table_rows = self.rows_of_small_tables().await;
         let found = Box::pin(search(self.source, &table_rows, self.context)).await?;
+        let mut incidents = Vec::new();
+        for incident in found.finder.incidents_with_repeated_writes(self.source.range) {
+            if !self.rests_on_old_statistics(&incident).await {
+                incidents.push(incident);
+            }
+        }
         let finder = &found.finder;
         let settings = &self.cluster.settings;
         let allows =
@@ -47,7 +57,7 @@ impl IncidentSearch<'_> {
         let is_selected = |incident: &Incident| incident.tables().iter().any(allows);
         let is_asked_for = |incident: &Incident| self.ids.contains(&&incident.id());
         let has_condition = settings.condition.is_some();
-        let mut incidents = finder.incidents_with_repeated_writes(self.source.range);
+
         incidents.retain(|one| {
             is_selected(one) && (!one.run.has_few_rows || has_condition || is_asked_for(one))
         });
@@ -83,10 +93,30 @@ impl IncidentSearch<'_> {
         if self.cluster.session.is_sqlite() || self.cluster.settings.condition.is_some() {
             return BTreeMap::new();
         }
-        self.cluster.session.read(small_tables(2 * MIN_ROWS)).await.unwrap_or_else(|error| {
+        self.cluster.session.read(small_tables(SMALL_TABLE_ROWS)).await.unwrap_or_else(|error| {
             self.notes.push(format!("The changes of small tables may be missing: {error}"));
             BTreeMap::new()
         })
+    }
+
+    /// Whether an incident stands out only for a small table, and has none. The statistics of a new
+    /// or an imported table say that it is empty.
+    async fn rests_on_old_statistics(&mut self, incident: &Incident) -> bool {
+        let losses = Vec::from_iter(
+            incident.run.rows.iter().filter(|(effect, _)| effect.verb != Verb::Insert),
+        );
+        if !(1..MIN_ROWS).contains(&losses.iter().map(|(_, rows)| **rows).sum()) {
+            return false;
+        }
+        for (Effect { table, .. }, _) in losses {
+            let name = mysql_table(&table.database, &table.table);
+            let sql = format!("SELECT 1 FROM {name} LIMIT 1 OFFSET {SMALL_TABLE_ROWS}");
+            // The table may be gone, or hidden from the account.
+            if !self.cluster.session.fetch_texts(&sql).await.is_ok_and(|rows| !rows.is_empty()) {
+                return false;
+            }
+        }
+        true
     }
 
     async fn apply_condition(

@@ -214,6 +214,13 @@ impl Plans {
         Ok(())
     }
 
+    pub(crate) fn was_begun_by_release(&self, incident: &str) -> bool {
+        let mut own = self.all.iter().filter(|plan| plan.incident == incident).peekable();
+        let has_only_a_mark =
+            own.peek().is_none() && self.undo(&format!("{RESCUE_PREFIX}{incident}")).is_some();
+        has_only_a_mark || own.flat_map(|plan| &plan.runs).any(|run| run.lacks_answers)
+    }
+
     /// Whether 0.3.0 has brought everything of this incident back. Its answers are not known.
     pub(crate) fn was_finished_by_release(&self, incident: &str) -> bool {
         let mark = self.undo(&format!("{RESCUE_PREFIX}{incident}"));

@@ -62,6 +62,10 @@ struct Answers {
     given: GroupAnswers,
     members: BTreeSet<RecordId>,
     kept_before: BTreeSet<String>,
+    /// A rescue has left no question. The use of its returned rows must raise no new one.
+    was_complete: bool,
+    /// The user has agreed to the members in 0.3.0, whose commands must still finish their work.
+    is_of_a_release: bool,
     /// The transactions of the plans that count: of this incident, and of all.
     own: BTreeSet<RecordId>,
     rescued: BTreeSet<RecordId>,
@@ -83,6 +87,14 @@ impl Answers {
         Ok(Answers {
             given: cluster.settings.answers.clone(),
             members: incidents.iter().flat_map(Incident::members).collect(),
+            is_of_a_release: ids.iter().all(|id| plans.was_begun_by_release(id)),
+            was_complete: own_plans
+                .clone()
+                .filter(|plan| plan.is_complete && plan.part.is_none())
+                .map(|plan| &plan.incident)
+                .collect::<BTreeSet<_>>()
+                .len()
+                == ids.len(),
             kept_before: own_plans.flat_map(|plan| plan.kept_groups.clone()).collect(),
             own: plans
                 .mistakes_since(session, incident.first(), |plan| ids.contains(&plan.incident))
@@ -98,7 +110,10 @@ impl Answers {
         if self.given.except.contains(&group.id) || self.kept_before.contains(&group.id) {
             return Some(false);
         }
-        let keeps_others = self.given.keeps_others() || self.kept_before.contains(OTHER_GROUPS);
+        let keeps_others = self.given.keeps_others()
+            || self.kept_before.contains(OTHER_GROUPS)
+            || self.is_of_a_release
+            || self.was_complete && !group.is_likely;
         let is_settled = keeps_others && group.label == Label::Question
             || group.label != Label::Kept && has_all(&self.rescued, group);
         is_settled.then(|| has_all(&self.members, group))
@@ -183,7 +198,7 @@ impl Proposal {
         for group in &mut survey.groups {
             let is_rescued = has_all(&answers.rescued, group);
             ensure!(
-                !is_rescued || !answers.given.except.contains(&group.id),
+                !has_all(&answers.own, group) || !answers.given.except.contains(&group.id),
                 "-except {}: an earlier rescue has taken this group back. Run its -revert first. Nothing was changed",
                 group.id
             );

@@ -24,6 +24,7 @@ const MAX_WIDENINGS: usize = 8;
 /// The transactions of some databases in a range.
 pub(super) struct Window {
     pub(super) source: CheckedRange,
+    known: Range,
     timeline: Timeline,
     pub(super) samples: Samples,
     pub(super) gaps: Vec<SourceGap>,
@@ -59,7 +60,7 @@ pub(super) async fn survey_around(
             continue;
         };
         let run = |answer: &dyn Fn(&Group) -> Option<bool>| {
-            survey(&window.timeline, window.source.range, named, answer)
+            survey(&window.timeline, window.known, named, answer)
         };
         let has_room = |found: &Survey| {
             range.covers(until_end(widened(found.period, REACH_MILLIS.cast_unsigned())))
@@ -126,9 +127,13 @@ async fn read(
     })
     .await?;
     timeline.end_transaction();
-    let inner_gaps = source.gaps.iter().filter(|one| one.gap.range.through > source.range.after);
+    // Where the binlogs begin, the mistake may have begun earlier, but no rescue could help that.
+    let ends = source.gaps.iter().map(|one| one.gap.range).filter(|gap| gap.after <= range.after);
+    let start = ends.map(|gap| gap.through).filter(|end| *end <= incident.range().after).max();
+    let known = Range { after: start.unwrap_or_default().max(source.range.after), ..source.range };
+    let inner_gaps = source.gaps.iter().filter(|one| one.gap.range.through > known.after);
     let gaps = inner_gaps.chain(reader.gaps()).cloned().collect();
-    Ok(fits(&timeline).then_some(Window { source, timeline, samples, gaps, ddls }))
+    Ok(fits(&timeline).then_some(Window { source, known, timeline, samples, gaps, ddls }))
 }
 
 async fn declared_keys(cluster: &mut Cluster) -> Result<Vec<DeclaredKey>> {

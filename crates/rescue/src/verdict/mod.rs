@@ -11,21 +11,13 @@ pub(crate) mod tally;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use binlog_accidents::incidents::Effect;
 use binlog_catalog::internals::SqlName as _;
 use binlog_cli::shell_word;
-use binlog_groups::{Label, Reason};
-use binlog_inspect::incidents::summary_of;
 use binlog_targets::Remarks;
-use binlog_task::output::masks::Masks;
 use binlog_undo::UndoReport;
 use serde_json::{Value, json};
 
 use self::tally::{ColumnQuestions, Tally};
-use crate::group_text;
-use crate::proposal::Question;
-use crate::request::Request;
-use crate::settings::OTHER_GROUPS;
 
 /// What a command was to take back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -48,7 +40,7 @@ pub struct Verdict {
     pub(crate) differences: Vec<String>,
     pub(crate) questions: Questions,
     /// The open questions about groups, for scripts.
-    open_groups: Option<(Value, String)>,
+    pub(crate) open_groups: Option<(Value, String)>,
     subject: Subject,
 }
 
@@ -161,57 +153,6 @@ impl Verdict {
                          inserted again, and so counts twice";
             }
             self.notes.push(note);
-        }
-    }
-
-    /// Adds the open questions, and says how much is kept. Call this after [`Verdict::add_rows`].
-    pub(crate) fn add_groups(&mut self, request: &Request, masks: &Masks) {
-        let proposal = &request.proposal;
-        self.notes.extend(proposal.notes.clone());
-        self.differences.extend(proposal.limits.iter().map(|limit| {
-            format!("perhaps more of the incident: {limit}. If you know that there is no more, add -except {OTHER_GROUPS}")
-        }).filter(|_| !request.answers.keeps_others()));
-        for group in proposal.groups().filter(|one| one.label == Label::Mistake && one.usual > 0) {
-            self.differences.push(format!(
-                "perhaps {} transactions of the application. They look like the rest of the group {}, \
-                 and were taken back with it. Check or recount these: {}",
-                group.usual, group.id, summary_of(&group.run)
-            ));
-        }
-        let is_harmed =
-            |effect: &Effect| request.plans.iter().any(|plan| plan.tables.contains(&effect.table));
-        let kept = proposal
-            .groups()
-            .filter(|one| one.label == Label::Kept && one.reason != Reason::Rescued);
-        let (in_tables, elsewhere): (Vec<_>, _) =
-            kept.partition(|one| one.run.rows.keys().any(is_harmed));
-        let [in_tables, elsewhere] = [in_tables, elsewhere]
-            .map(|groups| groups.iter().map(|one| one.run.records.len()).sum::<usize>());
-        if in_tables + elsewhere > 0 {
-            self.notes.push(format!(
-                "Kept {in_tables} transactions of that time in these tables, and {elsewhere} in others. \
-                 The same command with -dry-run shows them."
-            ));
-        }
-        if self.subject == Subject::Part {
-            self.notes.push(
-                "NOTE: only the plan for a whole incident looks for what else its action has done"
-                    .to_owned(),
-            );
-        }
-        let open = proposal.questions();
-        if open.is_empty() {
-            return;
-        }
-        let lines = group_text::question_lines(request, masks).join("\n");
-        self.differences.push(format!(
-            "{} question(s) are open, and their groups were left.\n{lines}",
-            open.len()
-        ));
-        self.open_groups = Some((group_text::questions_json(request), request.proposed_command()));
-        // An open group may be the cause of a conflict.
-        if open.iter().any(Question::is_likely) {
-            self.questions = Questions::default();
         }
     }
 

@@ -38,7 +38,7 @@ impl Writer<'_> {
 
     pub(super) async fn name_doubtful_members(&mut self) -> Result<()> {
         let request = self.request;
-        self.verdict.add_groups(request, &self.context.masks);
+        super::groups::add_to(&mut self.verdict, request, &self.context.masks);
         for (incident, plan) in request.incidents.iter().zip(&request.plans) {
             if plan.part.is_some()
                 && let ends @ 1.. = incident.possible_ends().count()

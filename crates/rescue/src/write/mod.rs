@@ -2,11 +2,12 @@
 //!
 //! `ddls` brings tables and columns back. `rows` writes the targets, those of busy `counters` by
 //! their difference, and clears the `side_tables` of them. `ddls` then moves the other old rows.
-//! `doubts` names what may belong to the incident. The playground writes into `sqlite`.
+//! `doubts` and `groups` name what may belong to the incident. The playground writes into `sqlite`.
 
 mod counters;
 pub(crate) mod ddls;
 mod doubts;
+mod groups;
 pub(crate) mod rows;
 mod side_tables;
 mod sqlite;
@@ -70,7 +71,7 @@ pub async fn run(
         })
     {
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
-        verdict.add_groups(request, &context.masks);
+        groups::add_to(&mut verdict, request, &context.masks);
         return Ok(verdict);
     }
     let is_done =
@@ -98,7 +99,7 @@ async fn run_in_sqlite(
     let mut targets = reading::read(cluster, &mut plans, &own, now, context).await?.targets;
     let tally = Tally::of(&mut targets, false, &context.masks)?;
     verdict.add_rows(&tally, &targets.remarks, None);
-    verdict.add_groups(request, &context.masks);
+    groups::add_to(&mut verdict, request, &context.masks);
     verdict.returned_rows = sqlite::write(&mut cluster.session, targets).await?;
     Ok(verdict)
 }

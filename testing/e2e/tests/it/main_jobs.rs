@@ -159,7 +159,8 @@ fn undo_and_rescue_take_mistakes_back_and_keep_later_changes() -> Result<()> {
     let (from, url) = (from(&tidb), tidb.url());
     let list = shell.run(&format!("reparo rescue {from} -live {url}"), 0)?;
     let rescue = printed_command(&list, "reparo rescue", &format!("-incident {delete}"))?;
-    shell.run(&format!("{rescue} -yes"), 0)?;
+    // The plan would ask about the other changes of the same second.
+    shell.run(&format!("{rescue} -except others -yes"), 0)?;
     assert_eq!(sum()?, "1000\t-4.0000\n");
     shell.run(&format!("reparo undo {from} -txn {update} -into {url}"), 0)?;
     assert_eq!(sum()?, "1000\t5.0000\n");

@@ -85,7 +85,7 @@ fn ids(plan: &Value, text: &str) -> String {
 fn a_name_leads_to_the_whole_click_and_an_open_question_is_no_success() -> Result<()> {
     let site = Site::after_the_click()?;
     let command = site.found()?;
-    assert!(site.run(&site.rescue("-find älice -yes"), 2)?.contains("need -incident"));
+    assert!(site.run(&site.rescue("-find älice -yes"), 1)?.contains("need -incident"));
     assert!(site.run(&format!("{command} -also 12345678 -yes"), 1)?.contains("no group 12345678"));
     assert_eq!(site.state()?, "29 116 29");
 
@@ -181,7 +181,7 @@ fn the_check_boxes_of_the_console_make_the_command() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let browser = Browser::start(folder.path());
     browser.open(&console.url(&console.entrance));
-    browser.choose("Rescue");
+    browser.follow("//nav/a[.='Rescue']");
     browser.script("document.querySelector('[name=find]').value = 'älice@example.com'");
     browser.follow("//button[.='Find']");
     browser.choose("Show the plan");

@@ -51,10 +51,11 @@ fn the_commands_of_the_tour_print_what_it_shows() -> Result<()> {
 
 fn explore(manual: &mut Manual) -> Result<()> {
     let list = manual.follow("tour", "reparo rescue")?;
+    let (list, _) = list.split_once("The other transactions").unwrap();
     assert_eq!(list.matches(" -incident ").count(), 1, "{list}");
-    let rescue = printed_command(&list, "reparo rescue", "-incident")?;
+    let rescue = printed_command(list, "reparo rescue", "-incident")?;
     for rows in [2000, 0] {
-        manual.paste(&format!("{rescue} -yes | grep 'is undone: {rows} rows'"))?;
+        manual.paste(&format!("{rescue} -except others -yes | grep 'is undone: {rows} rows'"))?;
     }
     manual.follow_rest("tour")?;
     for command in FURTHER_COMMANDS.replace("\\\n", "").lines() {

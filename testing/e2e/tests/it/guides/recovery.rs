@@ -57,6 +57,9 @@ fn the_examples_of_the_readme_print_what_it_shows() -> Result<()> {
     tidb.sql(TABLES)?;
     tidb.sql("UPDATE shop.orders SET total = 24.90 WHERE id = 4711")?;
     manual.alias("470641418018488337", tidb.last_commit());
+    // As in the README, the mistake comes a minute later.
+    let later = Ts::compose(tidb.now().physical() + MINUTE, 0);
+    tidb.cluster().set_tso_floor(later);
     tidb.sql("DELETE FROM shop.orders WHERE state = 'open'")?;
     manual.alias("470641433747128323", tidb.last_commit());
     manual.alias("470641465204408321", tidb.now());

@@ -181,10 +181,11 @@ impl Site {
         let live = self.source.client().url();
         let list = format!("reparo rescue -live={live} -start={start} {}", self.tls);
         let list = self.shell.paste(&list)?;
-        let commands = Vec::from_iter(list.lines().filter(|line| line.contains(" -incident ")));
+        let commands =
+            Vec::from_iter(list.lines().filter(|line| line.trim().starts_with("reparo rescue")));
         ensure!(commands.len() == 2, "{list}");
         for command in commands {
-            self.shell.paste(&format!("{command} -yes"))?;
+            self.shell.paste(&format!("{command} -except others -yes"))?;
         }
         Ok(())
     }
