@@ -219,7 +219,8 @@ impl Class<'_> {
             let alike = if tie.other_verb == Verb::Update { self.times_of_shape } else { times };
             let is_likely = alike.episodes_by_chance(period) < FEW
                 || !is_usual_shape && tie.other_verb != Verb::Update;
-            return self.tied(tie, breadth, attached, is_likely);
+            let is_a_stray = is_usual_shape && self.is_thin(&attached, breadth);
+            return self.tied(tie, breadth, attached, is_likely && !is_a_stray);
         }
         if is_chance(&near)
             || self.may_have_made_the_rows(tie) && near.end <= times.within(&core).start

@@ -214,7 +214,7 @@ impl<'a> Growth<'a> {
         by_shape
     }
 
-    /// Returns the findings for the members of the incident.
+    /// Returns the findings for the members of the incident, and for its possible ends.
     fn begin(&mut self, entries: &[Incident]) -> Vec<Finding> {
         let named = self.entries_of(&self.incident.run.records);
         self.shapes
@@ -239,6 +239,13 @@ impl<'a> Growth<'a> {
             entries,
             weight: Weight::Likely(standing),
             reason: reason.clone(),
+            usual: 0.0,
+        }));
+        let ends = self.entries_of(self.incident.possible_ends()).into_values();
+        findings.extend(ends.map(|entries| Finding {
+            entries,
+            weight: Weight::Doubtful,
+            reason: Reason::PossibleEnd,
             usual: 0.0,
         }));
         findings.sort_by_key(|finding| finding.weight);
@@ -317,15 +324,7 @@ impl<'a> Growth<'a> {
     }
 
     /// The transactions of the period for which there is no evidence.
-    fn rest_of_period(&mut self) -> Vec<Finding> {
-        let ends = self.entries_of(self.incident.possible_ends()).into_values();
-        let mut findings = Vec::from_iter(ends.map(|entries| Finding {
-            entries,
-            weight: Weight::Doubtful,
-            reason: Reason::PossibleEnd,
-            usual: 0.0,
-        }));
-        findings.iter().for_each(|finding| self.close(&finding.entries));
+    fn rest_of_period(&self) -> Vec<Finding> {
         let margin = self.period.margin();
         let (weight, reason) = match self.timeline.lacks_values_from {
             Some(first) if millis(first) <= *self.period.reach().end() => {
@@ -333,13 +332,12 @@ impl<'a> Growth<'a> {
             }
             _ => (Weight::None, Reason::Usual),
         };
-        findings.extend(self.open.iter().map(|open| Finding {
+        Vec::from_iter(self.open.iter().map(|open| Finding {
             entries: self.timeline.within(open, &margin).to_vec(),
             weight,
             reason: reason.clone(),
             usual: 0.0,
-        }));
-        findings
+        }))
     }
 
     fn into_survey(self, groups: Vec<Group>) -> Survey {

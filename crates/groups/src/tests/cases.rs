@@ -244,3 +244,11 @@ fn children_that_are_deleted_together_with_other_rows_are_a_question() {
     world.commit(START + 10, [Delete((DOCUMENTS, 5, 1)), Delete((TAGS, 3, 0))]);
     assert_eq!(ends_right(&world, records).first[1].label, Label::Question);
 }
+
+#[test]
+fn one_usual_delete_of_a_child_just_before_those_of_many_parents_is_not_proposed() {
+    let (mut world, records) = with_accident(0, [rows(1, 150, |id| Delete((DOCUMENTS, id, 0)))]);
+    add_daily_work(&mut world, |id| Delete((NOTES, id, id)));
+    world.commit(START - 100, [Delete((NOTES, 1, 50))]);
+    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+}

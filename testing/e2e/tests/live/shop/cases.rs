@@ -308,7 +308,7 @@ pub(super) fn doubtful_end(site: &mut Site) -> Result<()> {
     let group = case
         .user
         .transcript
-        .split_once("shop.t (id = 99)")
+        .rsplit_once("shop.t (id = 99)")
         .and_then(|(before, _)| before.lines().next_back());
     let id = group
         .and_then(|line| line.split_whitespace().next())
@@ -397,6 +397,7 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
     let all = case.user.list("-table shop.charges -where 'id > 0'")?;
     ensure!(all.iter().any(|one| one.contains("x40-whole-")), case.user.transcript);
     ensure!(all.iter().rev().map(|one| one.rsplit([' ', 'x']).nth(1)).is_sorted(), "{all:?}");
+    let one = case.newest(&fees.replace("kind", "rider = 3 AND kind"))?;
     let some = case.newest(&fees.replace("kind", "rider IN (2, 3) AND kind"))?;
     case.run(
         &format!("{some} -counters shop.riders.cents -yes"),
@@ -406,7 +407,6 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
     ensure!(case.user.transcript.contains("shop.charges: deleted 2 rows"), case.user.transcript);
     // No other choice may refund these two again.
     case.run(&format!("{command} -counters shop.riders.cents -yes"), 1, "Nothing was changed")?;
-    let one = case.newest(&fees.replace("kind", "rider = 3 AND kind"))?;
     case.run(&format!("{one} -counters shop.riders.cents -yes"), 0, "is undone: 0 rows")?;
     let command = case.newest(fees)?;
     let fees_left = "SELECT COUNT(*) FROM shop.charges WHERE kind = 'fee'";
