@@ -15,9 +15,12 @@ use crate::verdict::{Questions, Verdict};
 pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
     let proposal = &request.proposal;
     verdict.notes.extend(proposal.notes.clone());
-    verdict.differences.extend(proposal.limits.iter().map(|limit| {
-        format!("perhaps more of the incident: {limit}. If you know that there is no more, add -except {OTHER_GROUPS}")
-    }).filter(|_| !request.answers.keeps_others()));
+    for limit in proposal.limits.iter().filter(|_| !request.answers.keeps_others()) {
+        verdict.differences.push(format!(
+            "perhaps more of the incident: {limit}. If you know that there is no more, add \
+             -except {OTHER_GROUPS}"
+        ));
+    }
     for group in proposal.groups().filter(|one| one.label == Label::Mistake && one.usual > 0) {
         verdict.differences.push(format!(
             "perhaps {} transactions of the application. They look like the rest of the group {}, \

@@ -193,7 +193,7 @@ pub(super) fn two_answers(site: &mut Site) -> Result<()> {
     let tables = format!("{TABLE}; ALTER TABLE t ADD w INT");
     let mut case = Case::new(site, &tables, "UPDATE t SET v = v + 5, w = 0")?;
     let older = case.newest("")?;
-    case.user = User::new(site, site.source.now()?)?;
+    case.user.first_command = User::new(site, site.source.now()?)?.first_command;
     case.sql("UPDATE t SET v = v + 100")?;
     let newer = case.newest("")?;
     case.sql("UPDATE t SET v = v - 3 WHERE id = 10")?;
