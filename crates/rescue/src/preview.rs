@@ -17,7 +17,7 @@ use crate::request::{Request, mistake_of};
 use crate::verdict::Questions;
 use crate::verdict::tally::{TableTally, Tally};
 use crate::write::DEFINITIONS_STAY;
-use crate::write::ddls::{DdlUndos, dry_run};
+use crate::write::ddls::{DdlUndos, dry_run, foresee_rows};
 use crate::write::rows::source_for;
 use crate::{group_text, reading};
 
@@ -87,7 +87,15 @@ async fn steps(cluster: &mut Cluster, request: &Request, context: &Context) -> R
     lines.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
 
     let mut questions = Questions::new(&request.proposed_command(), &cluster.settings.counters);
-    if request.is_revert() || request.incidents.iter().any(|incident| incident.ddls.is_empty()) {
+    let rows = match Box::pin(of_rows(cluster, request, &mut plans, &mut questions, context)).await
+    {
+        // The plans of the DDLs name their own obstacles, and their undos may need fewer binlogs.
+        Err(error) if request.ddls().next().is_some() => {
+            vec![format!("WARNING: this plan cannot say which rows are in the way: {error:#}")]
+        }
+        rows => rows?,
+    };
+    if !rows.is_empty() || request.ddls().next().is_none() {
         lines.push(match &request.plans[..] {
             _ if request.is_revert() => "The plan, which repeats the mistake:".to_owned(),
             [plan] if let Some(part) = &plan.part => {
@@ -96,7 +104,6 @@ async fn steps(cluster: &mut Cluster, request: &Request, context: &Context) -> R
             _ if !open.is_empty() => "The plan, without the open questions:".to_owned(),
             _ => "The plan:".to_owned(),
         });
-        let rows = Box::pin(of_rows(cluster, request, &mut plans, &mut questions, context)).await?;
         lines.extend(rows.into_iter().map(indented));
     }
     lines.push(
@@ -126,11 +133,28 @@ async fn of_rows(
     let own = request.apply_to(plans, &cluster.settings);
     cluster.settings.range.source = source_for(cluster, plans, &own).await?;
     let now = cluster.now().await?;
-    let mut reading = reading::read(cluster, plans, &own, now, context).await?;
-    let tally = Tally::of(&mut reading.targets, false, &context.masks)?;
+    let ddls = Vec::from_iter(request.ddls().filter(|harmful| harmful.loses_data));
+    let mut collected = reading::collect(cluster, plans, &own, &ddls, now, context).await?;
     let mut lines = Vec::new();
+    let history = &mut collected.history;
+    for harmful in &ddls {
+        if !history.has_only_mistaken_ddls()
+            && !foresee_rows(cluster, &mistake_of(harmful), history, context).await?
+        {
+            lines.push(format!(
+                "WARNING: only the rescue can read the old rows of {}, and see what is in their way",
+                statement_of(harmful)
+            ));
+        }
+    }
+    let mut reading = collected.into_reading(context)?;
+    let tally = Tally::of(&mut reading.targets, false, &context.masks)?;
     for TableTally { table, inserts, updates, deletes, .. } in &tally.tables {
         let name = QualifiedName::of(table);
+        // The plan of its DDL has counted the old rows.
+        if !ddls.is_empty() && inserts + updates + deletes == 0 {
+            continue;
+        }
         lines.push(format!(
             "{name}: insert {inserts} rows again, reset {updates}, delete {deletes}"
         ));
@@ -151,9 +175,10 @@ async fn of_rows(
         lines.push(format!("leave {rows} rows that have changed since, and save their values"));
         lines.extend(tally.samples().cloned());
         let extent = if tally.writes() > 0 { "only in part" } else { "no further" };
-        lines.push(format!("so its transactions would return {extent}"));
+        lines.extend(ddls.is_empty().then(|| format!("so its transactions would return {extent}")));
     }
     questions.columns = tally.questions;
+    questions.deletes_old_values = !ddls.is_empty();
     Ok(lines)
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use binlog_accidents::incidents::HarmfulDdl;
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
 use binlog_range::{CheckedRange, Error as RangeError, Selection};
@@ -10,7 +11,7 @@ use binlog_targets::{Facts, History, Plan, Targets};
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
 use binlog_types::{CommitTs, Range};
-use binlog_undo_ddl::CopiedTable;
+use binlog_undo_ddl::{CopiedTable, parts};
 
 use crate::cluster::{Cluster, filter_of};
 use crate::plans::Plans;
@@ -39,29 +40,56 @@ pub(crate) async fn read(
     through: CommitTs,
     context: &Context,
 ) -> Result<Reading> {
-    let mut renamed = Names::new();
-    let (history, lacks_relatives) = loop {
-        let found = Box::pin(read_history(cluster, plans, own, &renamed, through, context)).await?;
-        match found.0.missing_tables() {
-            missing if missing.is_empty() => break found,
-            missing => renamed.extend(missing),
-        }
-    };
-    let has_unseen_run = history.unseen_runs().any(|run| plans.undo(&run.id).is_some());
-    let targets = Targets::of(history, &context.masks)?;
-    ensure!(!targets.remarks.has_empty_part, "-table and -where select no row of this incident");
-    Ok(Reading { targets, through, has_unseen_run, lacks_relatives })
+    collect(cluster, plans, own, &[], through, context).await?.into_reading(context)
 }
 
-/// Also returns [`Reading::lacks_relatives`].
-async fn read_history(
+/// A history, and what its [`Reading`] says besides the targets.
+pub(crate) struct Collected {
+    pub(crate) history: History,
+    through: CommitTs,
+    has_unseen_run: bool,
+    lacks_relatives: bool,
+}
+
+/// The first half of [`read`]. The `foreseen` DDLs count as mistakes before their undos have begun.
+pub(crate) async fn collect(
     cluster: &mut Cluster,
     plans: &mut Plans,
     own: &[usize],
-    renamed: &Names,
+    foreseen: &[&HarmfulDdl],
     through: CommitTs,
     context: &Context,
-) -> Result<(History, bool)> {
+) -> Result<Collected> {
+    let mut renamed = Names::new();
+    loop {
+        let facts =
+            Facts { tables: renamed.clone(), ..facts_of(cluster, foreseen, context).await? };
+        let found = Box::pin(read_history(cluster, plans, own, facts, through, context)).await?;
+        match found.history.missing_tables() {
+            missing if missing.is_empty() => return Ok(found),
+            missing => renamed.extend(missing),
+        }
+    }
+}
+
+impl Collected {
+    pub(crate) fn into_reading(self, context: &Context) -> Result<Reading> {
+        let Collected { history, through, has_unseen_run, lacks_relatives } = self;
+        let targets = Targets::of(history, &context.masks)?;
+        ensure!(
+            !targets.remarks.has_empty_part,
+            "-table and -where select no row of this incident"
+        );
+        Ok(Reading { targets, through, has_unseen_run, lacks_relatives })
+    }
+}
+
+/// The facts that the database knows.
+async fn facts_of(
+    cluster: &mut Cluster,
+    foreseen: &[&HarmfulDdl],
+    context: &Context,
+) -> Result<Facts> {
     let mut facts = Facts { memory: cluster.settings.memory.clone(), ..Facts::default() };
     if !cluster.session.is_sqlite() {
         facts.foreign_keys = cluster.session.enforced_foreign_keys().await?;
@@ -69,8 +97,31 @@ async fn read_history(
         let pd = cluster.settings.range.cluster.pd().await?;
         facts.compares_bytes = context.old_collations || binlog_cluster::compares_bytes(pd).await;
     }
+    for HarmfulDdl { ddl, tables, .. } in foreseen {
+        for table in tables {
+            let id = table.table.id;
+            if facts.copies.iter().any(|copy| (copy.job, copy.table) == (ddl.job_id, id)) {
+                continue;
+            }
+            facts.copies.push(CopiedTable::foreseen(ddl.job_id, ddl.commit_ts, id));
+            if !cluster.session.has_table(&table.schema, &table.table.name).await? {
+                facts.foreign_keys.extend(parts::enforced_keys(table));
+            }
+        }
+    }
+    Ok(facts)
+}
+
+async fn read_history(
+    cluster: &mut Cluster,
+    plans: &mut Plans,
+    own: &[usize],
+    mut facts: Facts,
+    through: CommitTs,
+    context: &Context,
+) -> Result<Collected> {
     let related = related_plans(&plans.all, own, &facts);
-    facts.tables = &facts.with_relatives(&tables_of(&plans.all, &related)) | renamed;
+    facts.tables = &facts.with_relatives(&tables_of(&plans.all, &related)) | &facts.tables;
     let opened = Box::pin(open(cluster, &plans.all, [own, &related], &facts, through)).await?;
     let Opened { source, tables, lacks_relatives } = opened;
     facts.is_captured = source.feed.is_captured();
@@ -100,7 +151,8 @@ async fn read_history(
     if let Some(missing) = history.missing_transaction() {
         bail!("this source lacks the transaction {} of the plan: check -from", missing.commit_ts);
     }
-    Ok((history, lacks_relatives))
+    let has_unseen_run = history.unseen_runs().any(|run| plans.undo(&run.id).is_some());
+    Ok(Collected { history, through, has_unseen_run, lacks_relatives })
 }
 
 fn tables_of(all: &[Plan], positions: &[usize]) -> Names {

@@ -26,7 +26,8 @@ impl Targets {
     ///
     /// # Errors
     /// If temporary files fail, or the condition of a part does not fit its table.
-    pub fn of(history: History, masks: &Masks) -> Result<Self, Error> {
+    pub fn of(mut history: History, masks: &Masks) -> Result<Self, Error> {
+        history.foresee_definitions();
         let (mut labelled, remarks) = labels::label(history)?;
         let decisions = together::decide(&mut labelled, masks)?;
         Ok(Targets { remarks, labelled, decisions })

@@ -61,6 +61,25 @@ impl SideRow {
 }
 
 impl CopiedTable {
+    /// Stands for a copy that the undo of a DDL has yet to make.
+    pub fn foreseen(job: JobId, commit_ts: CommitTs, table: TableId) -> Self {
+        let side = QualifiedName::default();
+        CopiedTable {
+            job,
+            commit_ts,
+            table,
+            side,
+            rows: 0,
+            moment: commit_ts,
+            new_ids: BTreeMap::new(),
+        }
+    }
+
+    /// See [`CopiedTable::foreseen`].
+    pub fn is_foreseen(&self) -> bool {
+        self.side.table.is_empty()
+    }
+
     /// Reads them from the journal.
     ///
     /// # Errors

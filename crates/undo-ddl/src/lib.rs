@@ -42,6 +42,7 @@ use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
 use binlog_undo::UndoSettings;
 
+use self::journal::Stage;
 use self::old_rows::OldRows;
 use self::run::Run;
 use self::server::Server;
@@ -49,6 +50,7 @@ use self::server::Server;
 pub use copied_tables::{CopiedTable, SideRow};
 pub use described::parts;
 pub use journal::DDL_UNDO_COPYING;
+pub use old_rows::OldRowVisitor;
 pub use report::DdlUndoReport;
 pub use rescue_step::{Goal, RescueStep};
 pub use rows::is_orphan;
@@ -87,6 +89,54 @@ pub async fn undo_ddl_in_rescue(
         .await
 }
 
+/// Gives `each` the rows that the step of a rescue would copy into side tables. Changes nothing.
+/// Returns false if some are missing, because only the undo itself can restore them.
+///
+/// # Errors
+/// Those of `each`, and those of a dry run.
+pub async fn read_old_rows(
+    settings: &UndoSettings,
+    options: UndoOptions,
+    context: &Context,
+    each: OldRowVisitor<'_>,
+) -> Result<bool, Error> {
+    let step = RescueStep::default();
+    let (mut run, _kept_versions) =
+        Box::pin(begin(settings, options, Some(&step), context)).await?;
+    let tables = Box::pin(run.open_tables()).await?;
+    let mut old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;
+    let mut has_all = true;
+    for table in
+        tables.iter().filter(|one| one.has_side_table() && one.entry.stage < Stage::Returning)
+    {
+        has_all &= Box::pin(old_rows.read(table, each)).await?;
+    }
+    run.server.session.close().await;
+    Ok(has_all)
+}
+
+/// Connects, and finds the DDL. TiKV keeps its old versions until the second result is dropped.
+async fn begin<'a>(
+    settings: &'a UndoSettings,
+    options: UndoOptions,
+    rescue: Option<&'a RescueStep>,
+    context: &'a Context,
+) -> Result<(Run<'a>, impl Send + use<>), Error> {
+    let (Some(Destination::MySql(address)), [id]) =
+        (&settings.database, settings.transactions.as_slice())
+    else {
+        return Err(Error::Config("-with-ddl needs one -txn, and -into mysql://…".to_owned()));
+    };
+    let mut server = Box::pin(Server::connect(address)).await?;
+    let kept_versions = Box::pin(server.keep_versions(&settings.range.cluster)).await?;
+    if !settings.dry_run {
+        server.lock().await?;
+    }
+    let found = Box::pin(search::find(&settings.range, *id)).await?;
+    Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
+    Ok((Run { rescue, ..Run::new(settings, options, context, server, found) }, kept_versions))
+}
+
 async fn check_and_undo(
     settings: &UndoSettings,
     options: UndoOptions,
@@ -94,19 +144,7 @@ async fn check_and_undo(
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<DdlUndoReport, Error> {
-    let (Some(Destination::MySql(address)), [id]) =
-        (&settings.database, settings.transactions.as_slice())
-    else {
-        return Err(Error::Config("-with-ddl needs one -txn, and -into mysql://…".to_owned()));
-    };
-    let mut server = Box::pin(Server::connect(address)).await?;
-    let _kept_versions = Box::pin(server.keep_versions(&settings.range.cluster)).await?;
-    if !settings.dry_run {
-        server.lock().await?;
-    }
-    let found = Box::pin(search::find(&settings.range, *id)).await?;
-    Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
-    let mut run = Run { rescue, ..Run::new(settings, options, context, server, found) };
+    let (mut run, _kept_versions) = Box::pin(begin(settings, options, rescue, context)).await?;
     let mut tables = Box::pin(run.open_tables()).await?;
 
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));

@@ -7,13 +7,15 @@ use std::path::PathBuf;
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_inspect::incidents::statement_of;
-use binlog_targets::{DdlMistake, Plan};
+use binlog_targets::{DdlMistake, History, Plan};
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, Error};
 use binlog_types::Range;
 use binlog_undo::UndoSettings;
-use binlog_undo_ddl::{CopiedTable, DdlUndoReport, Goal, RescueStep, undo_ddl_in_rescue};
+use binlog_undo_ddl::{
+    CopiedTable, DdlUndoReport, Goal, RescueStep, read_old_rows, undo_ddl_in_rescue,
+};
 
 use crate::cluster::{Cluster, filter_of};
 use crate::plans::Plans;
@@ -214,6 +216,21 @@ pub(crate) async fn dry_run(
     let settings = UndoSettings { dry_run: true, ..settings_of(cluster, ddl)? };
     Ok(undo_ddl_in_rescue(&settings, cluster.settings.undo, &RescueStep::default(), context)
         .await?)
+}
+
+/// Gives `history` the old rows of a DDL. Returns false if only the undo can get some of them.
+pub(crate) async fn foresee_rows(
+    cluster: &Cluster,
+    ddl: &DdlMistake,
+    history: &mut History,
+    context: &Context,
+) -> Result<bool> {
+    let settings = UndoSettings { dry_run: true, ..settings_of(cluster, ddl)? };
+    let mut add = |table: &_, row| history.foresee_row(ddl.job, table, &row);
+    match Box::pin(read_old_rows(&settings, cluster.settings.undo, context, &mut add)).await {
+        Err(error) if lacks_old_rows(&error) => Ok(false),
+        has_all => Ok(has_all?),
+    }
 }
 
 fn settings_of(cluster: &Cluster, ddl: &DdlMistake) -> Result<UndoSettings> {

@@ -152,7 +152,12 @@ impl Lineage {
     }
 
     /// `successors` has the new position of each column that the DDL has kept.
-    fn add_version(&mut self, table: &TableRef, successors: &[Option<usize>], step: Step) {
+    pub(super) fn add_version(
+        &mut self,
+        table: &TableRef,
+        successors: &[Option<usize>],
+        step: Step,
+    ) {
         let columns = &table.table.columns;
         let mut numbers = vec![None; columns.len()];
         for (old, new) in successors.iter().enumerate() {

@@ -2,7 +2,9 @@
 //!
 //! `lineage` follows the tables through DDLs, and `old_rows` learns what these have removed. The
 //! row changes that pass the `sieve` wait in the `spool`, until the present columns are known.
+//! `forecast` adds what the undo of a DDL has yet to write.
 
+mod forecast;
 pub(crate) mod lineage;
 pub(crate) mod old_rows;
 mod sieve;

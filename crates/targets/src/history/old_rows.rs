@@ -44,7 +44,6 @@ enum Event {
 pub(crate) struct Filling {
     /// Its columns at that time.
     pub(crate) table: TableRef,
-
     rows: u64,
     /// The table is dropped, so the user has dealt with any rows that were still in it.
     is_given_up: bool,
@@ -59,6 +58,7 @@ pub(crate) struct OldRows {
     copies: HashMap<TableId, Option<usize>>,
     /// By the id of the side table, and the number of the row.
     events: Sorter,
+    foreseen_rows: u64,
     facts: Arc<Facts>,
 }
 
@@ -75,6 +75,7 @@ impl OldRows {
             fillings: HashMap::new(),
             copies: HashMap::new(),
             events: Sorter::new(&facts.memory),
+            foreseen_rows: 0,
             facts: Arc::clone(facts),
         }
     }
@@ -126,11 +127,37 @@ impl OldRows {
             (Writer::Mover, None) => Event::Moved,
             _ => Event::Forgotten,
         };
+        self.add_event(id, side.number, event, after)
+    }
+
+    /// Adds a row of a foreseen copy, whose side table gets an id that TiDB never gives.
+    pub(super) fn foresee(
+        &mut self,
+        copy: usize,
+        table: &TableRef,
+        row: &Row,
+    ) -> Result<(), Error> {
+        let id = TableId(-1 - copy as i64);
+        if self.copies.insert(id, Some(copy)).is_none() {
+            let mut table = table.clone();
+            Arc::make_mut(&mut table.table).id = id;
+            self.fillings
+                .insert(copy, Filling { table, rows: 0, is_given_up: false, is_lost: false });
+        }
+        self.foreseen_rows += 1;
+        self.add_event(id, self.foreseen_rows, Event::Copied, Some(row))
+    }
+
+    fn add_event(
+        &mut self,
+        side: TableId,
+        number: u64,
+        event: Event,
+        row: Option<&Row>,
+    ) -> Result<(), Error> {
         let mut value = vec![event as u8];
-        put_optional_row(&mut value, after.filter(|_| event == Event::Copied));
-        Ok(self
-            .events
-            .add([id.0.to_be_bytes(), side.number.to_be_bytes()].as_flattened(), &value)?)
+        put_optional_row(&mut value, row.filter(|_| event == Event::Copied));
+        Ok(self.events.add([side.0.to_be_bytes(), number.to_be_bytes()].as_flattened(), &value)?)
     }
 
     pub(crate) fn for_each(

@@ -2,7 +2,9 @@
 //! `TableInfo` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/model/table.go>.
 
 use binlog_accidents::incidents::{LostPart, PartKind};
-use binlog_catalog::{IndexColumn, Table};
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{IndexColumn, Table, TableRef};
+use binlog_database::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_database::literal;
 use binlog_database::names::backtick;
 use serde_json::Value;
@@ -94,4 +96,31 @@ pub fn parents(child: &Table) -> Vec<String> {
         Some(format!("{}.{}", key["ref_schema"]["O"].as_str()?, key["ref_table"]["O"].as_str()?))
     };
     json["fk_info"].as_array().into_iter().flatten().filter_map(name).collect()
+}
+
+/// The foreign keys of `child` that TiDB enforces.
+pub fn enforced_keys(child: &TableRef) -> Vec<ForeignKeyActions> {
+    let json: Value = serde_json::from_slice(&child.table.json).unwrap_or_default();
+    let name = |json: &Value| json["O"].as_str().unwrap_or_default().to_owned();
+    let parse = |json: &Value| {
+        json["version"].as_u64().filter(|version| *version > 0)?;
+        let action = |field: &str| {
+            ACTIONS.get(json[field].as_u64()?.saturating_sub(1) as usize).map(ToString::to_string)
+        };
+        let pairs = json["cols"].as_array()?.iter().zip(json["ref_cols"].as_array()?);
+        let key = ForeignKey {
+            name: name(&json["fk_name"]),
+            child: QualifiedName::of(child),
+            parent: QualifiedName::new(&name(&json["ref_schema"]), &name(&json["ref_table"])),
+            columns: pairs
+                .map(|(own, other)| Reference { child: name(own), parent: name(other) })
+                .collect(),
+        };
+        Some(ForeignKeyActions {
+            key,
+            on_delete: action("on_delete")?,
+            on_update: action("on_update")?,
+        })
+    };
+    json["fk_info"].as_array().into_iter().flatten().filter_map(parse).collect()
 }

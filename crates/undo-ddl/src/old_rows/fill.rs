@@ -127,7 +127,7 @@ fn with_json_as_text(mut columns: Vec<Column>) -> Vec<Column> {
 }
 
 /// Describes a table for reading and writing.
-fn table_of(schema: &str, name: &str, mut columns: Vec<Column>) -> TableRef {
+pub(super) fn table_of(schema: &str, name: &str, mut columns: Vec<Column>) -> TableRef {
     for (offset, column) in columns.iter_mut().enumerate() {
         column.offset = offset;
     }

@@ -15,7 +15,11 @@ mod replay;
 mod saved;
 mod snapshot;
 
+use std::sync::Arc;
+
 use binlog_accidents::damage::Damage;
+use binlog_catalog::{Row, TableRef};
+use binlog_cli::Progress;
 use binlog_database::names::backtick;
 use binlog_range::CheckedRange;
 use binlog_snapshot::SnapshotReader;
@@ -30,6 +34,9 @@ use self::saved::SavedSource;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::server::{parse, quoted, text_rows};
+
+/// Takes an old row. The table has the id from before the DDL, and only the columns of the row.
+pub type OldRowVisitor<'a> = &'a mut (dyn FnMut(&TableRef, Row) -> Result<(), Error> + Send);
 
 /// Where the old rows are.
 pub(super) enum OldRows {
@@ -119,6 +126,41 @@ impl OldRows {
         }
         let mut rows = text_rows(source.reader.fetch(&sql).await?)?;
         rows.pop().map(|[count]| parse(&count)).transpose()
+    }
+
+    /// Gives `each` the old rows of a table. Returns false if they need a restore. The rows from
+    /// TiKV lack the commits during the DDL.
+    pub(super) async fn read(
+        &mut self,
+        table: &TableUndo,
+        each: OldRowVisitor<'_>,
+    ) -> Result<bool, Error> {
+        let Some(total) = self.count(table).await? else { return Ok(false) };
+        let TableRef { schema, table: before } = &table.before;
+        let columns = table.saved_columns().into_iter().cloned().collect();
+        let mut side = fill::table_of(schema, &before.name, columns);
+        Arc::make_mut(&mut side.table).id = before.id;
+        let mut progress = Progress::start(0, total);
+        let mut done = 0;
+        let mut add = |row| {
+            done += 1;
+            let text = || format!("{}: {done} old rows are read", table.name());
+            if let Some(time_left) = progress.update(done, text) {
+                tracing::info!("{}{time_left}", text());
+            }
+            each(&side, row)
+        };
+        match self {
+            OldRows::Saved(source) => source.read(table, add).await,
+            OldRows::Tikv(source) => {
+                let mut rows = source.reader.rows_in(&side, table.damage.partitions());
+                while let Some(row) = rows.next().await? {
+                    add(row)?;
+                }
+                Ok(true)
+            }
+            OldRows::Copied | OldRows::Backup(_) => Ok(false),
+        }
     }
 
     /// Brings all tables to the stage [`Stage::Copied`].

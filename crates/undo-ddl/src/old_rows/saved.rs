@@ -91,6 +91,23 @@ impl SavedSource {
         self.tables.get(&table.before.table.id).map(|saved| saved.rows)
     }
 
+    /// Returns false if no copy has all saved columns.
+    pub(super) async fn read(
+        &self,
+        table: &TableUndo,
+        mut each: impl FnMut(Row) -> Result<(), Error>,
+    ) -> Result<bool, Error> {
+        let columns: Vec<Column> = table.saved_columns().into_iter().cloned().collect();
+        let saved = self.tables.get(&table.before.table.id);
+        let Some(saved) = saved.filter(|saved| columns.iter().all(|old| saved.has(old))) else {
+            return Ok(false);
+        };
+        for page in saved.pages.clone() {
+            saved.read(page, table, &columns).await?.into_iter().try_for_each(&mut each)?;
+        }
+        Ok(true)
+    }
+
     pub(super) async fn copy(
         self,
         run: &mut Run<'_>,
@@ -172,10 +189,7 @@ impl SavedTable {
         fill::create_side_table(run, table, &columns, false).await?;
         let mut writer = SideWriter::new(table, columns.clone(), Progress::start(0, self.rows));
         for number in self.pages.clone() {
-            let rows = self.read(number, table, &columns).await;
-            for row in
-                rows.map_err(|error| inexact(table, format!("{}: {error:#}", self.copy.name())))?
-            {
+            for row in self.read(number, table, &columns).await? {
                 writer.add(run, table, row).await?;
             }
         }
@@ -183,6 +197,16 @@ impl SavedTable {
     }
 
     async fn read(
+        &self,
+        page: u64,
+        table: &TableUndo,
+        columns: &[Column],
+    ) -> Result<Vec<Row>, Error> {
+        let rows = self.decode(page, table, columns).await;
+        rows.map_err(|error| inexact(table, format!("{}: {error:#}", self.copy.name())))
+    }
+
+    async fn decode(
         &self,
         page: u64,
         table: &TableUndo,

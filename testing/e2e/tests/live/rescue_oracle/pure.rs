@@ -46,6 +46,21 @@ fn name_of(table: Table) -> QualifiedName {
     QualifiedName::new("d", table.name())
 }
 
+fn all_of(targets: &mut Targets) -> Result<Vec<Target>> {
+    let mut all = Vec::new();
+    targets.for_each(|target| {
+        all.push(target);
+        Ok(())
+    })?;
+    Ok(all)
+}
+
+fn left_rows(targets: &[Target]) -> Vec<String> {
+    let line =
+        |one: &Target| Some(format!("{}: {}", one.name(&Default::default()), one.why_left()?));
+    targets.iter().filter_map(line).collect()
+}
+
 impl<'a> PureSite<'a> {
     pub(super) fn new(scenario: &'a Scenario) -> Self {
         PureSite {
@@ -148,7 +163,8 @@ impl<'a> PureSite<'a> {
         self.losses.remove(&mistake).is_some()
     }
 
-    fn targets(&self, own: &Mistakes) -> Result<Targets> {
+    /// The history has the first `events`. The copies from `foreseen` on are not among these.
+    fn targets(&self, own: &Mistakes, events: usize, foreseen: usize) -> Result<Targets> {
         let columns = vec![Reference { child: "link".to_owned(), parent: "id".to_owned() }];
         let key = ForeignKey {
             name: "fk".to_owned(),
@@ -167,6 +183,9 @@ impl<'a> PureSite<'a> {
             memory: MemoryLimits { max_bytes: 8 << 10, ..MemoryLimits::default() },
             ..Facts::default()
         };
+        for copy in &mut facts.copies[foreseen..] {
+            *copy = CopiedTable::foreseen(copy.job, copy.commit_ts, copy.table);
+        }
         for mistake in &self.agreed {
             let plan = self.plans[mistake].clone();
             facts.own.extend(own.contains(mistake).then_some(facts.plans.len()));
@@ -178,8 +197,15 @@ impl<'a> PureSite<'a> {
         }
         let start = facts.plans.iter().map(|plan| plan.first).min();
         let mut history = History::new(facts);
-        let mut events = self.tidb.events.iter().filter(|event| Some(event.commit_ts()) >= start);
+        let mut events =
+            self.tidb.events[..events].iter().filter(|event| Some(event.commit_ts()) >= start);
         events.try_for_each(|event| history.add_event(event))?;
+        for (copy, side, rows) in &self.copies[foreseen..] {
+            let table = table_of("d", "", copy.table.0, side.table.columns.clone());
+            if !history.has_only_mistaken_ddls() {
+                rows.iter().try_for_each(|row| history.foresee_row(copy.job, &table, row))?;
+            }
+        }
         Ok(Targets::of(history, &Default::default())?)
     }
 
@@ -295,6 +321,7 @@ impl Site for PureSite<'_> {
         self.last_write.clear();
         self.agree(command, named);
         let mut own = named.clone();
+        let [events, copies] = [self.tidb.events.len(), self.copies.len()];
         for mistake in Vec::from_iter(self.losses.keys().rev().copied()) {
             let plan = &self.plans[&mistake];
             if self.agreed.contains(&mistake)
@@ -305,12 +332,13 @@ impl Site for PureSite<'_> {
                 own.insert(mistake);
             }
         }
-        let mut targets = self.targets(&own)?;
-        let mut all = Vec::new();
-        targets.for_each(|target| {
-            all.push(target);
-            Ok(())
-        })?;
+        let mut targets = self.targets(&own, self.tidb.events.len(), self.copies.len())?;
+        let all = all_of(&mut targets)?;
+        self.left = left_rows(&all);
+        if copies < self.copies.len() {
+            let foreseen = left_rows(&all_of(&mut self.targets(&own, events, copies)?)?);
+            ensure!(foreseen == self.left, "the plan has foreseen {foreseen:?}");
+        }
         let with = |fate| Vec::from_iter(all.iter().filter(|target| target.fate == fate));
         let facts = targets.facts();
         let writes = with(Fate::Write);
@@ -340,9 +368,6 @@ impl Site for PureSite<'_> {
             "the rescue makes an orphan"
         );
 
-        let left =
-            |one: &Target| Some(format!("{}: {}", one.name(&Default::default()), one.why_left()?));
-        self.left = all.iter().filter_map(left).collect();
         let is_blocked =
             command == Command::Rescue && named.iter().any(|plan| self.losses.contains_key(plan));
         let is_complete = self.left.is_empty() && !is_blocked;

@@ -234,3 +234,31 @@ pub(super) fn chance(site: &mut Site) -> Result<()> {
     case.run(&format!("{command} -counters shop.t.v"), 0, "1 rows")?;
     case.expect("SELECT SUM(v) FROM t", "5049")
 }
+
+pub(super) fn blocked_old_rows(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(
+        site,
+        "CREATE TABLE users (id INT PRIMARY KEY, mail VARCHAR(9) UNIQUE, prefs JSON); \
+         CREATE TABLE goods (id INT PRIMARY KEY, price DECIMAL(9, 2)); \
+         CREATE TABLE bids (id INT PRIMARY KEY, good INT, FOREIGN KEY (good) REFERENCES goods (id)); \
+         INSERT INTO users $ROWS i, i, '[1]' FROM n; INSERT INTO goods $ROWS i, i + 0.25 FROM n; \
+         INSERT INTO bids $ROWS i, i FROM n",
+        "TRUNCATE users; DROP TABLE bids; ALTER TABLE goods MODIFY price INT; \
+         INSERT INTO users VALUES (1, 'new', NULL), (200, '2', NULL); \
+         DELETE FROM goods WHERE id = 3; UPDATE goods SET price = 77 WHERE id = 4",
+    )?;
+    let command = case.newest("")?;
+    for flag in ["-dry-run", "-yes"] {
+        let text = case.user.run(&format!("{command} {flag}"))?.text;
+        for part in [
+            " 4 rows ",
+            "shop.users (id = 1): another row has its key",
+            "shop.users (id = 2): shop.users (id = 200) has its value",
+            "shop.bids (id = 3): its foreign key",
+            "shop.goods (id = 4): other transactions have changed shop.goods.price",
+        ] {
+            ensure!(text.contains(part), "{text}lacks {part}");
+        }
+    }
+    Ok(())
+}
