@@ -52,6 +52,8 @@ pub enum Reason {
     },
     /// The mistake has changed the same rows.
     SameRows,
+    /// It only updates rows that the mistake has inserted, and so keeps these from being deleted.
+    UsesInserts,
     /// It inserts into a table that the mistake has emptied.
     Refill,
     /// Its rate rises and falls with the mistake.
@@ -66,6 +68,8 @@ pub enum Reason {
     Unchecked,
     /// The rescue of another incident has it. Only the caller knows that.
     Rescued,
+    /// It has no tie, and the list has it as an incident of its own. Only the caller knows that.
+    OtherIncident,
     /// No tie stands out, and it is as frequent before and after.
     Usual,
 }
@@ -83,7 +87,9 @@ impl Group {
     /// `None`: it is no open question.
     pub fn topic(&self) -> Option<Topic> {
         (self.label == Label::Question).then_some(match self.reason {
-            Reason::Reference { .. } | Reason::SameRows | Reason::Refill => Topic::Ties,
+            Reason::Reference { .. } | Reason::SameRows | Reason::UsesInserts | Reason::Refill => {
+                Topic::Ties
+            }
             _ => Topic::Timing,
         })
     }
@@ -107,6 +113,10 @@ impl fmt::Display for Reason {
             Reason::Reference { child, parent } => return write!(f, "{child} refers to {parent}"),
             Reason::OtherClient => "seems to come from another client",
             Reason::SameRows => "the same rows as the mistake",
+            Reason::UsesInserts => {
+                "updates rows that the mistake has inserted. If you keep it, they stay"
+            }
+            Reason::OtherIncident => "another incident of the list",
             Reason::Refill => "fills a table that the mistake has emptied",
             Reason::InStep => "in step with the mistake",
             Reason::GoesOn => "a burst just before or after the mistake",

@@ -32,7 +32,7 @@ fn row(group: &Group, masks: &Masks) -> Markup {
     // The state for which the command needs no answer.
     let implied = match group.reason {
         Reason::Named => Some("true"),
-        Reason::Usual | Reason::Rescued => Some("false"),
+        Reason::Usual | Reason::Rescued | Reason::OtherIncident => Some("false"),
         _ => None,
     };
     html! {

@@ -17,7 +17,7 @@ use crate::timeline::{EntryId, Timeline, millis};
 
 /// What all rounds know about the shapes.
 pub(super) struct Shapes<'a> {
-    timeline: &'a Timeline,
+    pub(super) timeline: &'a Timeline,
     known: Range,
     /// For each shape, since when it can have been usual, and the most rows of a small transaction.
     starts: Vec<CommitTs>,
@@ -89,7 +89,7 @@ impl<'a> Shapes<'a> {
     }
 
     /// `entries` are sorted, and not empty.
-    fn times_of(&self, entries: &[EntryId]) -> Times {
+    pub(super) fn times_of(&self, entries: &[EntryId]) -> Times {
         let start = self.starts[self.timeline.entry(entries[0]).shape as usize];
         Times {
             all: entries.iter().map(|id| self.timeline.time(*id)).collect(),

@@ -215,10 +215,11 @@ impl Class<'_> {
             period.reach()
         });
         if !attached.is_empty() && !is_chance(&attached) {
-            // Everybody may go on using a row that is only updated.
-            let alike = if tie.other_verb == Verb::Update { self.times_of_shape } else { times };
-            let is_likely = alike.episodes_by_chance(period) < FEW
-                || !is_usual_shape && tie.other_verb != Verb::Update;
+            // Everybody may use a row that is only updated, or add to one until it is deleted.
+            let is_anybodys = tie.other_verb == Verb::Update || self.may_have_made_the_rows(tie);
+            let alike = if is_anybodys { self.times_of_shape } else { times };
+            let is_likely =
+                alike.episodes_by_chance(period) < FEW || !is_usual_shape && !is_anybodys;
             let is_a_stray = is_usual_shape && self.is_thin(&attached, breadth);
             return self.tied(tie, breadth, attached, is_likely && !is_a_stray);
         }
@@ -265,6 +266,13 @@ impl Class<'_> {
     /// a click may well need for a total.
     fn is_a_known_request(&self) -> bool {
         self.other_episodes() >= USUAL_RANK && !self.updates_one_column()
+    }
+
+    /// It changes several tables at once, and has done so several times before the mistake.
+    fn is_a_request(&self) -> bool {
+        let start = *self.period.margin().start();
+        let earlier = self.times.episodes(MIN_SLACK_MILLIS).filter(|times| times[0] < start);
+        self.timeline.shape(self.entries[0]).len() > 1 && earlier.count() >= MIN_BURST
     }
 
     fn updates_one_column(&self) -> bool {
@@ -327,8 +335,14 @@ impl Class<'_> {
 
         let attached = self.attached(period.slack);
         if attached.is_empty() {
-            return doubtful(near, Reason::Rare)
-                .filter(|_| may_go_on || self.other_episodes() < USUAL_RANK);
+            return doubtful(near, Reason::Rare).filter(|_| {
+                may_go_on || self.other_episodes() < USUAL_RANK && !self.is_a_request()
+            });
+        }
+        // The past is too short or too uneven to call it steady, but it is no more frequent now.
+        let is_as_usual = self.episodes_by_chance() >= (attached.len() as f64 / 4.0);
+        if is_as_usual && self.is_a_request() && !may_go_on {
+            return None;
         }
         // A long mistake meets much by chance, but little at its very start or end.
         let is_at_an_end =

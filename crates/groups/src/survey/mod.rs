@@ -2,9 +2,10 @@
 //!
 //! In each round, `ties` connects the open transactions with the newest members, and `evidence`
 //! weighs their `classes` by the `rates` around the `period`. The best findings become members.
-//! `odd_ones` splits the named groups, and `strangers` the others. `new_tables` says how much of
-//! the past is known.
+//! `odd_ones` and `bystanders` split the named groups, and `strangers` the others. `new_tables`
+//! says how much of the past is known.
 
+mod bystanders;
 mod classes;
 mod evidence;
 mod new_tables;
@@ -44,6 +45,8 @@ pub struct Named<'a> {
     pub entries: &'a [Incident],
     /// Whether other transactions may become mistakes without a question.
     pub may_grow: bool,
+    /// A list has chosen the transactions by their shape and time alone.
+    pub may_have_bystanders: bool,
     /// The transactions that other incidents of the same command account for.
     pub taken: &'a BTreeSet<RecordId>,
 }
@@ -72,7 +75,7 @@ pub fn survey(
     answer: impl Fn(&Group) -> Option<bool>,
 ) -> Survey {
     let mut growth = Growth::new(timeline, known, named);
-    let mut findings = growth.begin(named.entries);
+    let mut findings = growth.begin(named);
     let mut groups = Vec::new();
     let mut stage = 0;
     loop {
@@ -97,7 +100,8 @@ pub fn survey(
                 Some(false) => group.label = Label::Kept,
             }
             growth.close(&finding.entries);
-            accepted.extend((group.label == Label::Mistake && !group.is_likely).then_some(finding));
+            let lets_it_grow = !group.is_likely && group.reason != Reason::UsesInserts;
+            accepted.extend((group.label == Label::Mistake && lets_it_grow).then_some(finding));
             groups.push(group);
         }
         if accepted.is_empty() {
@@ -215,7 +219,7 @@ impl<'a> Growth<'a> {
     }
 
     /// Returns the findings for the members of the incident, and for its possible ends.
-    fn begin(&mut self, entries: &[Incident]) -> Vec<Finding> {
+    fn begin(&mut self, Named { entries, may_have_bystanders, .. }: Named<'_>) -> Vec<Finding> {
         let named = self.entries_of(&self.incident.run.records);
         self.shapes
             .named
@@ -226,6 +230,14 @@ impl<'a> Growth<'a> {
                 findings.extend(odd_ones::split(self.timeline, alike));
                 self.close(alike);
             }
+        }
+
+        if may_have_bystanders {
+            let whole = findings.iter_mut().filter(|one| one.reason == Reason::Named);
+            let found =
+                whole.filter_map(|one| bystanders::split_off(&self.shapes, &self.open, one));
+            let found = Vec::from_iter(found);
+            findings.extend(found);
         }
 
         // A dump drops, creates and fills one table after the other. With a single table, the
@@ -308,6 +320,13 @@ impl<'a> Growth<'a> {
                 Some((Weight::Likely(standing), _)) if self.rounds < MAX_ROUNDS => Some(standing),
                 _ => None,
             };
+            if standing.is_none()
+                && let uses = self.take_uses_of_inserts()
+                && !uses.is_empty()
+            {
+                all.extend(uses);
+                continue;
+            }
             findings.retain(|finding| standing.is_none() || Some(rank(finding)) == best);
             findings.iter().for_each(|finding| self.close(&finding.entries));
             if let Some(standing) = standing {
@@ -321,6 +340,21 @@ impl<'a> Growth<'a> {
                 return all;
             }
         }
+    }
+
+    /// Closes the transactions that do nothing but update mistaken inserts, however much later.
+    fn take_uses_of_inserts(&mut self) -> Vec<Finding> {
+        let Growth { timeline, ties, open, .. } = self;
+        let is_use = |id: &mut EntryId| {
+            ties.of(*id).is_some_and(|tie| tie.updates_inserts()) && timeline.shape(*id).len() == 1
+        };
+        let by_shape = open.iter_mut().map(|all| Vec::from_iter(all.extract_if(.., is_use)));
+        Vec::from_iter(by_shape.filter(|entries| !entries.is_empty()).map(|entries| Finding {
+            entries,
+            weight: Weight::Doubtful,
+            reason: Reason::UsesInserts,
+            usual: 0.0,
+        }))
     }
 
     /// The transactions of the period for which there is no evidence.

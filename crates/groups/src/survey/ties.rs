@@ -67,6 +67,11 @@ impl Tie {
             && (self.verb == Verb::Update || self.verb != self.other_verb)
     }
 
+    pub(super) fn updates_inserts(&self) -> bool {
+        (self.relation, self.verb, self.other_verb) == (Relation::Same, Verb::Update, Verb::Insert)
+            && self.has_all_rows
+    }
+
     /// It deletes or changes the children of a row that the mistake has deleted.
     pub(super) fn removes_children(&self) -> bool {
         self.relation == Relation::Child

@@ -139,6 +139,7 @@ fn deleted_children_are_mistakes_but_for_a_released_id_only_a_question() {
             incident: &incident,
             entries: std::slice::from_ref(&incident),
             may_grow,
+            may_have_bystanders: false,
             taken: &BTreeSet::new(),
         };
         let groups = survey(&world.timeline(LIMITS, range()), range(), named, |_| None).groups;
@@ -251,4 +252,44 @@ fn one_usual_delete_of_a_child_just_before_those_of_many_parents_is_not_proposed
     add_daily_work(&mut world, |id| Delete((NOTES, id, id)));
     world.commit(START - 100, [Delete((NOTES, 1, 50))]);
     assert_eq!(ends_right(&world, records).proposed(), world.accident);
+}
+
+#[test]
+fn visitors_in_a_named_loop_are_split_off_by_its_mark_or_else_counted() {
+    for (author, usual) in [(7, 0), (0, 3)] {
+        let (mut world, _) =
+            with_accident(100, (1..=90).map(|id| vec![Insert((DOCUMENTS, id, author))]));
+        let visits = Vec::from_iter((0..200).map(|step| {
+            let id = 1000 + step as i64;
+            world.commit(step * 3000 + step * step * 370 % 2000 + 10, [Insert((DOCUMENTS, id, id))])
+        }));
+        let named = BTreeSet::from_iter(world.accident.iter().chain(&visits[100..103]).copied());
+        let ending =
+            answer_all(&world.timeline(LIMITS, range()), &incident_of(named), &world.accident);
+        assert_eq!(ending.first[0].usual, usual);
+        assert_eq!(ending.taken_without_a_question() == world.accident, usual == 0);
+    }
+}
+
+#[test]
+fn a_late_update_of_a_mistaken_insert_is_a_question_that_leads_to_no_other() {
+    let (mut world, records) =
+        with_accident(10, (1..=60).map(|id| vec![Insert((DOCUMENTS, id, 0))]));
+    add_daily_work(&mut world, |id| Set((DOCUMENTS, id, 0), STATE, 1));
+    world.commit(START + 50_000, [Delete((TAGS, 1, 0))]);
+    let update = world.commit(START + 100_001, [Set((DOCUMENTS, 5, 0), STATE, 1)]);
+    world.accident.insert(update);
+    let ending = ends_right(&world, records);
+    assert_eq!((ending.plans, &ending.first[1].reason), (1, &Reason::UsesInserts));
+    assert!(!ending.proposed().contains(&update));
+}
+
+#[test]
+fn a_request_that_has_come_a_few_times_before_is_no_question() {
+    let (mut world, records) = with_accident(0, [rows(1, 100, |id| Delete((TAGS, id, 0)))]);
+    for before in [91_000, 47_000, 6700, 1200] {
+        let id = before as i64;
+        world.commit(START - before, [Delete((NOTES, id, 0)), Insert((SESSIONS, id, 0))]);
+    }
+    assert_eq!(ends_right(&world, records).first[1].label, Label::Kept);
 }

@@ -36,6 +36,7 @@ pub(super) fn answer_all(
         incident,
         entries: std::slice::from_ref(incident),
         may_grow: true,
+        may_have_bystanders: true,
         taken: &BTreeSet::new(),
     };
     let mut answers = BTreeMap::new();

@@ -8,8 +8,10 @@ mod window;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
+use binlog_accidents::MIN_ROWS;
 use binlog_accidents::incidents::{Incident, Verb};
 use binlog_groups::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
+use binlog_inspect::incidents::summary_of;
 use binlog_range::CheckedRange;
 use binlog_task::Context;
 use binlog_types::{CommitTs, Range, RecordId, local_time};
@@ -31,6 +33,8 @@ pub struct Proposal {
     /// Why a part of the mistake may be in no group.
     pub(crate) limits: Vec<String>,
     pub(crate) notes: Vec<String>,
+    /// The transactions of the incidents that the list has, and the user has not named.
+    other_incidents: BTreeSet<RecordId>,
 }
 
 #[derive(Debug)]
@@ -121,6 +125,22 @@ impl Answers {
 }
 
 impl Proposal {
+    /// `others` are the entries of the list that the user has not named.
+    pub(crate) fn beside<'a>(others: impl Iterator<Item = &'a Incident>) -> Self {
+        let large = others.filter(|one| one.run.rows.values().sum::<u64>() >= MIN_ROWS);
+        Proposal {
+            other_incidents: large.flat_map(Incident::transactions).collect(),
+            ..Proposal::default()
+        }
+    }
+
+    /// It has its own command, and little speaks for a common cause.
+    fn is_other_incident(&self, group: &Group) -> bool {
+        !group.is_likely
+            && matches!(group.reason, Reason::Rare | Reason::GoesOn)
+            && has_all(&self.other_incidents, group)
+    }
+
     /// Surveys the time around some of the `listed` incidents. Returns these by their ids, with the
     /// transactions that are mistakes now.
     pub(crate) async fn add(
@@ -173,13 +193,17 @@ impl Proposal {
             .flat_map(Incident::members)
             .chain(earlier.flat_map(|group| group.run.records.clone()));
         let taken = &others.filter(|record| !answers.members.contains(record)).collect();
-        let named = Named { incident, entries: near, may_grow, taken };
+        let may_have_bystanders =
+            may_grow && context.find.is_none() && !answers.given.keeps_others();
+        let named = Named { incident, entries: near, may_grow, may_have_bystanders, taken };
         let found = loop {
             match Box::pin(survey_around(
                 cluster,
                 named,
                 end,
-                |one| answers.is_mistake(one),
+                |one| {
+                    answers.is_mistake(one).or_else(|| self.is_other_incident(one).then_some(false))
+                },
                 context,
             ))
             .await
@@ -204,6 +228,12 @@ impl Proposal {
             );
             if is_rescued && group.label == Label::Kept {
                 group.reason = Reason::Rescued;
+            } else if group.label == Label::Kept && self.is_other_incident(group) {
+                group.reason = Reason::OtherIncident;
+                self.notes.push(format!(
+                    "NOTE: this rescue leaves another incident of the same time: {}. The list has its command.",
+                    summary_of(&group.run)
+                ));
             }
         }
         self.as_of = self.as_of.or((window.source.requested_range.through == end).then_some(end));
@@ -293,6 +323,7 @@ impl Proposal {
                 incident,
                 entries: std::slice::from_ref(incident),
                 may_grow: false,
+                may_have_bystanders: false,
                 taken: &BTreeSet::new(),
             };
             let now = cluster.now().await?;

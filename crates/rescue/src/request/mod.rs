@@ -62,7 +62,8 @@ impl Request {
             cluster.settings.condition.as_ref().filter(|_| !incidents.iter().any(is_chosen));
         let condition = condition.map(|one| one.text().to_owned());
         let listed = incidents.clone();
-        let mut proposal = Proposal::default();
+        let mut proposal =
+            Proposal::beside(listing.incidents().filter(|one| !ids.contains(&one.id())));
         let mut plans = Vec::new();
         let mut may_have_grown = Vec::new();
         for incident in &mut incidents {

@@ -1,0 +1,52 @@
+//! Finds the application's own transactions in a named group. A list cuts its groups by time, so a
+//! loop has all the daily work of its shape that ran meanwhile.
+
+use super::classes::Shapes;
+use super::evidence::{Finding, Weight};
+use crate::group::Reason;
+use crate::timeline::fields::Trace;
+use crate::timeline::{EntryId, Timeline};
+
+/// The values of so many transactions are tried as the mark of the loop.
+const TRIED_ENTRIES: usize = 3;
+const TRIED_VALUES: usize = 32;
+
+/// Takes those out of `named` that lack the *mark* of the loop: a value, such as an author, that
+/// most of it has, and most other work lacks. Estimates how many others remain.
+pub(super) fn split_off(
+    shapes: &Shapes<'_>,
+    open: &[Vec<EntryId>],
+    named: &mut Finding,
+) -> Option<Finding> {
+    let timeline = shapes.timeline;
+    let [first, .., last] = named.entries[..] else { return None };
+    let sizes = || named.entries.iter().map(|id| timeline.rows(*id));
+    let sizes = sizes().min()?..=sizes().max()?;
+    let mut others = open[timeline.entry(first).shape as usize].clone();
+    others.retain(|id| sizes.contains(&timeline.rows(*id)));
+    others.first()?;
+    let span = timeline.time(first)..=timeline.time(last);
+    named.usual = shapes.times_of(&others).steady_rate(&span)?.expected_in(&span);
+
+    let tried = named.entries.iter().step_by(named.entries.len().div_ceil(TRIED_ENTRIES));
+    let values = tried.flat_map(|id| {
+        timeline.traces(*id).chunk_by(|one, next| one.field() == next.field()).take(TRIED_VALUES)
+    });
+    let common = values
+        .map(|field| field[0])
+        .filter(|value| share(timeline, &named.entries, *value) >= 0.75);
+    let shares = common.map(|value| (value, share(timeline, &others, value)));
+    let (mark, of_others) =
+        shares.min_by(|one, other| one.1.total_cmp(&other.1)).filter(|best| best.1 <= 0.5)?;
+    named.usual *= of_others;
+    let entries = named.entries.extract_if(.., |id| !has(timeline, *id, mark)).collect();
+    Some(Finding { entries, weight: Weight::Doubtful, reason: Reason::OtherValues, usual: 0.0 })
+}
+
+fn has(timeline: &Timeline, entry: EntryId, value: Trace) -> bool {
+    timeline.traces(entry).binary_search(&value).is_ok()
+}
+
+fn share(timeline: &Timeline, entries: &[EntryId], value: Trace) -> f64 {
+    entries.iter().filter(|id| has(timeline, **id, value)).count() as f64 / entries.len() as f64
+}
