@@ -15,7 +15,6 @@ use binlog_types::server_message_without_values;
 use binlog_undo_ddl::parts;
 
 use crate::cluster::Cluster;
-
 use crate::verdict::Verdict;
 
 /// A table as the database has it now.
@@ -68,7 +67,18 @@ pub(crate) async fn add_lost_parts(
     // Otherwise TiDB adds a foreign key without looking at the rows.
     cluster.session.execute("SET SESSION foreign_key_checks = 1").await?;
     for (harmful, part) in lost {
-        if part.is_unenforced_key() {
+        if is_interim_key(part, ddls) {
+            if let Some(Present { name, shown }) = present(cluster, &part.table).await?
+                && has_part(&shown, part)
+            {
+                verdict.differences.push(format!(
+                    "{name} has a foreign key that the same migration added before it dropped the \
+                     table: ALTER TABLE {} DROP FOREIGN KEY {}",
+                    mysql_table(&name.database, &name.table),
+                    backtick(&part.name)
+                ));
+            }
+        } else if part.is_unenforced_key() {
             verdict.notes.push(format!(
                 "NOTE: the foreign key {} of {} does not return, because TiDB did not enforce it",
                 part.name,
@@ -105,6 +115,14 @@ pub(crate) async fn add_lost_parts(
         }
     }
     Ok(())
+}
+
+/// Whether the table had this foreign key neither before the migration nor after it.
+fn is_interim_key(part: &LostPart, ddls: &[HarmfulDdl]) -> bool {
+    let first =
+        ddls.iter().flat_map(|one| &one.tables).find(|one| one.table.id == part.table.table.id);
+    part.kind == PartKind::ForeignKey
+        && first.is_some_and(|one| !one.table.foreign_keys.contains(&part.name))
 }
 
 /// A rescue does not run these statements, because they take the newer rows out of the partition.

@@ -56,6 +56,10 @@ pub(crate) struct Questions {
     pub(crate) new_ids: BTreeSet<String>,
 }
 
+fn list_of(names: &BTreeSet<String>) -> String {
+    shell_word(&Vec::from_iter(names.iter().cloned()).join(",")).to_string()
+}
+
 impl Questions {
     pub(crate) fn new(command: &str, given_counters: &[String]) -> Self {
         Questions {
@@ -66,11 +70,7 @@ impl Questions {
     }
 
     fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
-        format!(
-            "    {} {flag} {}",
-            self.command,
-            shell_word(&Vec::from_iter(names.iter().cloned()).join(","))
-        )
+        format!("    {} {flag} {}", self.command, list_of(names))
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
@@ -118,9 +118,20 @@ impl Questions {
         let is_new =
             |name: &&String| !self.given_counters.iter().any(|given| given.is_same_name(name));
         let all_counters = BTreeSet::from_iter(counters.iter().filter(is_new).cloned());
+        let others = BTreeSet::from_iter(keep_newer.difference(counters).filter(is_new).cloned());
         if all_counters.len() > 1 {
             lines.push("If all of these numbers are such counters:".to_owned());
             lines.push(self.command_with("-counters", &all_counters));
+        }
+        if !all_counters.is_empty() && !others.is_empty() {
+            lines.push(
+                "If the numbers are counters, and the other newer values are right:".to_owned(),
+            );
+            let counted = self.command_with("-counters", &all_counters);
+            lines.push(format!("{counted} -keep-newer {}", list_of(&others)));
+        } else if others.len() > 1 {
+            lines.push("If the newer values of all these columns are right:".to_owned());
+            lines.push(self.command_with("-keep-newer", &others));
         }
         if !self.new_ids.is_empty() {
             lines.push(

@@ -127,7 +127,7 @@ impl Tally {
         let only_follows = matches!(&target.fate, Fate::Left(obstacle) if obstacle.only_follows());
         let has_room = self.samples.len() < MAX_SAMPLES;
         if has_room || !only_follows && self.samples.last().is_some_and(|last| last.0) {
-            let values = later_update(target, masks).unwrap_or_default();
+            let values = later_update(target, &masks.with_secrets()).unwrap_or_default();
             let text = format!("such as {}: {why}{values}", target.name(masks));
             self.samples.insert((
                 only_follows,

@@ -1,8 +1,17 @@
 //! Adds the difference of a kept change to a counter.
 
 use binlog_catalog::{ColumnType, Value, tp};
+use binlog_types::CommitTs;
 use binlog_undo::building_blocks::integer_of;
 use num_bigint::{BigInt, Sign};
+
+/// Whether a number is the Unix time of its commit, within a minute, in seconds or milliseconds.
+pub(super) fn is_time_of(value: Option<&Value>, commit_ts: CommitTs) -> bool {
+    let now = i128::from(commit_ts.ts().physical());
+    let is_now =
+        |number: i128| [number, number * 1000].iter().any(|time| (time - now).abs() <= 60_000);
+    value.and_then(integer_of).is_some_and(is_now)
+}
 
 /// Returns `target + new - old`. `None`: these are no exact numbers. An integer beyond 64 bits, or
 /// below an unsigned 0, becomes a decimal, because a later change may bring it back.
@@ -54,5 +63,20 @@ mod tests {
         assert_eq!(beyond, decimal("9223372036854775808"));
         assert_eq!(add_difference(&ty, [&beyond, &int(1), &int(0)]), int(i64::MAX));
         assert_eq!(add_difference(&ty, [&int(1), &Some(Value::Null), &int(0)]), None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::Ts;
+
+    use super::*;
+
+    #[test]
+    fn only_the_present_time_is_no_counter() {
+        let now = Ts::compose(1_800_000_000_000, 0).into();
+        let found = [1_799_999_940, 1_800_000_000_500, 1_799_999_939, 7]
+            .map(|number| is_time_of(Some(&Value::Int(number)), now));
+        assert_eq!(found, [true, true, false, false]);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::{Row, Table, Value};
 use binlog_types::CommitTs;
 
-use super::counter::add_difference;
+use super::counter::{add_difference, is_time_of};
 use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::Lineage;
 use crate::labels::change::{Change, Role};
@@ -201,7 +201,9 @@ impl Life {
                     continue;
                 }
                 (_, sum) => {
-                    let question = self.question(scope, offset, sum.is_some());
+                    let may_be_counter =
+                        sum.is_some() && !is_time_of(after.as_ref(), change.record.commit_ts);
+                    let question = self.question(scope, offset, may_be_counter);
                     self.conflicts.insert(offset, question);
                     self.held.insert(offset, after.clone());
                     fresh_plans.extend(self.plans_of(offset));
