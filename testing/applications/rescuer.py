@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from application import Accident, Application
-from database import Server, seconds
+from database import Server, Session, seconds
 
 Json = dict[str, Any]
 # How far off the operator's idea of the time is, in seconds.
@@ -30,7 +30,7 @@ class Effort:
     wrong_proposals: int = 0
     # Groups with a wrong label, about which the plan has not asked.
     overruled: int = 0
-    # Commands from a verdict, with -counters, -keep-newer or -new-ids.
+    # Commands from a verdict, with -counters, -keep-newer or -new-ids, or its ALTERs.
     offers: int = 0
 
     @property
@@ -68,12 +68,19 @@ class Operator:
         searches.append(f"-db {self._app.db} -start {start} -stop {stop}")
         for flags in searches:
             printed = self._list(flags)
-            listed = printed.get("incidents", []) + printed.get("groups", [])
-            if entries := [e for e in listed if e["rescue"] and self._fits(accident, e)]:
+            entries = self._fitting(accident, printed)
+            more = re.search(r"more groups .* To see them: (.*)", "\n".join(printed["notes"]))
+            if more and not any(all(_likeness(accident, entry)) for entry in entries):
+                entries = self._fitting(accident, self._json(_bare(more[1])))
+            if entries:
                 best = max(entries, key=lambda entry: _likeness(accident, entry))
                 return _command(best, "command", "rescue")
             self.note("# No entry fits the complaint.")
         return None
+
+    def _fitting(self, accident: Accident, printed: Json) -> list[Json]:
+        listed = printed["incidents"] + printed["groups"]
+        return [entry for entry in listed if entry["rescue"] and self._fits(accident, entry)]
 
     def _fits(self, accident: Accident, entry: Json) -> bool:
         table = f"{self._app.db}.{accident.table}"
@@ -86,8 +93,8 @@ class Operator:
         own = [line for line in counts if re.search(rf"{re.escape(table)}\b", line)]
         return any(f" {accident.verb} " in line for line in own or counts)
 
-    def answer(self, command: str, commits: set[int]) -> str:
-        """Reads the plan, and returns the command with the answers."""
+    def answer(self, command: str, commits: set[int], tables: set[str]) -> str:
+        """Reads the plan, and returns the command with the answers. `tables` are the usual ones."""
         plan = self._json(command)
         asked = [set(question["groups"]) for question in plan.get("questions", [])]
         flags: dict[str, list[str]] = {"mistake": [], "kept": []}
@@ -96,7 +103,10 @@ class Operator:
             members = [int(ts) in commits for ts in group.get("commit_ts", [])]
             proposed = group.get("proposed") or group["label"]
             majority = "mistake" if 2 * sum(members) > len(members) else "kept"
-            truth = majority if members and not self._is_harmless(group) else proposed
+            truth = majority if members and not self._is_harmless(group, tables) else proposed
+            # A row that should not exist goes with all that visitors have written into it.
+            if group["reason"].startswith("updates rows that the mistake has inserted"):
+                truth = "mistake"
             if truth != group["label"]:
                 flags[truth].append(str(group["id"]))
             if truth != proposed:
@@ -116,11 +126,11 @@ class Operator:
                 command += f" {flag} {shlex.quote(','.join(ids))}"
         return command
 
-    def _is_harmless(self, group: Json) -> bool:
-        """It only adds to an audit log, whose new rows the oracle allows."""
-        tables = (re.escape(f"{self._app.db}.{table}") for table in self._app.audit_logs)
-        inserts = (re.fullmatch(rf"\d+ rows inserted into {t}", group["summary"]) for t in tables)
-        return group["proposed"] == "kept" and any(inserts)
+    def _is_harmless(self, group: Json, tables: set[str]) -> bool:
+        """It only adds to an audit log, or to a table that the accident has made."""
+        inserts = re.fullmatch(r"\d+ rows inserted into \w+\.(\w+)", group["summary"])
+        judged = tables.difference(self._app.audit_logs)
+        return group["proposed"] == "kept" and inserts is not None and inserts[1] not in judged
 
     def confirm(self, command: str) -> None:
         """Runs the rescue, and then each offered command that is true of the application."""
@@ -133,9 +143,13 @@ class Operator:
             self.effort.exit_code = done.returncode
             printed = re.findall(r"^\s*(reparo rescue -live .*)$", done.stderr + done.stdout, re.M)
             offers = [line for line in printed if line not in tried and self._is_true(line)]
-            if not offers or self.effort.offers == MAX_OFFERS:
+            alters = re.findall(r"^NOT UNDONE: .*: (ALTER TABLE .*)$", done.stdout, re.M)
+            if not (offers or alters) or self.effort.offers == MAX_OFFERS:
                 return
-            command = max(offers, key=len)
+            for statement in alters:
+                self.note(f"> {statement}")
+                Session(self._live).query(statement)
+            command = max(offers, key=len, default=command)
             self.effort.offers += 1
 
     def _is_true(self, offer: str) -> bool:
@@ -172,4 +186,8 @@ def _likeness(accident: Accident, entry: Json) -> tuple[bool, bool]:
 def _command(printed: Json, *fields: str) -> str:
     """The command in the first of these fields, if any, without -format and -yes."""
     commands = (printed[field] for field in fields if printed.get(field))
-    return re.sub(r" (-format json|-yes)\b", "", next(commands, ""))
+    return _bare(next(commands, ""))
+
+
+def _bare(command: str) -> str:
+    return re.sub(r" (-format json|-yes)\b", "", command)

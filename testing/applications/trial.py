@@ -62,7 +62,7 @@ class Trial:
         if record_in:
             record(record_in, app, accident, history)
         elif command := operator.find(accident, commits):
-            command = operator.answer(command, commits)
+            command = operator.answer(command, commits, set(before.tables))
         # A visitor who counts half-rescued rows would leave no single right answer.
         with self._visitors.paused():
             _wait(SETTLING)
