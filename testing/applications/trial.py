@@ -58,6 +58,7 @@ class Trial:
         commits = {txn.commit_ts for txn in history if txn.is_accident}
         if not 0 < len(commits) < len(history):
             raise RuntimeError(f"{accident.name} or the visitors have written nothing")
+        operator.note(f"The accident has the commits {sorted(commits)}")
         command = None
         if record_in:
             record(record_in, app, accident, history)

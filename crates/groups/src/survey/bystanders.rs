@@ -28,22 +28,29 @@ pub(super) fn split_off(
     let span = timeline.time(first)..=timeline.time(last);
     named.usual = shapes.times_of(&others).steady_rate(&span)?.expected_in(&span);
 
-    let tried = named.entries.iter().step_by(named.entries.len().div_ceil(TRIED_ENTRIES));
-    let values = tried.flat_map(|id| {
-        timeline.traces(*id).chunk_by(|one, next| one.field() == next.field()).take(TRIED_VALUES)
-    });
-    let common = values
-        .map(|field| field[0])
-        .filter(|value| share(timeline, &named.entries, *value) >= 0.75);
-    let shares = common.map(|value| (value, share(timeline, &others, value)));
-    let (mark, of_others) =
-        shares.min_by(|one, other| one.1.total_cmp(&other.1)).filter(|best| best.1 <= 0.5)?;
+    let (mark, of_others) = mark_of(timeline, &named.entries, &others)?;
     named.usual *= of_others;
     let entries = named.entries.extract_if(.., |id| !has(timeline, *id, mark)).collect();
     Some(Finding { entries, weight: Weight::Doubtful, reason: Reason::OtherValues, usual: 0.0 })
 }
 
-fn has(timeline: &Timeline, entry: EntryId, value: Trace) -> bool {
+/// Returns the mark of `entries`, and the share of the `others` that have it, too.
+pub(super) fn mark_of(
+    timeline: &Timeline,
+    entries: &[EntryId],
+    others: &[EntryId],
+) -> Option<(Trace, f64)> {
+    let tried = entries.iter().step_by(entries.len().div_ceil(TRIED_ENTRIES));
+    let values = tried.flat_map(|id| {
+        timeline.traces(*id).chunk_by(|one, next| one.field() == next.field()).take(TRIED_VALUES)
+    });
+    let common =
+        values.map(|field| field[0]).filter(|value| share(timeline, entries, *value) >= 0.75);
+    let shares = common.map(|value| (value, share(timeline, others, value)));
+    shares.min_by(|one, other| one.1.total_cmp(&other.1)).filter(|best| best.1 <= 0.5)
+}
+
+pub(super) fn has(timeline: &Timeline, entry: EntryId, value: Trace) -> bool {
     timeline.traces(entry).binary_search(&value).is_ok()
 }
 

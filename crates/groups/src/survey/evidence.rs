@@ -305,7 +305,8 @@ impl Class<'_> {
             // A counter that visitors use now and then may have one empty flank.
             let is_counter = !may_go_on && self.updates_one_column();
             let usual = times.calm_rate(&burst).expected_in(&burst).max(if is_counter {
-                self.episodes_by_chance()
+                self.other_episodes() as f64 * length(&core) as f64
+                    / length(&times.known).max(1) as f64
             } else {
                 0.0
             });
@@ -351,7 +352,12 @@ impl Class<'_> {
             true => (2.0 * period.slack as f64 / length(&core) as f64).min(1.0),
             false => 1.0,
         };
-        let is_likely = share * self.episodes_by_chance() < FEW / 4.0
+        // A shape that comes now and then must follow the mistake at once, or lead to it.
+        let is_adjacent = may_go_on
+            || self.other_episodes() == 0
+            || !self.running_in(&period.widened(period.slack / 4)).is_empty();
+        let is_likely = is_adjacent
+            && share * self.episodes_by_chance() < FEW / 4.0
             && (is_named_shape || share * rare_by_chance < FEW / 2.0)
             && !(is_refill && self.rows(&attached) == 1)
             && (may_go_on || !self.is_a_known_request())

@@ -2,12 +2,13 @@
 //!
 //! In each round, `ties` connects the open transactions with the newest members, and `evidence`
 //! weighs their `classes` by the `rates` around the `period`. The best findings become members.
-//! `odd_ones` and `bystanders` split the named groups, and `strangers` the others. `new_tables`
-//! says how much of the past is known.
+//! `odd_ones` and `bystanders` split the named groups, and `strangers` the others, also by the
+//! application's `habits`. `new_tables` says how much of the past is known.
 
 mod bystanders;
 mod classes;
 mod evidence;
+mod habits;
 mod new_tables;
 mod odd_ones;
 mod period;
@@ -80,7 +81,9 @@ pub fn survey(
     let mut stage = 0;
     loop {
         stage += 1;
-        findings.extend(growth.grow());
+        let mut grown = growth.grow();
+        let visitors = growth.strangers().split_off_requests(&mut grown);
+        findings.extend(grown.into_iter().chain(visitors));
         findings.extend(growth.rest_of_period());
         let mut kept = Vec::new();
         let mut accepted = Vec::new();
@@ -330,8 +333,7 @@ impl<'a> Growth<'a> {
             findings.retain(|finding| standing.is_none() || Some(rank(finding)) == best);
             findings.iter().for_each(|finding| self.close(&finding.entries));
             if let Some(standing) = standing {
-                let Growth { timeline, ref ties, period, ref open, ref members, .. } = *self;
-                let strangers = Strangers { timeline, ties, period, open, members };
+                let strangers = self.strangers();
                 all.extend(findings.iter_mut().flat_map(|finding| strangers.split_off(finding)));
                 self.adopt(&findings, standing);
             }
@@ -340,6 +342,11 @@ impl<'a> Growth<'a> {
                 return all;
             }
         }
+    }
+
+    fn strangers(&self) -> Strangers<'_> {
+        let Growth { timeline, ref ties, period, ref open, ref members, .. } = *self;
+        Strangers { timeline, ties, period, open, members }
     }
 
     /// Closes the transactions that do nothing but update mistaken inserts, however much later.

@@ -3,7 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_accidents::incidents::Verb;
+
+use super::bystanders::{has, mark_of};
 use super::evidence::{Finding, Weight};
+use super::habits::Habits;
 use super::odd_ones::{RARITY, prevailing};
 use super::period::Period;
 use super::ties::{Standing, Ties};
@@ -13,6 +17,8 @@ use crate::timeline::{EntryId, Timeline};
 
 /// More strangers of one kind form a single group.
 const MAX_SINGLE_GROUPS: usize = 5;
+/// A habit is good evidence, so up to one in so many may leave their group for it.
+const RARITY_OF_STEPS: usize = 3;
 
 pub(super) struct Strangers<'a> {
     pub(super) timeline: &'a Timeline,
@@ -25,46 +31,105 @@ pub(super) struct Strangers<'a> {
 }
 
 impl Strangers<'_> {
-    /// Takes the strangers out of `finding`, and returns them.
+    /// Takes those out of `finding` that differ from its rest, and returns them.
     pub(super) fn split_off(&self, finding: &mut Finding) -> Vec<Finding> {
-        let all = finding.entries.clone();
-        let has_no_tie = !matches!(finding.reason, Reason::Reference { .. } | Reason::SameRows);
-        let is_shared = finding.weight == Weight::Likely(Standing::Mixed)
-            || !has_no_tie && self.ties.of(all[0]).is_some_and(|tie| tie.is_shared_parent());
-        let mut kinds = vec![(Reason::OtherValues, self.with_the_values_of_others(&all))];
-        if is_shared || has_no_tie && all.len() == 1 && finding.reason == Reason::Rare {
-            kinds.push((
-                Reason::OtherClient,
-                all.iter().copied().filter(|id| self.overlaps_a_member(*id)).collect(),
-            ));
+        let all = &finding.entries;
+        let mut kinds = vec![(Reason::OtherValues, self.with_the_values_of_others(all))];
+        if all.len() == 1 && finding.reason == Reason::Rare && self.overlaps(all[0], self.members) {
+            kinds.push((Reason::OtherClient, [all[0]].into()));
         }
-        if is_shared {
-            kinds.push((Reason::OtherValues, self.with_another_step(&all)));
-            let known = kinds.iter().flat_map(|(_, some)| some.clone()).collect();
-            kinds.push((Reason::OtherClient, self.following_other_work(&all, &known)));
+        if matches!(finding.reason, Reason::Rare | Reason::InStep) {
+            kinds.push((Reason::OtherValues, self.without_the_mark(all)));
         }
+        take_few(finding, kinds, RARITY)
+    }
+
+    /// Takes the steps of visitors' requests out of the likely `findings`, and returns them. This
+    /// comes last, because only then is it known which transactions are no members.
+    pub(super) fn split_off_requests(&self, findings: &mut [Finding]) -> Vec<Finding> {
+        let Strangers { timeline, ties, period, members, .. } = *self;
+        let likely = findings
+            .iter_mut()
+            .filter(|one| one.weight < Weight::Doubtful && !one.entries.is_empty());
+        let (counters, mut others): (Vec<_>, Vec<_>) = likely.partition(|one| self.is_shared(one));
+        others.retain(|one| one.entries.len() >= RARITY);
+        let is_large = |one: &&mut Finding| one.entries.len() >= RARITY;
+        let steps = match others.iter().chain(&counters).any(is_large) {
+            true => Habits { timeline, ties, period, members }.steps_of_visitors(),
+            false => BTreeSet::new(),
+        };
+        let take_steps = |finding: &mut Finding| {
+            let own = finding.entries.iter().copied().filter(|id| steps.contains(id)).collect();
+            take_few(finding, vec![(Reason::OtherClient, own)], RARITY_OF_STEPS)
+        };
         let mut strangers = Vec::new();
-        for (reason, some) in
-            kinds.into_iter().filter(|(_, some)| some.len() <= all.len().div_ceil(RARITY))
-        {
-            let entries = Vec::from_iter(finding.entries.extract_if(.., |id| some.contains(id)));
-            finding.usual = (finding.usual - entries.len() as f64).max(0.0);
-            let size = if entries.len() <= MAX_SINGLE_GROUPS { 1 } else { entries.len() };
-            strangers.extend(entries.chunks(size).map(|entries| Finding {
-                entries: entries.to_vec(),
-                weight: Weight::Doubtful,
-                reason: reason.clone(),
-                usual: 0.0,
-            }));
+        for finding in others {
+            strangers.extend(take_steps(finding));
+            finding.usual = finding.usual.max(self.repetitions(&finding.entries) as f64);
+        }
+        let (updates, mut rest): (Vec<_>, Vec<_>) =
+            counters.into_iter().partition(|one| self.only_updates(one.entries[0]));
+        strangers.extend(rest.iter_mut().flat_map(|one| take_steps(one)));
+        for finding in rest.into_iter().chain(updates) {
+            let all = &finding.entries;
+            let gone =
+                BTreeSet::from_iter(strangers.iter().flat_map(|one| &one.entries).chain(all));
+            let sure = Vec::from_iter(members.iter().copied().filter(|id| !gone.contains(id)));
+            let overlapping = all.iter().copied().filter(|id| self.overlaps(*id, &sure)).collect();
+            let other_steps = self.with_another_step(all);
+            let following = self.following_other_work(all, &(&overlapping | &other_steps), &sure);
+            let kinds = vec![
+                (Reason::OtherClient, overlapping),
+                (Reason::OtherValues, other_steps),
+                (Reason::OtherClient, following),
+            ];
+            strangers.extend(take_few(finding, kinds, RARITY));
         }
         strangers
     }
 
+    fn others_like(&self, entries: &[EntryId]) -> &[EntryId] {
+        &self.open[self.timeline.entry(entries[0]).shape as usize]
+    }
+
+    fn without_the_mark(&self, entries: &[EntryId]) -> BTreeSet<EntryId> {
+        let others = self.others_like(entries);
+        let can_tell = entries.len() >= RARITY && !others.is_empty();
+        let mark = can_tell.then(|| mark_of(self.timeline, entries, others)).flatten();
+        let lacks_it = |id: &EntryId| mark.is_some_and(|(mark, _)| !has(self.timeline, *id, mark));
+        entries.iter().copied().filter(lacks_it).collect()
+    }
+
+    /// If daily work updates most rows once and a few twice, one of the two may be a visitor's.
+    /// Nothing tells which, so they are only counted.
+    fn repetitions(&self, entries: &[EntryId]) -> usize {
+        let timeline = self.timeline;
+        if !self.only_updates(entries[0]) || self.others_like(entries).len() < RARITY {
+            return 0;
+        }
+        let is_key = |trace: &&Trace| timeline.fields.all[trace.field()].is_key;
+        let rows =
+            entries.iter().map(|id| Vec::from_iter(timeline.traces(*id).iter().filter(is_key)));
+        let repetitions = entries.len() - BTreeSet::from_iter(rows).len();
+        if RARITY_OF_STEPS * repetitions <= entries.len() { repetitions } else { 0 }
+    }
+
+    /// Whether visitors may do the very same, as with a counter.
+    fn is_shared(&self, finding: &Finding) -> bool {
+        let has_tie = matches!(finding.reason, Reason::Reference { .. } | Reason::SameRows);
+        finding.weight == Weight::Likely(Standing::Mixed)
+            || has_tie && self.ties.of(finding.entries[0]).is_some_and(|tie| tie.is_shared_parent())
+    }
+
+    fn only_updates(&self, id: EntryId) -> bool {
+        self.timeline.shape(id).iter().all(|effect| effect.verb == Verb::Update)
+    }
+
     /// One connection runs one transaction at a time.
-    fn overlaps_a_member(&self, id: EntryId) -> bool {
+    fn overlaps(&self, id: EntryId, members: &[EntryId]) -> bool {
         let own = self.timeline.entry(id).record;
-        let next = self.members.partition_point(|member| *member < id);
-        let neighbours = self.members[next.saturating_sub(1)..].iter().take(2);
+        let next = members.partition_point(|member| *member < id);
+        let neighbours = members[next.saturating_sub(1)..].iter().take(2);
         neighbours.map(|member| self.timeline.entry(*member).record).any(|other| {
             other.start_ts.ts() < own.commit_ts.ts() && own.start_ts.ts() < other.commit_ts.ts()
         })
@@ -82,8 +147,7 @@ impl Strangers<'_> {
     /// In a column with few values, such as a kind, they have one that is commoner at other times.
     fn with_the_values_of_others(&self, entries: &[EntryId]) -> BTreeSet<EntryId> {
         let timeline = self.timeline;
-        let others = &self.open[timeline.entry(entries[0]).shape as usize];
-        let others = timeline.within(others, &self.period.reach());
+        let others = timeline.within(self.others_like(entries), &self.period.reach());
         if others.is_empty() || entries.len() < RARITY {
             return BTreeSet::new();
         }
@@ -117,6 +181,7 @@ impl Strangers<'_> {
         &self,
         entries: &[EntryId],
         known: &BTreeSet<EntryId>,
+        members: &[EntryId],
     ) -> BTreeSet<EntryId> {
         let timeline = self.timeline;
         let mut by_key = BTreeMap::<_, Vec<EntryId>>::new();
@@ -128,7 +193,9 @@ impl Strangers<'_> {
             }
         }
         let mut following = BTreeSet::new();
-        for &other in self.open.iter().flat_map(|all| timeline.within(all, &self.period.core())) {
+        let is_other =
+            |id: &EntryId| [members, entries].iter().all(|own| own.binary_search(id).is_err());
+        for other in timeline.between(&self.period.core()).filter(is_other) {
             let parents = timeline.traces(other).iter().flat_map(|trace| {
                 self.ties.parents_of(trace.field()).iter().map(|key| (*key, trace.value()))
             });
@@ -141,4 +208,26 @@ impl Strangers<'_> {
         }
         following
     }
+}
+
+/// Takes each kind of stranger out of `finding`, unless more than one in `rarity` are of that kind.
+fn take_few(
+    finding: &mut Finding,
+    kinds: Vec<(Reason, BTreeSet<EntryId>)>,
+    rarity: usize,
+) -> Vec<Finding> {
+    let few = finding.entries.len().div_ceil(rarity);
+    let mut strangers = Vec::new();
+    for (reason, some) in kinds.into_iter().filter(|(_, some)| some.len() <= few) {
+        let entries = Vec::from_iter(finding.entries.extract_if(.., |id| some.contains(id)));
+        finding.usual = (finding.usual - entries.len() as f64).max(0.0);
+        let size = if entries.len() <= MAX_SINGLE_GROUPS { 1 } else { entries.len() };
+        strangers.extend(entries.chunks(size).map(|entries| Finding {
+            entries: entries.to_vec(),
+            weight: Weight::Doubtful,
+            reason: reason.clone(),
+            usual: 0.0,
+        }));
+    }
+    strangers
 }

@@ -293,3 +293,38 @@ fn a_request_that_has_come_a_few_times_before_is_no_question() {
     }
     assert_eq!(ends_right(&world, records).first[1].label, Label::Kept);
 }
+
+#[test]
+fn what_follows_the_edit_of_a_visitor_by_habit_leaves_the_group() {
+    let steps = |id| [vec![Set((DOCUMENTS, id, 0), STATE, 1)], vec![Insert((NOTES, id, id))]];
+    let (mut world, records) = with_accident(100, (1..=30).flat_map(steps));
+    let visits = (0..70).map(|step| (step * 4000 + step * step * 370 % 3000, 100 + step as i64));
+    for (time, id) in visits.chain([(START + 3020, 3)]) {
+        world.commit(time, [Set((DOCUMENTS, id, 0), STATE, 2), Insert((SESSIONS, id, 0))]);
+        world.commit(time + 30, [Insert((NOTES, 1000 + id, id))]);
+    }
+    let ending = ends_right(&world, records.into_iter().step_by(2));
+    assert!(ending.first.iter().any(|group| group.reason == Reason::OtherClient));
+}
+
+#[test]
+fn a_visitor_in_an_untied_step_lacks_its_mark() {
+    let steps = |id| [vec![Delete((TAGS, id, 0))], vec![Insert((NOTES, 500 + id, 900))]];
+    let (mut world, records) = with_accident(50, (1..=20).flat_map(steps));
+    for (time, id) in [(START - 200_000, 701), (START - 91_000, 702), (START + 1020, 703)] {
+        world.commit(time, [Insert((NOTES, id, id))]);
+    }
+    assert_eq!(ends_right(&world, records.into_iter().step_by(2)).proposed(), world.accident);
+}
+
+#[test]
+fn a_second_usual_update_of_a_child_is_counted_as_a_visitors() {
+    let touch = |id| Set((NOTES, 500 + id, id), STATE, 1);
+    let steps = |id| [vec![Set((DOCUMENTS, id, 0), STATE, 1)], vec![touch(id)]];
+    let (mut world, records) = with_accident(50, (1..=20).flat_map(steps));
+    add_daily_work(&mut world, touch);
+    world.commit(START + 1020, [touch(3)]);
+    let named = incident_of(records.into_iter().step_by(2));
+    let ending = answer_all(&world.timeline(LIMITS, range()), &named, &world.accident);
+    assert_eq!((ending.first[1].run.records.len(), ending.first[1].usual), (21, 1));
+}

@@ -293,6 +293,12 @@ impl Timeline {
         millis(self.entry(id).record.commit_ts)
     }
 
+    /// The entries whose times lie in `span`.
+    pub(crate) fn between(&self, span: &RangeInclusive<i64>) -> Range<EntryId> {
+        let before = |time| self.entries.partition_point(|one| millis(one.record.commit_ts) < time);
+        before(*span.start()) as EntryId..before(span.end() + 1) as EntryId
+    }
+
     /// Those of sorted `entries` whose times lie in `span`.
     pub(crate) fn within<'a>(
         &self,
