@@ -57,7 +57,7 @@ pub(crate) struct Questions {
 }
 
 fn list_of(names: &BTreeSet<String>) -> String {
-    shell_word(&Vec::from_iter(names.iter().cloned()).join(",")).to_string()
+    shell_word(&Vec::from_iter(names.iter().cloned()).join(","))
 }
 
 impl Questions {

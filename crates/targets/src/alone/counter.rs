@@ -46,6 +46,8 @@ fn text_of(number: &BigInt, scale: usize) -> String {
 
 #[cfg(test)]
 mod tests {
+    use binlog_types::Ts;
+
     use super::*;
 
     #[test]
@@ -64,13 +66,6 @@ mod tests {
         assert_eq!(add_difference(&ty, [&beyond, &int(1), &int(0)]), int(i64::MAX));
         assert_eq!(add_difference(&ty, [&int(1), &Some(Value::Null), &int(0)]), None);
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use binlog_types::Ts;
-
-    use super::*;
 
     #[test]
     fn only_the_present_time_is_no_counter() {
