@@ -13,9 +13,10 @@
 //! ```
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 
 use static_assertions::const_assert_eq;
-use zstd::zstd_safe::{self, CCtx, CParameter};
+use zstd::zstd_safe::{self, CCtx, CParameter, DCtx};
 
 use super::reader::Reader;
 use super::record;
@@ -32,6 +33,11 @@ const ZSTD_LEVEL: i32 = 1;
 /// The longest uncompressed body that a reader accepts. Everything that the store writes is
 /// shorter, even the longest key with the largest fragment.
 const MAX_BODY_LEN: usize = 256 << 20;
+
+thread_local! {
+    /// A new context takes longer than a small bundle.
+    static DECOMPRESSOR: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
+}
 
 /// Compresses values. Reuses the zstd context and the output buffer.
 pub(crate) struct Compressor {
@@ -130,10 +136,10 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
             if !matches!(frame_size, Ok(Some(size)) if size == length as u64) {
                 return Err(FormatError::Corrupt("its length is not the one in its header"));
             }
-            let mut out = vec![0; length];
-            let written = zstd_safe::decompress(&mut out[..], r.0)
+            let mut out = Vec::with_capacity(length);
+            DECOMPRESSOR
+                .with_borrow_mut(|context| context.decompress(&mut out, r.0))
                 .map_err(|_| FormatError::Corrupt("it cannot be decompressed"))?;
-            out.truncate(written);
             Cow::Owned(out)
         }
         ZSTD => return Err(FormatError::Corrupt("it is too long when decompressed")),

@@ -108,8 +108,9 @@ pub struct Pairing {
     candidates: Candidates,
     /// Commits that the watermark has not passed yet.
     waiting: BTreeMap<RecordId, WaitingCommit>,
-    /// The commit_ts of each transaction in `waiting`.
-    waiting_starts: HashMap<StartTs, CommitTs>,
+    /// The commit_ts of each transaction in `waiting`. A stall makes these millions. A hash map
+    /// would hold all writes up each time it grows, and would keep its memory afterwards.
+    waiting_starts: BTreeMap<StartTs, CommitTs>,
     /// Transactions that the watermark has passed since the last flush of `log` began. The store
     /// needs them to recognise duplicate binlogs.
     passed: HashMap<StartTs, CommitTs>,
@@ -119,7 +120,7 @@ pub struct Pairing {
     /// transaction can skip the maps.
     max_start_ts: StartTs,
     gap_commits: BTreeMap<RecordId, GapCommit>,
-    gap_commit_starts: HashMap<StartTs, CommitTs>,
+    gap_commit_starts: BTreeMap<StartTs, CommitTs>,
     lost_outcomes: BTreeMap<StartTs, LostOutcome>,
     /// Prewrites with an arrival number below this were recovered when the store was opened.
     recovered_below: u64,
@@ -146,12 +147,12 @@ impl Pairing {
             arrivals: VecDeque::new(),
             candidates: Candidates::new(watermark),
             waiting: BTreeMap::new(),
-            waiting_starts: HashMap::new(),
+            waiting_starts: BTreeMap::new(),
             passed: HashMap::new(),
             passed_before_flush: HashMap::new(),
             max_start_ts: StartTs::ZERO,
             gap_commits: BTreeMap::new(),
-            gap_commit_starts: HashMap::new(),
+            gap_commit_starts: BTreeMap::new(),
             lost_outcomes: BTreeMap::new(),
             recovered_below: 0,
             awaits_first_offer: false,
@@ -268,7 +269,12 @@ impl Pairing {
 
     /// Whether the last [`Pairing::advance`] has stopped at its limit of bytes.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.watermark < self.candidates.reached()
+        self.watermark < self.backlog_end()
+    }
+
+    /// How far the watermark may go now.
+    pub(crate) fn backlog_end(&self) -> CommitTs {
+        self.candidates.reached()
     }
 
     /// Removes a gap that [`Pairing::advance`] has added for a commit without a prewrite. Call this
@@ -283,7 +289,8 @@ impl Pairing {
     /// Forgets the transactions that the watermark had passed before the previous call, because
     /// their records are flushed by now. Call this when a flush of `log` begins.
     pub fn forget_flushed(&mut self) {
-        self.passed_before_flush = std::mem::take(&mut self.passed);
+        let next = HashMap::with_capacity(self.passed.len());
+        self.passed_before_flush = std::mem::replace(&mut self.passed, next);
     }
 
     /// Removes the gaps at or below the safe point. Returns them, so that the writer can delete
@@ -319,8 +326,9 @@ impl Pairing {
         if start_ts > self.max_start_ts {
             return None;
         }
-        let maps = [&self.waiting_starts, &self.passed, &self.passed_before_flush];
-        maps.into_iter().find_map(|commits| commits.get(&start_ts)).copied()
+        let passed =
+            || self.passed.get(&start_ts).or_else(|| self.passed_before_flush.get(&start_ts));
+        self.waiting_starts.get(&start_ts).or_else(passed).copied()
     }
 
     fn insert_commit(&mut self, finished: FinishedRecord) {

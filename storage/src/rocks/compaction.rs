@@ -22,9 +22,7 @@ impl Db {
         // them.
         let mut files = self.live_files()?;
         files.retain(|file| file.column_family_name == cf.name());
-        self.db
-            .delete_file_in_range_cf(family, &[][..], last_key)
-            .map_err(db_error("delete old files", &self.dir))?;
+        self.drop_files_through(cf, last_key)?;
         for file in files {
             let Some((start, end)) = file.start_key.zip(file.end_key) else { continue };
             let needs_compaction = if end.as_slice() <= last_key {
@@ -39,6 +37,26 @@ impl Db {
             }
         }
         Ok(())
+    }
+
+    /// The last keys of the files whose keys are all at or below `last_key`, in order.
+    pub(crate) fn ends_of_files_through(
+        &self,
+        cf: Cf,
+        last_key: &[u8],
+    ) -> Result<Vec<Vec<u8>>, Error> {
+        let own =
+            self.live_files()?.into_iter().filter(|file| file.column_family_name == cf.name());
+        let mut ends = Vec::from_iter(own.filter_map(|file| file.end_key));
+        ends.retain(|end| end.as_slice() <= last_key);
+        ends.sort_unstable();
+        Ok(ends)
+    }
+
+    /// Deletes the files below level 0 whose keys are all at or below `last_key`.
+    pub(crate) fn drop_files_through(&self, cf: Cf, last_key: &[u8]) -> Result<(), Error> {
+        let dropped = self.db.delete_file_in_range_cf(self.family(cf), &[][..], last_key);
+        dropped.map_err(db_error("delete old files", &self.dir))
     }
 
     /// Compacts those of `families` whose files have many tombstones.

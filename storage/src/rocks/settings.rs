@@ -54,6 +54,8 @@ impl DbSettings {
         // RocksDB preallocates for a WAL file.
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
+        // Otherwise the last reader of a memtable or a file frees it, and that may be the writer.
+        options.set_avoid_unnecessary_blocking_io(true);
         // Only one thread writes batches, so turn off the optimisations for several writers.
         options.set_allow_concurrent_memtable_write(false);
         options.set_enable_write_thread_adaptive_yield(false);
@@ -86,6 +88,12 @@ impl DbSettings {
         // would count as full immediately.
         options.set_arena_block_size((self.memtable_bytes / 8).min(1 << 20));
         options.set_max_write_buffer_number(8);
+        // Commits must not wait for compactions, such as those after a stall. Many files in level 0
+        // cost little here, because they hardly overlap.
+        options.set_level_zero_slowdown_writes_trigger(1024);
+        options.set_level_zero_stop_writes_trigger(2048);
+        options.set_soft_pending_compaction_bytes_limit(0);
+        options.set_hard_pending_compaction_bytes_limit(0);
         let mut table = BlockBasedOptions::default();
         // `trailer.rs` computes the checksums of this format and type itself. A new default of
         // RocksDB must not change them.
@@ -102,10 +110,6 @@ impl DbSettings {
                 options.set_bottommost_compression_type(DBCompressionType::Zstd);
                 options.set_target_file_size_base(self.log_file_bytes.max(1 << 20) as u64);
                 options.set_level_zero_file_num_compaction_trigger(2);
-                options.set_level_zero_slowdown_writes_trigger(64);
-                options.set_level_zero_stop_writes_trigger(128);
-                options.set_soft_pending_compaction_bytes_limit(0);
-                options.set_hard_pending_compaction_bytes_limit(0);
                 // RocksDB must not rewrite files for their age. It cannot know whether a hold or a
                 // slow drainer keeps their records. GC compacts what is purged.
                 options.set_periodic_compaction_seconds(0);

@@ -71,7 +71,10 @@ impl Committer {
 
     /// Keeps a command for the next [`Committer::take_deferred`].
     pub(crate) fn defer(&mut self, command: WriterCommand) {
-        self.deferred.push_back(command);
+        // The writer advances after any command, and each write searches the deferred ones.
+        if self.deferred.is_empty() || !matches!(command, WriterCommand::Advance) {
+            self.deferred.push_back(command);
+        }
     }
 
     /// Whether a client waits for a deferred write.
@@ -141,16 +144,17 @@ impl Committer {
 
     /// Commits the small writes that have arrived while the writer handles a large one. Defers
     /// other commands, large prewrites, and writes of the transaction `current`, whose fragments
-    /// are being written.
+    /// are being written. Returns the size of the committed writes.
     ///
     /// If a batch fails, the callers of the remaining batches still get their results.
-    pub(crate) fn commit_small_writes(&mut self, current: Option<StartTs>) -> Result<(), Error> {
+    pub(crate) fn commit_small_writes(&mut self, current: Option<StartTs>) -> Result<usize, Error> {
         let mut entries = Vec::new();
+        let mut all_bytes = 0;
         let mut bytes = 0;
         let mut result = Ok(());
         for command in self.shared.queue.take_now() {
             let WriterCommand::Writes(group) = command else {
-                self.deferred.push_back(command);
+                self.defer(command);
                 continue;
             };
             for (ack, write) in group {
@@ -164,11 +168,14 @@ impl Committer {
                 entries.push(BatchEntry::Write(ack, write));
                 if bytes >= self.shared.tuning.batch_bytes {
                     result = result.and(self.commit_batch(&mut entries));
-                    bytes = 0;
+                    all_bytes += std::mem::take(&mut bytes);
                 }
             }
         }
-        if entries.is_empty() { result } else { result.and(self.commit_batch(&mut entries)) }
+        if !entries.is_empty() {
+            result = result.and(self.commit_batch(&mut entries));
+        }
+        result.map(|()| all_bytes + bytes)
     }
 
     /// Whether a write is large, or comes after a deferred write of the same transaction.

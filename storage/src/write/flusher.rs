@@ -37,10 +37,14 @@ use crate::failpoint::FailPoint;
 use crate::format::keys::commit_key;
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 use crate::format::{checked, meta};
-use crate::rocks::{Cf, Db, Durability};
+use crate::rocks::{Batch, Cf, Db, Durability};
 use crate::shared::Shared;
 use crate::write::bundles::{self, ObsoleteEntries};
 use crate::write::log_writer::DeleteAfterFlush;
+
+/// RocksDB writes one batch at a time, so commits wait for each batch of deletions. This is about
+/// 400 of them.
+const DELETION_BATCH_BYTES: usize = 4 << 10;
 
 /// What to do in one cycle.
 #[derive(Debug, Default)]
@@ -72,30 +76,7 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
         db.write(batch, Durability::Synced)?;
         shared.set_stored_watermark(*watermark);
     }
-    let mut batch = db.batch(64 << 10);
-    let mut obsolete = ObsoleteEntries::default();
-    for DeleteAfterFlush { start_ts, location, marker_location } in deletions {
-        if let PrewriteLocation::Fragments(fragments) = location {
-            bundles::delete_fragments(*start_ts, *fragments, &mut batch);
-        }
-        obsolete.add_prewrite(*start_ts, *location);
-        obsolete.add_commit(*start_ts, *marker_location);
-    }
-    db.write(batch, Durability::Logged)?;
-    failpoints.hit(FailPoint::BeforeBundleDeletions)?;
-    let mut batch = db.batch(64 << 10);
-    for (id, entries) in obsolete.by_bundle() {
-        shared.bundles.lock().mark_obsolete(id, entries, &mut batch);
-    }
-    db.write(batch, Durability::Logged)?;
-    failpoints.hit(FailPoint::BeforeMarkerDeletions)?;
-    let mut batch = db.batch(64 << 10);
-    for DeleteAfterFlush { start_ts, .. } in
-        deletions.iter().filter(|entry| entry.marker_location == MarkerLocation::OwnKey)
-    {
-        batch.delete(Cf::Commit, &commit_key(*start_ts));
-    }
-    db.write(batch, Durability::Logged)?;
+    delete_prewrites_and_markers(shared, db, deletions)?;
     if *flush_others {
         failpoints.hit(FailPoint::BeforeOtherFlushes)?;
         for cf in [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Meta, Cf::MetaCopy, Cf::Schema] {
@@ -106,6 +87,56 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
     shared.counters.log_flushes.add(1);
     shared.counters.covered_records.add(deletions.len());
     Ok(())
+}
+
+/// Step 2 of a cycle.
+fn delete_prewrites_and_markers(
+    shared: &Shared,
+    db: &Db,
+    deletions: &[DeleteAfterFlush],
+) -> Result<(), Error> {
+    let mut obsolete = ObsoleteEntries::default();
+    delete_in_batches(db, DELETION_BATCH_BYTES, deletions, |one, batch| {
+        if let PrewriteLocation::Fragments(fragments) = one.location {
+            bundles::delete_fragments(one.start_ts, fragments, batch);
+        }
+        obsolete.add_prewrite(one.start_ts, one.location);
+        obsolete.add_commit(one.start_ts, one.marker_location);
+    })?;
+    shared.failpoints().hit(FailPoint::BeforeBundleDeletions)?;
+    // Bundles go in their order, so a commit that has overtaken its prewrite would go first.
+    let has_early_commit = deletions.iter().any(|one| {
+        matches!((one.marker_location, one.location),
+            (MarkerLocation::Bundle(commit), PrewriteLocation::Bundle(prewrite)) if commit < prewrite)
+    });
+    let batch_bytes = if has_early_commit { usize::MAX } else { DELETION_BATCH_BYTES };
+    delete_in_batches(db, batch_bytes, obsolete.by_bundle(), |(id, entries), batch| {
+        shared.bundles.lock().mark_obsolete(id, entries, batch);
+    })?;
+    shared.failpoints().hit(FailPoint::BeforeMarkerDeletions)?;
+    let own = deletions.iter().filter(|one| one.marker_location == MarkerLocation::OwnKey);
+    delete_in_batches(db, DELETION_BATCH_BYTES, own, |one, batch| {
+        batch.delete(Cf::Commit, &commit_key(one.start_ts));
+    })
+}
+
+fn delete_in_batches<T>(
+    db: &Db,
+    batch_bytes: usize,
+    entries: impl IntoIterator<Item = T>,
+    mut delete: impl FnMut(T, &mut Batch<'_>),
+) -> Result<(), Error> {
+    let mut batch = db.batch(DELETION_BATCH_BYTES);
+    for entry in entries {
+        delete(entry, &mut batch);
+        if batch.bytes() >= batch_bytes {
+            db.write(
+                std::mem::replace(&mut batch, db.batch(DELETION_BATCH_BYTES)),
+                Durability::Logged,
+            )?;
+        }
+    }
+    db.write(batch, Durability::Logged)
 }
 
 #[derive(Default)]

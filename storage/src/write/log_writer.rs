@@ -47,6 +47,9 @@ pub(crate) struct LogWriter {
     /// The bytes to preallocate for the next batch, estimated from the last ones. This avoids a
     /// reallocation.
     batch_capacity: usize,
+    /// The last result of [`CommitSmallWrites`], and the bytes that were read back since.
+    small_write_bytes: usize,
+    read_back_bytes: u64,
 }
 
 /// The size of a batch. This limits the memory, and how long small writes wait.
@@ -58,9 +61,14 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The bytes to preallocate for a full batch, whose last record ends beyond [`BATCH_BYTES`].
 const FULL_BATCH_BYTES: usize = BATCH_BYTES + BATCH_BYTES / 8;
 
+/// Records that must be read back take much longer, so small writes get their turn after so many
+/// bytes of them. Twice the last small writes are added, so that a backlog also shrinks on a disk
+/// with slow syncs.
+const READ_BACK_BYTES: u64 = 64 << 10;
+
 /// A function that the log writer calls between two batches, so that small writes need not wait for
-/// large records.
-pub(crate) type CommitSmallWrites<'a> = &'a mut dyn FnMut() -> Result<(), Error>;
+/// large records. It returns their size.
+pub(crate) type CommitSmallWrites<'a> = &'a mut dyn FnMut() -> Result<usize, Error>;
 
 impl LogWriter {
     pub(crate) fn new(db: Arc<Db>, failpoints: FailPoints) -> Self {
@@ -72,6 +80,8 @@ impl LogWriter {
             prewrite_reader: PrewriteReader::default(),
             value_buffer: Vec::new(),
             batch_capacity: 0,
+            small_write_bytes: 0,
+            read_back_bytes: 0,
         }
     }
 
@@ -125,6 +135,7 @@ impl LogWriter {
                         }
                         None => {
                             stats.read_back_records += 1;
+                            self.read_back_bytes += info.payload_len + record::HEADER_LEN as u64;
                             self.copy_record(
                                 record,
                                 info,
@@ -142,13 +153,16 @@ impl LogWriter {
             self.deletions.push(DeleteAfterFlush { start_ts, location, marker_location });
             let same_commit_ts =
                 records.get(index + 1).is_some_and(|next| next.commit_ts == record.commit_ts);
-            if batch.bytes() >= BATCH_BYTES && !same_commit_ts {
+            let is_turn_of_writes =
+                self.read_back_bytes >= READ_BACK_BYTES + 2 * self.small_write_bytes as u64;
+            if (batch.bytes() >= BATCH_BYTES || is_turn_of_writes) && !same_commit_ts {
                 stats.bytes += batch.bytes();
                 db.write(
                     std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)),
                     Durability::Memory,
                 )?;
-                commit_small_writes()?;
+                self.small_write_bytes = commit_small_writes()?;
+                self.read_back_bytes = 0;
             }
         }
         if !batch.is_empty() {

@@ -106,6 +106,16 @@ impl Queue {
         std::mem::take(&mut state.commands)
     }
 
+    /// Returns when there is a command, or after `timeout`.
+    pub(crate) fn wait_for_command(&self, timeout: Duration) {
+        let mut state = self.state.lock();
+        if state.commands.is_empty() {
+            state.wake_at_writes = Some(1);
+            self.ready.wait_for(&mut state, timeout);
+            state.wake_at_writes = None;
+        }
+    }
+
     /// Takes all commands without waiting.
     pub(crate) fn take_now(&self) -> VecDeque<WriterCommand> {
         let mut state = self.state.lock();

@@ -6,8 +6,8 @@
 //! files. If the flusher is two files behind, the writer waits for it.
 //!
 //! After a stall, the watermark can cover gigabytes at once. The writer copies such a backlog in
-//! steps of one file. Small writes are committed during a step, and large prewrites between two
-//! steps, so no write waits for the whole backlog.
+//! small steps. Small writes are committed during a step, and large prewrites between two steps.
+//! If the copy is faster than the flusher, the copy waits, and the writes go on.
 //!
 //! The writer stores the watermark with the next batch. So after a crash, the store may start with
 //! a lower watermark than readers saw. That is safe:
@@ -40,6 +40,11 @@ use crate::{Error, Prewrite, Write};
 /// can delete the old log. By default, this happens after 5 MiB, or about 70,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
 
+/// How much of a backlog the writer copies while a large prewrite waits.
+const STEP_BYTES: usize = 2 << 20;
+/// How often an idle writer with a backlog looks whether the flusher is done.
+const FLUSHER_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     db: Arc<Db>,
@@ -56,9 +61,22 @@ pub(crate) struct Writer {
 /// The time between two steps of a backlog.
 #[derive(Default)]
 struct BacklogPause {
-    /// The bytes of the large prewrites in this pause. The next step copies as many bytes more, so
-    /// that large prewrites cannot make the backlog grow.
     prewrite_bytes: usize,
+    small_write_bytes: usize,
+}
+
+impl BacklogPause {
+    /// Whether the writes alone are faster than the flusher.
+    fn has_filled(&self, file_bytes: usize) -> bool {
+        self.prewrite_bytes + self.small_write_bytes >= file_bytes
+    }
+
+    /// The next step makes up for the large prewrites of the pause, and for small ones that the
+    /// flusher cannot follow. So writes cannot make the backlog grow.
+    fn next_step_bytes(&self, file_bytes: usize) -> usize {
+        let small = if self.has_filled(file_bytes) { self.small_write_bytes } else { 0 };
+        file_bytes.min(STEP_BYTES) + self.prewrite_bytes + small
+    }
 }
 
 impl Writer {
@@ -235,15 +253,38 @@ impl Writer {
     /// Advances the watermark as far as possible, but returns after a step if a write is deferred.
     /// All writes so far must be synced.
     pub(crate) fn advance(&mut self) -> Result<(), Error> {
-        while self.advance_one_step()? && !self.committer.has_deferred_writes() {}
+        while self.commit_until_log_has_room()?
+            && self.advance_one_step()?
+            && !self.committer.has_deferred_writes()
+        {}
         Ok(())
     }
 
-    /// Copies up to about one file of records into `log`, and shows them to readers. Returns false
+    /// Holds a backlog back while the next file of `log` waits for the flusher. Otherwise the copy
+    /// would fill a second one, and all writes would wait. Returns false if a write is deferred.
+    ///
+    /// It gives up after writes of one file: then these alone are faster than the flusher.
+    fn commit_until_log_has_room(&mut self) -> Result<bool, Error> {
+        let file_bytes = self.shared.tuning.log_file_bytes;
+        while let Some(pause) = &mut self.backlog_pause
+            && !pause.has_filled(file_bytes)
+            && self.log_writer.log_bytes >= file_bytes
+            && self.flusher.has_running_cycle()
+        {
+            if self.committer.has_deferred_writes() {
+                return Ok(false);
+            }
+            self.shared.queue.wait_for_command(FLUSHER_POLL_INTERVAL);
+            pause.small_write_bytes += self.committer.commit_small_writes(None)?;
+        }
+        Ok(true)
+    }
+
+    /// Copies one step of records into `log`, and shows them to readers. Returns false
     /// if the watermark cannot move.
     fn advance_one_step(&mut self) -> Result<bool, Error> {
         let pause = self.backlog_pause.take().unwrap_or_default();
-        let step_bytes = self.shared.tuning.log_file_bytes.saturating_add(pause.prewrite_bytes);
+        let step_bytes = pause.next_step_bytes(self.shared.tuning.log_file_bytes);
         let mut pairing = self.shared.pairing.lock();
         let Some(advance) = pairing.advance(step_bytes as u64) else { return Ok(false) };
         self.backlog_pause = pairing.has_backlog().then(BacklogPause::default);

@@ -8,7 +8,9 @@ use binlog_storage::{FailPoint, FailPoints, Store, Tuning, Write, WriteCallback,
 use bytes::Bytes;
 use tempfile::TempDir;
 
-use crate::support::{Row, commit, crash_image, prewrite, prewrite_of, rollback, rows, unsynced};
+use crate::support::{
+    Row, commit, crash_image, eventually, metric, prewrite, prewrite_of, rollback, rows, unsynced,
+};
 
 const RECORD_BYTES: usize = 128 << 10;
 const RECORDS_PER_STEP: usize = 16;
@@ -33,6 +35,15 @@ fn large_records(count: usize) -> Vec<Row> {
 
 fn prewrites(records: &[Row]) -> Vec<Write> {
     records.iter().map(|row| prewrite_of(row.start, row.payload.clone())).collect()
+}
+
+fn write_backlog(store: &Store) {
+    store.write(prewrite(STALLING)).unwrap();
+    for row in backlog() {
+        store.write(prewrite_of(row.start, row.payload)).unwrap();
+        store.write(commit(row.start, row.commit)).unwrap();
+    }
+    assert_eq!(rows(store).len(), 0, "the watermark stalls");
 }
 
 struct Answers(Sender<WriteResult>);
@@ -83,12 +94,7 @@ impl CatchingUp {
         };
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), options).unwrap();
-        store.write(prewrite(STALLING)).unwrap();
-        for row in backlog() {
-            store.write(prewrite_of(row.start, row.payload)).unwrap();
-            store.write(commit(row.start, row.commit)).unwrap();
-        }
-        assert_eq!(rows(&store).len(), 0, "the watermark stalls");
+        write_backlog(&store);
         CatchingUp { permits, step_begins, store, dir }
     }
 
@@ -173,4 +179,37 @@ fn a_flush_waits_for_the_backlog_and_holds_up_no_prewrite() {
         drop(catching_up.permits);
         assert_eq!(flush.join().unwrap().ok(), failure.is_none().then_some(RECORDS));
     }
+}
+
+#[test]
+fn writes_pass_while_a_backlog_waits_for_the_flusher() {
+    let (release_flusher, released) = channel::<()>();
+    let released = Mutex::new(released);
+    let mut options = unsynced();
+    options.tuning = Tuning {
+        log_file_bytes: RECORDS_PER_STEP * RECORD_BYTES,
+        fragment_bytes: 2 * RECORD_BYTES,
+        batch_bytes: LARGE_BYTES,
+        failpoints: FailPoints::new(move |point| {
+            if point == FailPoint::BeforeLogFlush {
+                let _ = released.lock().unwrap().recv_timeout(PATIENCE);
+            }
+            None
+        }),
+        ..Tuning::default()
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), options).unwrap();
+    write_backlog(&store);
+    store.write(rollback(STALLING)).unwrap();
+    eventually("the second file is full", || rows(&store).len() >= 2 * RECORDS_PER_STEP);
+    let later = [large_records(2), vec![record(2000, 800)]].concat();
+    for row in &later {
+        store.write(prewrite_of(row.start, row.payload.clone())).unwrap();
+        store.write(commit(row.start, row.commit)).unwrap();
+    }
+    assert_eq!((metric(&store, "flush_waits"), metric(&store, "log_flushes")), (0, 0));
+    drop(release_flusher);
+    store.flush().unwrap();
+    assert!(rows(&store) == [backlog(), later].concat());
 }

@@ -116,11 +116,15 @@ pub(crate) fn key_of(store: &Store, start: u64) -> String {
 
 /// Waits until the watermark has moved as far as all earlier writes allow.
 pub(crate) fn barrier(store: &Store) {
+    let wait_for_backlog =
+        || eventually("the backlog is copied", || metric(store, "catching_up") == 0);
+    wait_for_backlog();
     // Rollbacks of unknown transactions change nothing. The first one is in the same batch as the
-    // last offer, or in a later one. The second one is acknowledged after the watermark has moved
-    // for that batch.
+    // last offer, or in a later one. The second one is acknowledged after the watermark has begun
+    // to move for that batch. No write waits for a whole backlog.
     store.write(rollback(1)).unwrap();
     store.write(rollback(1)).unwrap();
+    wait_for_backlog();
 }
 
 pub(crate) fn range(after: u64, through: u64) -> Range {
