@@ -1,5 +1,6 @@
 //! Ranks the transactions of each table, and remembers the DDLs that delete data.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, VecDeque};
 
 use binlog_catalog::internals::{
@@ -11,69 +12,19 @@ use binlog_catalog::{
 use binlog_types::{CommitTs, RecordId, TableId};
 
 use crate::accident::{Accident, AccidentKind, Undone};
+use crate::ranking::{MIN_FACTOR, MIN_ROWS, Ranking};
 use crate::sample::Sample;
 use crate::statements::{self, Loss};
 
-/// An accident deletes or updates at least this many rows.
-pub const MIN_ROWS: u64 = 50;
-/// An accident has at least this many times the usual rows.
-pub const MIN_FACTOR: u64 = 5;
-/// The usual size for a table is that of its n-th largest transaction, with this n.
-pub const USUAL_RANK: usize = 5;
 /// The maximum number of DDLs that the detector remembers.
 const MAX_STATEMENTS: usize = 2000;
-
-/// The deletes or the updates of one transaction in one table.
-#[derive(Debug)]
-struct Candidate {
-    record: RecordId,
-    rows: u64,
-    sample: Sample,
-}
-
-/// The largest deletes or updates of a table.
-#[derive(Debug, Default)]
-struct Ranking {
-    /// Up to [`USUAL_RANK`] transactions, the largest first.
-    largest: Vec<Candidate>,
-    /// The usual row count in the previous period.
-    usual_before: u64,
-}
-
-impl Ranking {
-    fn usual_in_period(&self) -> u64 {
-        self.largest.get(USUAL_RANK - 1).map_or(0, |candidate| candidate.rows)
-    }
-
-    fn usual(&self) -> u64 {
-        self.usual_in_period().max(self.usual_before)
-    }
-
-    /// If `later` has restored rows of some updates, but has also updated other rows, it has undone
-    /// none of them. Returns whether that is so.
-    fn reject_as_undo(&mut self, later: &Candidate) -> bool {
-        let samples = self.largest.iter().map(|earlier| &earlier.sample);
-        let restored = samples.filter(|sample| sample.has_row_restored_by(later.record));
-        let restored = Vec::from_iter(restored.map(|sample| &sample.updated));
-        let is_coincidence = !restored.is_empty() && later.sample.updated.exceed(&restored);
-        if is_coincidence {
-            self.largest.iter_mut().for_each(|one| one.sample.take_as_coincidence(later.record));
-        }
-        is_coincidence
-    }
-
-    /// How many transactions at the start of `largest` are accidents.
-    fn accident_count(&self) -> usize {
-        self.largest
-            .partition_point(|candidate| candidate.rows >= MIN_ROWS.max(self.usual() * MIN_FACTOR))
-    }
-}
 
 /// The transaction whose chunks are arriving.
 #[derive(Debug, Default)]
 struct OpenTransaction {
     record: RecordId,
-    candidates: HashMap<(TableId, AccidentKind), Candidate>,
+    /// The number of rows, and some of them.
+    candidates: HashMap<(TableId, AccidentKind), (u64, Sample)>,
     is_from_reparo: bool,
     /// The sum of [`Detector::follow`] over the chunks. If it is positive, the transaction counts
     /// as an undo, unless it has also updated other rows.
@@ -92,9 +43,39 @@ pub struct Detector {
     /// The last transaction that has brought rows back.
     pub last_undo: Option<RecordId>,
     open: OpenTransaction,
+    /// An upper bound for the memory of all samples, and its limit.
+    sample_bytes: usize,
+    sample_budget: Option<usize>,
 }
 
 impl Detector {
+    /// A detector that forgets samples beyond so many bytes. It still knows their accidents, but
+    /// does not see them undone any more.
+    pub fn with_sample_budget(bytes: usize) -> Self {
+        Detector { sample_budget: Some(bytes), ..Detector::default() }
+    }
+
+    /// Keeps the samples of accidents before the others, and newer ones before older ones.
+    fn shrink_samples_to(&mut self, max_bytes: usize) {
+        let mut sampled = Vec::new();
+        for ranking in self.rankings.values_mut() {
+            let accidents = ranking.accidents().len();
+            let ranked = ranking.largest.iter_mut().enumerate();
+            sampled.extend(ranked.filter_map(|(rank, one)| {
+                Some((rank < accidents, one.sample.as_ref()?.bytes(), one))
+            }));
+        }
+        sampled.sort_unstable_by_key(|(is_accident, _, one)| Reverse((*is_accident, one.record)));
+        self.sample_bytes = 0;
+        for (_, bytes, candidate) in sampled {
+            if self.sample_bytes + bytes <= max_bytes {
+                self.sample_bytes += bytes;
+            } else {
+                candidate.forget_sample();
+            }
+        }
+    }
+
     /// Whether a transaction that deletes or updates `rows` rows is large enough to enter the
     /// table's ranking.
     pub fn needs(&self, table: TableId, kind: AccidentKind, rows: u64) -> bool {
@@ -240,13 +221,9 @@ impl Detector {
                     ChangeKind::Update { .. } => AccidentKind::Update,
                 };
                 let candidate = self.open.candidates.entry((table.table.id, kind));
-                let candidate = candidate.or_insert_with(|| Candidate {
-                    record,
-                    rows: 0,
-                    sample: Sample::new(table),
-                });
-                candidate.sample.add(candidate.rows, &change.kind);
-                candidate.rows += 1;
+                let (rows, sample) = candidate.or_insert_with(|| (0, Sample::new(table)));
+                sample.add(*rows, &change.kind);
+                *rows += 1;
             }
         }
         if txn.chunk.through.is_none() {
@@ -268,24 +245,25 @@ impl Detector {
         let OpenTransaction { record, candidates, is_from_reparo, restored_rows } =
             std::mem::take(&mut self.open);
         let mut is_coincidence = false;
-        for (key, candidate) in candidates.iter().filter(|_| !is_from_reparo) {
-            is_coincidence |=
-                self.rankings.get_mut(key).is_some_and(|ranking| ranking.reject_as_undo(candidate));
+        for (key, (_, sample)) in candidates.iter().filter(|_| !is_from_reparo) {
+            is_coincidence |= self
+                .rankings
+                .get_mut(key)
+                .is_some_and(|ranking| ranking.reject_as_undo(record, sample));
         }
         // An undo is as large as its accident, and must not be reported as another accident.
         if is_from_reparo || restored_rows > 0 && !is_coincidence {
             self.last_undo = Some(record);
             return;
         }
-        for ((table, kind), candidate) in candidates {
-            if self.needs(table, kind, candidate.rows) {
-                let largest = &mut self.rankings.entry((table, kind)).or_default().largest;
-                largest.insert(
-                    largest.partition_point(|other| other.rows >= candidate.rows),
-                    candidate,
-                );
-                largest.truncate(USUAL_RANK);
+        for ((table, kind), (rows, sample)) in candidates {
+            if self.needs(table, kind, rows) {
+                self.sample_bytes += sample.bytes();
+                self.rankings.entry((table, kind)).or_default().add(record, rows, sample);
             }
+        }
+        if let Some(budget) = self.sample_budget.filter(|budget| self.sample_bytes > *budget) {
+            self.shrink_samples_to(budget / 2);
         }
     }
 
@@ -300,11 +278,14 @@ impl Detector {
                 else {
                     continue;
                 };
-                let count = ranking.accident_count();
+                let count = ranking.accidents().len();
                 // An undo may take smaller transactions back together with an accident.
                 for (rank, earlier) in ranking.largest.iter_mut().enumerate() {
-                    if count > 0 && earlier.record.commit_ts < txn.commit_ts {
-                        let rows = earlier.sample.follow(record, changes);
+                    if count > 0
+                        && earlier.record.commit_ts < txn.commit_ts
+                        && let Some(sample) = &mut earlier.sample
+                    {
+                        let rows = sample.follow(record, changes);
                         restored += if rank < count { rows } else { 0 };
                     }
                 }
@@ -316,30 +297,38 @@ impl Detector {
     /// Lists each accident's sampled rows that are not restored yet, with their values from before
     /// the accident. Omits accidents without such rows.
     pub fn lost_rows(&self) -> impl Iterator<Item = (CommitTs, &TableRef, Vec<&Row>)> {
-        let accidents =
-            self.rankings.values().flat_map(|ranking| &ranking.largest[..ranking.accident_count()]);
-        let lost = accidents.map(|accident| {
-            (accident.record.commit_ts, &accident.sample.table, accident.sample.lost_rows())
+        let lost = self.rankings.values().flat_map(Ranking::accidents).filter_map(|accident| {
+            let sample = accident.sample.as_ref()?;
+            Some((accident.record.commit_ts, &sample.table, sample.lost_rows()))
         });
         lost.filter(|(.., rows)| !rows.is_empty())
     }
 
     /// The accidents so far, in commit order.
     pub fn accidents(&self) -> Vec<Accident> {
-        let mut accidents: Vec<Accident> =
-            self.statements.iter().map(|(accident, _)| accident.clone()).collect();
+        self.accidents_at(|_| true)
+    }
+
+    /// The accidents above `after`, in commit order.
+    pub fn accidents_after(&self, after: CommitTs) -> Vec<Accident> {
+        self.accidents_at(|commit_ts| commit_ts > after)
+    }
+
+    fn accidents_at(&self, is_wanted: impl Fn(CommitTs) -> bool) -> Vec<Accident> {
+        let statements = self.statements.iter().map(|(accident, _)| accident);
+        let mut accidents =
+            Vec::from_iter(statements.filter(|one| is_wanted(one.record.commit_ts)).cloned());
         for ((_, kind), ranking) in &self.rankings {
-            accidents.extend(ranking.largest[..ranking.accident_count()].iter().map(
-                |Candidate { record, rows, sample }| Accident {
-                    record: *record,
-                    kind: *kind,
-                    table: format!("{}.{}", sample.table.schema, sample.table.table.name),
-                    rows: *rows,
-                    usual_rows: ranking.usual(),
-                    statement: String::new(),
-                    undone: sample.undone(),
-                },
-            ));
+            let recent = ranking.accidents().iter().filter(|one| is_wanted(one.record.commit_ts));
+            accidents.extend(recent.map(|one| Accident {
+                record: one.record,
+                kind: *kind,
+                table: one.table.to_string(),
+                rows: one.rows,
+                usual_rows: ranking.usual(),
+                statement: String::new(),
+                undone: one.undone(),
+            }));
         }
         accidents.sort_by(|a, b| (a.record, a.kind, &a.table).cmp(&(b.record, b.kind, &b.table)));
         accidents

@@ -6,7 +6,7 @@
 //! than is *usual* for its table. The usual size is that of the table's fifth largest delete or
 //! update, so a recurring batch job does not count.
 //!
-//! The [`Detector`] ranks the transactions. `statements` recognises the DDLs, `sample`
+//! The [`Detector`] keeps a `ranking` for each table. `statements` recognises the DDLs, `sample`
 //! tracks whether the lost rows come back, and `accident` describes the results.
 //! [`incidents`] groups all that one action of a person has done.
 
@@ -15,6 +15,7 @@ pub mod damage;
 mod detector;
 pub mod incidents;
 mod narrowing;
+mod ranking;
 mod sample;
 mod statements;
 #[cfg(test)]
@@ -22,6 +23,7 @@ mod tests;
 mod updated_keys;
 
 pub use accident::{Accident, AccidentKind, Undone};
+pub use detector::{Detector, deletes_data};
 pub use narrowing::{narrowed_columns, narrows};
-
-pub use detector::{Detector, MIN_FACTOR, MIN_ROWS, USUAL_RANK, deletes_data};
+pub use ranking::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+pub use sample::definition_bytes;

@@ -131,6 +131,19 @@ impl Sample {
         restored
     }
 
+    /// About how much memory it keeps in use.
+    pub(super) fn bytes(&self) -> usize {
+        let heap = |value: &Option<Value>| match value {
+            Some(Value::Text(bytes) | Value::Bytes(bytes)) => bytes.len(),
+            Some(Value::Json(json)) => json.body.len(),
+            _ => 0,
+        };
+        let values = self.rows.iter().flat_map(|row| &row.values);
+        values.map(|value| size_of_val(value) + heap(value)).sum::<usize>()
+            + definition_bytes(&self.table.table.json)
+            + self.updated.bytes()
+    }
+
     pub(super) fn has_row_restored_by(&self, record: RecordId) -> bool {
         self.rows.iter().any(|row| row.restored_by == Some(record))
     }
@@ -169,4 +182,9 @@ pub(crate) fn copy_if_short(value: &Value) -> Option<Value> {
         *bytes = Bytes::copy_from_slice(bytes);
     }
     Some(copy)
+}
+
+/// About how much memory a table with this unpacked JSON takes, together with its parsed form.
+pub fn definition_bytes(json: &[u8]) -> usize {
+    2048 + 2 * json.len()
 }

@@ -43,6 +43,10 @@ impl UpdatedKeys {
             || self.lowest.iter().any(|hash| others.iter().all(|other| other.lack(*hash)))
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.lowest.capacity() * size_of::<u32>()
+    }
+
     fn lack(&self, hash: u32) -> bool {
         matches!(self.lowest.binary_search(&hash), Err(..MAX_HASHES))
     }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use binlog_accidents::definition_bytes;
 use binlog_catalog::meta::{Job, job_type, objects_of_job};
-use binlog_catalog::packed::MAX_CACHED_TABLES;
+use binlog_catalog::packed::{MAX_CACHED_TABLES, unpack_json};
 use binlog_catalog::{
     Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory,
     Start, Transaction,
@@ -18,6 +19,11 @@ use prost::Message as _;
 
 use crate::error::Error;
 use crate::records::{Payload, StoredRecord};
+
+/// The default budget for definitions of tables.
+const DEFINITION_BYTES: usize = 128 << 20;
+/// So many tables stay in any case, so that a few huge ones are not loaded for each record.
+const MIN_CACHED_TABLES: usize = 16;
 
 /// Decodes the rows of a store.
 ///
@@ -33,6 +39,9 @@ pub struct Decoder {
     loaded_version: SchemaVersion,
     /// The tables whose definitions the interpreter has loaded.
     loaded_tables: HashSet<TableId>,
+    /// About how much memory these definitions take, and may take.
+    definition_bytes: usize,
+    max_definition_bytes: usize,
     /// Maps each schema version to the id of the DDL job that created it.
     jobs: HashMap<i64, i64>,
     /// The number of rows that were skipped before the last reset of the interpreter.
@@ -55,12 +64,19 @@ pub(crate) enum Decoded {
 impl Decoder {
     /// Creates a decoder for the records above `after`.
     pub fn new(store: Store, after: CommitTs) -> Self {
+        Self::within(DEFINITION_BYTES, store, after)
+    }
+
+    /// Like [`Decoder::new`], with another budget for definitions.
+    pub(crate) fn within(max_definition_bytes: usize, store: Store, after: CommitTs) -> Self {
         let interpreter = Interpreter::new(Start::At(after));
         Decoder {
             store,
             interpreter,
             loaded_version: SchemaVersion(-1),
             loaded_tables: HashSet::new(),
+            definition_bytes: 0,
+            max_definition_bytes,
             jobs: HashMap::new(),
             skipped_before: 0,
         }
@@ -155,11 +171,14 @@ impl Decoder {
         add_rows: &mut dyn FnMut(&Transaction, &SchemaHistory),
     ) -> Result<Decoded, Error> {
         // Reset the interpreter, to bound the memory for table definitions.
-        if self.loaded_tables.len() > MAX_CACHED_TABLES / 2 {
+        if self.loaded_tables.len() > MAX_CACHED_TABLES / 2
+            || self.loaded_tables.len() > MIN_CACHED_TABLES
+                && self.definition_bytes > self.max_definition_bytes
+        {
             let after = record.id.commit_ts.ts().prev().into();
             *self = Decoder {
                 skipped_before: self.skipped_rows(),
-                ..Decoder::new(self.store.clone(), after)
+                ..Decoder::within(self.max_definition_bytes, self.store.clone(), after)
             };
         }
         if self.loaded_version.0 < 0 {
@@ -314,7 +333,9 @@ impl Decoder {
         let count = self.loaded_tables.len();
         for id in ids {
             if !self.loaded_tables.contains(&id) {
-                self.interpreter.add_table(id, self.history_of(id, SchemaVersion(-1))?)?;
+                let history = self.history_of(id, SchemaVersion(-1))?;
+                self.definition_bytes += memory_of(&history);
+                self.interpreter.add_table(id, history)?;
                 self.loaded_tables.insert(id);
             }
         }
@@ -346,6 +367,12 @@ impl Decoder {
         }
         Ok(objects)
     }
+}
+
+/// The versions of a table stay packed, but for the one in use.
+fn memory_of(history: &[SchemaObject]) -> usize {
+    let in_use = history.first().map_or(0, |table| definition_bytes(&unpack_json(&table.json)));
+    in_use + history.iter().map(|object| object.json.len()).sum::<usize>()
 }
 
 fn decode_objects(entries: Vec<SchemaEntry>) -> Result<Vec<SchemaObject>, Error> {

@@ -172,6 +172,11 @@ impl Indexer {
         Ok(progress)
     }
 
+    /// About how far it has read. `None`: it has not begun a file.
+    pub fn position(&self) -> Option<CommitTs> {
+        self.unfinished.as_ref().map(|file| file.records.progress())
+    }
+
     /// The commit_ts of the last record that this indexer could not decode.
     pub fn last_undecodable(&self) -> Option<CommitTs> {
         self.last_undecodable

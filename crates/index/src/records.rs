@@ -74,6 +74,15 @@ impl RecordReader {
         self.position
     }
 
+    /// About how far it has read, also in the middle of a scan.
+    pub(crate) fn progress(&self) -> CommitTs {
+        match (&self.returned, &self.scan) {
+            (Some(record), _) => record.id.commit_ts,
+            (None, Some(scan)) => scan.complete_through(),
+            (None, None) => self.position,
+        }
+    }
+
     /// Makes [`RecordReader::next`] return this record again.
     pub(crate) fn put_back(&mut self, record: StoredRecord) {
         self.returned = Some(record);

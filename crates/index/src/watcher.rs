@@ -37,6 +37,13 @@ const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
 /// The schema state in which TiDB writes an extra, early binlog for a DROP COLUMN.
 const DELETE_ONLY: i32 = 1;
 
+/// The watcher's budgets. Besides these, it needs up to 1 KB for each table with large changes.
+const DEFINITION_BYTES: usize = 6 << 20;
+const SAMPLE_BYTES: usize = 4 << 20;
+const INCIDENT_BYTES: usize = 24 << 20;
+/// After so much payload, the watcher reports what it has found.
+const STEP_BYTES: u64 = 256 << 20;
+
 fn earlier(ts: CommitTs, by: Duration) -> CommitTs {
     Ts::compose(ts.ts().physical().saturating_sub(by.as_millis() as u64), 0).into()
 }
@@ -52,6 +59,7 @@ fn largest_changes(directory: &IndexDirectory, range: Range) -> LargeChanges {
         }
     };
     let mut minutes: Vec<Range> = rough.usual_blocks().map(minute_of).collect();
+    drop(rough);
     Range::join(&mut minutes);
     let mut files = overview(directory, Level::Blocks, range);
     files.retain(|file| overlaps_any(&minutes, file.range));
@@ -76,6 +84,8 @@ pub struct Findings {
     pub accidents: Vec<Accident>,
     /// The open loops and migrations that have no accident.
     pub incidents: Vec<Incident>,
+    /// More records can be read at once.
+    pub is_behind: bool,
 }
 
 /// Follows a store, and knows its recent accidents.
@@ -99,9 +109,9 @@ impl AccidentWatcher {
     pub fn new(store: Store, directory: IndexDirectory) -> Self {
         let start = earlier(store.watermark(), REREAD_WINDOW).max(store.safe_point());
 
-        let mut detector = Detector::default();
+        let mut detector = Detector::with_sample_budget(SAMPLE_BYTES);
         let mut counter = RowCounter::new(store.clone());
-        let mut incidents = RecentIncidents::new(start);
+        let mut incidents = RecentIncidents::new(start, INCIDENT_BYTES);
         let baseline = Range { after: earlier(start, BASELINE_PERIOD), through: CommitTs::MAX };
         for (table, kind, rows) in largest_changes(&directory, baseline).usual_rows() {
             detector.set_usual(table, kind, rows);
@@ -111,11 +121,11 @@ impl AccidentWatcher {
         for (table, kind, rows) in largest_changes(&directory, before).usual_rows() {
             if let Some(name) = counter.name_of(table) {
                 let verb = if kind == AccidentKind::Delete { Verb::Delete } else { Verb::Update };
-                incidents.add_earlier_job(name, verb, rows);
+                incidents.add_earlier_job(&name, verb, rows);
             }
         }
         let records = RecordReader::new(store.clone(), directory.path().to_owned(), start);
-        let decoder = Decoder::new(store.clone(), start);
+        let decoder = Decoder::within(DEFINITION_BYTES, store.clone(), start);
         AccidentWatcher {
             store,
             directory,
@@ -129,7 +139,12 @@ impl AccidentWatcher {
         }
     }
 
-    /// Reads the new records.
+    /// About how far it has read.
+    pub fn position(&self) -> CommitTs {
+        self.records.progress()
+    }
+
+    /// Reads the new records, or a part of them.
     ///
     /// # Errors
     /// When the store cannot be read. The next call skips the records that this call failed to
@@ -141,26 +156,23 @@ impl AccidentWatcher {
             self.detector.begin_period(oldest);
             self.period_start = watermark;
         }
-        self.update_followed(oldest);
-        if let Err(error) = self.read(watermark, is_stopped) {
+        self.followed = self.detector.lost_rows().map(|(_, table, _)| table.table.id).collect();
+        let is_behind = self.read(watermark, is_stopped).inspect_err(|_| {
             self.records =
                 RecordReader::new(self.store.clone(), self.directory.path().to_owned(), watermark);
-            return Err(error);
-        }
-        let mut accidents = self.detector.accidents();
-        accidents.retain(|accident| accident.record.commit_ts > oldest);
-        let incidents =
-            self.incidents.find(Range { after: oldest, through: watermark }, &accidents);
-        Ok(Findings { accidents, incidents })
+        })?;
+        let accidents = self.detector.accidents_after(oldest);
+        // A job must not seem to have ended because its later transactions are still unread.
+        let through = if is_behind { self.position() } else { watermark };
+        let incidents = self.incidents.find(Range { after: oldest, through }, &accidents);
+        Ok(Findings { accidents, incidents, is_behind })
     }
 
-    fn update_followed(&mut self, oldest: CommitTs) {
-        let recent = self.detector.lost_rows().filter(|(commit_ts, ..)| *commit_ts > oldest);
-        self.followed = recent.map(|(_, table, _)| table.table.id).collect();
-    }
-
-    fn read(&mut self, through: CommitTs, is_stopped: &dyn Fn() -> bool) -> Result<(), Error> {
-        while !is_stopped()
+    /// Returns whether it has stopped after a step.
+    fn read(&mut self, through: CommitTs, is_stopped: &dyn Fn() -> bool) -> Result<bool, Error> {
+        let mut bytes = 0;
+        while bytes < STEP_BYTES
+            && !is_stopped()
             && let Some(record) = self.records.next(through)?
         {
             let body = match &record.payload {
@@ -175,8 +187,9 @@ impl AccidentWatcher {
                 self.records.put_back(record);
                 break;
             }
+            bytes += record.payload.len();
         }
-        Ok(())
+        Ok(bytes >= STEP_BYTES)
     }
 
     /// Returns false if the caller should retry, because the store does not have the schema yet.

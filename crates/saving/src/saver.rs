@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_accidents::deletes_data;
+use binlog_accidents::{definition_bytes, deletes_data};
 use binlog_catalog::TableFilter;
 use binlog_cluster::PdClient;
 use binlog_index::Decoder;
@@ -26,6 +26,8 @@ use crate::tikv::Tikv;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const NO_DISK: &str = "the binlogs need the rest of the disk";
 const PAGE_BYTES: u64 = 1 << 20;
+/// While the tables of the running copies take so much memory, later DDLs wait, and hold GC.
+const DEFINITION_BYTES: usize = 32 << 20;
 
 /// The limits of a [`Saver`].
 #[derive(Clone, Copy, Debug)]
@@ -80,6 +82,7 @@ pub struct Saver<H> {
 struct RunningCopy {
     id: CopyId,
     scan: Scan,
+    definition_bytes: usize,
     next_attempt: Instant,
     /// What to say if time runs out.
     delay: String,
@@ -163,6 +166,16 @@ impl<H: Host> Saver<H> {
         }
     }
 
+    /// No DDL before this commit_ts still waits for its copy.
+    pub fn done_through(&self) -> CommitTs {
+        if self.settings.room == 0 {
+            return self.host.store().watermark();
+        }
+        let waiting = self.unexamined.iter().map(DdlRecord::id);
+        let open = waiting.chain(self.running.iter().map(|copy| copy.id));
+        open.map(|id| id.commit_ts).fold(self.position, CommitTs::min)
+    }
+
     async fn poll(&mut self) -> Result<(), Error> {
         let store = self.host.store().clone();
         self.copies.expire(store.safe_point())?;
@@ -191,9 +204,14 @@ impl<H: Host> Saver<H> {
         if self.host.is_short_of_disk() {
             self.evict(NO_DISK, now).await?;
         }
-        for ddl in std::mem::take(&mut self.unexamined) {
+        let mut ddls = std::mem::take(&mut self.unexamined).into_iter();
+        while self.running.iter().map(|copy| copy.definition_bytes).sum::<usize>()
+            < DEFINITION_BYTES
+            && let Some(ddl) = ddls.next()
+        {
             self.examine(ddl, now).await?;
         }
+        self.unexamined.extend(ddls);
         Ok(())
     }
 
@@ -233,6 +251,11 @@ impl<H: Host> Saver<H> {
                 let delay = "the pump was down".to_owned();
                 self.running.push_back(RunningCopy {
                     id,
+                    definition_bytes: loss
+                        .tables
+                        .iter()
+                        .map(|one| definition_bytes(&one.before.table.json))
+                        .sum(),
                     scan: Scan::new(loss),
                     next_attempt: Instant::now(),
                     delay,

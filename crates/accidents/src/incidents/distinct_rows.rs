@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use binlog_catalog::{ChangeKind, RowChange};
 
-use crate::detector::MIN_ROWS;
+use crate::ranking::MIN_ROWS;
 
 /// It is exact up to [`MIN_ROWS`]. No rule asks for more.
 #[derive(Debug, Default)]

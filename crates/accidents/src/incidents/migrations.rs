@@ -13,6 +13,7 @@ use super::outline::{Outline, Verb, is_scratch};
 use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS};
 use crate::accident::Undone;
 use crate::damage::{Damage, DamagedTable, damaged_tables};
+use crate::sample::definition_bytes;
 
 /// The INSERTs of a load follow each other within this time.
 const LOAD_PAUSE_MILLIS: u64 = 10_000;
@@ -107,6 +108,22 @@ impl Migrations {
         }
         self.exchanges.retain(|_, exchange| exchange.commit_ts > oldest);
         self.ended.retain(|ddls| ddls.last().is_some_and(|last| last.ddl.commit_ts > oldest));
+    }
+
+    /// Forgets the oldest migrations beyond `max_bytes`. One that takes half of it is ended.
+    pub(super) fn shrink_to(&mut self, max_bytes: usize) {
+        let bytes_of = |ddls: &Vec<HarmfulDdl>| {
+            let tables =
+                ddls.iter().flat_map(|one| &one.ddl.changes).flat_map(SchemaChange::tables);
+            tables.map(|one| definition_bytes(&one.table.json)).sum::<usize>()
+        };
+        if bytes_of(&self.open.harmful) > max_bytes / 2 {
+            self.end_migration();
+        }
+        let mut bytes: usize = self.ended.iter().map(bytes_of).sum();
+        while self.ended.len() > 1 && bytes > max_bytes / 2 {
+            bytes -= bytes_of(&self.ended.remove(0));
+        }
     }
 
     pub(super) fn incidents(&self) -> impl Iterator<Item = Incident> {

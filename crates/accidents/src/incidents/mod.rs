@@ -181,7 +181,12 @@ impl Finder {
 
     fn find(&self, range: Range, accidents: &[Accident]) -> Vec<Incident> {
         let peaks = self.minutes.has_counts.then(|| self.minutes.peaks());
-        let mut runs = self.runs.standing_out(range, CommitTs::ZERO, accidents, peaks.as_deref());
+        let mut runs = Vec::from_iter(self.runs.standing_out(
+            range,
+            CommitTs::ZERO,
+            accidents,
+            peaks.as_deref(),
+        ));
         for small in
             self.runs.large_for_their_tables(|table, rows| self.minutes.is_large_for(table, rows))
         {

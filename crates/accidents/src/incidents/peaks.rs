@@ -7,7 +7,7 @@ use binlog_types::{CommitTs, Range, Ts};
 
 use super::incident::Incident;
 use super::outline::{Effect, Verb};
-use crate::detector::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+use crate::ranking::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 
 const MINUTE_MILLIS: u64 = 60_000;
 const BASELINE_MINUTES: u32 = 30;

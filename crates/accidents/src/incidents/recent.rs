@@ -10,13 +10,15 @@ use super::incident::{Incident, Run};
 use super::migrations::Migrations;
 use super::outline::{Effect, Outline, Verb, is_scratch};
 use super::rescues::RescueState;
-use super::runs::{BULK_ROWS, Runs};
+use super::runs::{BULK_ROWS, Runs, hash_of};
 use crate::accident::Accident;
-use crate::detector::MIN_FACTOR;
+use crate::ranking::MIN_FACTOR;
 
 /// How long a small burst, and a large one, tell what is usual.
 const DAY_MILLIS: u64 = 86_400_000;
 const JOB_MILLIS: u64 = 8 * DAY_MILLIS;
+/// Far more than the alerts show.
+const MAX_LOOPS: usize = 200;
 
 /// Has the rules of [`Finder`](super::Finder), but needs no decoded rows, and forgets.
 #[derive(Debug, Default)]
@@ -24,26 +26,30 @@ pub struct RecentIncidents {
     start: CommitTs,
     runs: Runs,
     migrations: Migrations,
-    /// The rows in the transactions of the jobs that ran before `start`.
-    earlier_jobs: HashMap<Effect, u64>,
+    /// The rows in the transactions of the jobs that ran before `start`, by [`hash_of`].
+    earlier_jobs: HashMap<u64, u64>,
+    max_ddl_bytes: usize,
     /// The first commit_ts of each incident that a rescue has undone.
     rescued: Vec<CommitTs>,
 }
 
 impl RecentIncidents {
-    /// For the records above `start`.
-    pub fn new(start: CommitTs) -> Self {
-        RecentIncidents { start, ..RecentIncidents::default() }
+    /// For the records above `start`, in about `max_bytes` of memory.
+    pub fn new(start: CommitTs, max_bytes: usize) -> Self {
+        let max_ddl_bytes = max_bytes / 12;
+        let runs = Runs::with_budget(max_bytes - max_ddl_bytes);
+        RecentIncidents { start, runs, max_ddl_bytes, ..RecentIncidents::default() }
     }
 
     /// Says that a table had several transactions of this size before the start.
-    pub fn add_earlier_job(&mut self, table: QualifiedName, verb: Verb, rows: u64) {
-        self.earlier_jobs.insert(Effect::without_columns(verb, table), rows);
+    pub fn add_earlier_job(&mut self, table: &QualifiedName, verb: Verb, rows: u64) {
+        self.earlier_jobs.insert(hash_of(table, verb), rows);
     }
 
     /// Adds the next DDL.
     pub fn add_ddl(&mut self, ddl: &Ddl) {
         self.migrations.add_ddl(ddl);
+        self.migrations.shrink_to(self.max_ddl_bytes);
     }
 
     /// Adds the changed rows of the next transaction, which must be no undo.
@@ -67,12 +73,22 @@ impl RecentIncidents {
     pub fn find(&mut self, recent: Range, accidents: &[Accident]) -> Vec<Incident> {
         self.forget(recent.after);
         let known = Range { after: self.start, ..recent };
-        let mut runs = self.runs.standing_out(known, recent.after, accidents, None);
-        // A new job that never pauses must not keep the alert on.
-        runs.retain(|run| run.records[0].commit_ts > recent.after && !self.is_earlier_job(run));
-        let mut incidents: Vec<Incident> = runs.into_iter().map(Incident::of_run).collect();
-        incidents.extend(self.migrations.incidents());
-        let is_accident = |member| accidents.iter().any(|accident| accident.record == member);
+        let is_accident =
+            |member| accidents.binary_search_by_key(&member, |one| one.record).is_ok();
+        let is_open = |run: &Run| {
+            // A new job that never pauses must not keep the alert on.
+            run.records[0].commit_ts > recent.after
+                && !self.is_earlier_job(run)
+                && !run.records.iter().copied().any(is_accident)
+        };
+        let mut newest = BTreeMap::new();
+        for run in self.runs.standing_out(known, recent.after, accidents, None).filter(is_open) {
+            newest.insert(run.records[0], Incident::of_run(run));
+            if newest.len() > MAX_LOOPS {
+                newest.pop_first();
+            }
+        }
+        let mut incidents = Vec::from_iter(newest.into_values().chain(self.migrations.incidents()));
         incidents.retain(|one| !self.rescued.contains(&one.first()));
         for incident in &mut incidents {
             incident.ddls.retain(|one| {
@@ -100,7 +116,7 @@ impl RecentIncidents {
         let transactions = run.records.len() as u64 + run.unlisted;
         let losses = run.rows.iter().filter(|(effect, _)| effect.verb != Verb::Insert);
         losses.max_by_key(|(_, rows)| **rows).is_some_and(|(effect, rows)| {
-            let usual = self.earlier_jobs.get(effect).unwrap_or(&0);
+            let usual = self.earlier_jobs.get(&hash_of(&effect.table, effect.verb)).unwrap_or(&0);
             (BULK_ROWS..MIN_FACTOR * usual).contains(&(rows / transactions))
         })
     }

@@ -1,21 +1,21 @@
-//! Groups transactions into *bursts*, and joins those that stand out into runs.
+//! Groups transactions into *bursts*, in bounded memory. `standing_out` joins some into runs.
 //!
 //! The transactions of a burst have the same shape and similar sizes, and no long pause lies
 //! between them. So each statement of a busy application makes one endless burst.
 
+mod standing_out;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Ddl, RowChange, SchemaChange};
-use binlog_types::{CommitTs, Range, RecordId};
+use binlog_types::{CommitTs, RecordId};
 
 use super::distinct_rows::DistinctRows;
-use super::incident::Run;
 use super::outline::{Effect, Outline, Verb};
-use super::peaks::Peak;
-use crate::accident::Accident;
-use crate::detector::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
+use crate::ranking::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 
 /// A longer pause ends a burst, or a migration.
 pub const MAX_PAUSE_MILLIS: u64 = 30_000;
@@ -26,12 +26,8 @@ pub(super) const BULK_ROWS: u64 = MIN_ROWS / MIN_FACTOR;
 /// A burst is new if so many of its transactions are missing before its first one. Among random
 /// arrivals, that has a chance of e^-16.
 const MISSING_TRANSACTIONS: u64 = 16;
-/// How long before or after a loop its odd batches may come, besides its own pauses.
-const SLACK_MILLIS: u64 = 2000;
 /// How long before its record a DDL may hide a table.
 const DDL_MILLIS: u64 = 10_000;
-/// A job that only deletes or updates counts as steady after this time.
-const MIN_JOB_MILLIS: u64 = 1_800_000;
 /// At these limits, older ones make room.
 const MAX_BURSTS: usize = 50_000;
 const MAX_RECORDS: usize = 2 << 20;
@@ -60,6 +56,22 @@ struct Burst {
 
 fn millis(ts: CommitTs) -> u64 {
     ts.ts().physical()
+}
+
+/// Stands for a table and a verb, in a tenth of their memory.
+pub(super) fn hash_of(table: &QualifiedName, verb: Verb) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one((table, verb))
+}
+
+/// The memory of a burst without samples and later records.
+fn bytes_of_burst(shape: &[Effect]) -> usize {
+    size_of::<Burst>() + size_of::<RecordId>() + shape.len().max(4) * size_of::<u64>()
+}
+
+/// The nodes of a B-tree are half full.
+fn bytes_of_shape(shape: &[Effect]) -> usize {
+    let names = shape.iter().map(|one| one.table.database.len() + one.table.table.len());
+    2 * size_of::<(Vec<Effect>, Bursts)>() + size_of_val(shape) + names.sum::<usize>()
 }
 
 fn are_similar(one: f64, other: f64) -> bool {
@@ -114,17 +126,31 @@ struct Member<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Runs {
     shapes: BTreeMap<Vec<Effect>, Bursts>,
-    lost_rows: HashMap<(QualifiedName, Verb), u64>,
+    /// By [`hash_of`].
+    lost_rows: HashMap<u64, u64>,
     creations: HashMap<QualifiedName, CommitTs>,
     first_event: Option<CommitTs>,
     first_loss: Option<CommitTs>,
     bursts: usize,
     records: usize,
+    /// The memory of shapes and bursts.
+    bytes: usize,
+    /// Three quarters are for `bytes`, and the rest is for records.
+    budget: Option<usize>,
     /// The end of the newest burst that had to make room.
     pub(super) forgotten_through: Option<CommitTs>,
 }
 
 impl Runs {
+    pub(super) fn with_budget(bytes: usize) -> Self {
+        Runs { budget: Some(bytes), ..Runs::default() }
+    }
+
+    fn max_records(&self) -> usize {
+        // A vector may be half empty.
+        self.budget.map_or(MAX_RECORDS, |bytes| bytes / 4 / (2 * size_of::<RecordId>()))
+    }
+
     pub(super) fn observe(&mut self, commit_ts: CommitTs) {
         self.first_event.get_or_insert(commit_ts);
     }
@@ -157,10 +183,10 @@ impl Runs {
             return;
         }
         let now = outline.record.commit_ts;
-        if self.bursts >= MAX_BURSTS {
+        if self.bursts >= MAX_BURSTS || self.budget.is_some_and(|all| self.bytes > all / 4 * 3) {
             self.forget_half_of_the_bursts();
         }
-        if self.records >= MAX_RECORDS {
+        if self.records >= self.max_records() {
             self.forget_half_of_the_records();
         }
         self.first_loss.get_or_insert(now);
@@ -184,6 +210,14 @@ impl Runs {
             }
         } else {
             self.bursts += 1;
+            self.bytes += bytes_of_burst(&outline.shape);
+            if all.is_empty() {
+                self.bytes += bytes_of_shape(&outline.shape);
+            }
+            // Most shapes have very few bursts, and a vector would begin with room for four.
+            if all.len() == all.capacity() {
+                all.reserve_exact(1 + all.len() / 4);
+            }
             open.push(all.len());
             all.push(Burst {
                 records: vec![outline.record],
@@ -212,14 +246,15 @@ impl Runs {
         }
         // The newest quarter stays in any case.
         ranked.sort_unstable_by_key(|(_, last, _)| *last);
-        ranked.truncate(MAX_BURSTS / 4 * 3);
+        ranked.truncate(self.bursts / 4 * 3);
         ranked.sort_by_key(|(is_telling, ..)| *is_telling);
-        ranked.truncate(MAX_BURSTS / 2);
+        ranked.truncate(self.bursts / 2);
         let ends = ranked.iter().map(|(_, last, _)| *last);
         self.forgotten_through = self.forgotten_through.max(ends.max());
         let forgotten = BTreeSet::from_iter(ranked.into_iter().map(|(.., first)| first));
         for Bursts { all, open } in self.shapes.values_mut() {
             all.retain(|burst| !forgotten.contains(&burst.records[0]));
+            all.shrink_to_fit();
             *open = (0..all.len()).collect();
         }
         self.count_again();
@@ -227,9 +262,10 @@ impl Runs {
 
     /// The longest bursts keep only their sums, because they are the application's daily work.
     fn forget_half_of_the_records(&mut self) {
+        let half = self.max_records() / 2;
         let mut bursts = Vec::from_iter(self.shapes.values_mut().flat_map(|shape| &mut shape.all));
         bursts.sort_by_key(|burst| (burst.duration(), Reverse(burst.last)));
-        while self.records > MAX_RECORDS / 2
+        while self.records > half
             && let Some(burst) = bursts.pop()
         {
             self.records -= burst.records.drain(1..).len();
@@ -241,7 +277,7 @@ impl Runs {
     fn count(&mut self, outline: &Outline) -> u64 {
         let mut earlier = 0;
         for (effect, rows) in outline.shape.iter().zip(&outline.rows) {
-            let sum = self.lost_rows.entry((effect.table.clone(), effect.verb)).or_default();
+            let sum = self.lost_rows.entry(hash_of(&effect.table, effect.verb)).or_default();
             earlier += *sum;
             // One large transaction says nothing about the pace of the application.
             *sum += rows.min(&BULK_ROWS);
@@ -252,6 +288,7 @@ impl Runs {
     /// Of the bursts that have ended before `oldest`, keeps only the sums. Drops small and large
     /// ones that have ended before their own limits.
     pub(super) fn forget(&mut self, oldest: CommitTs, small: CommitTs, large: CommitTs) {
+        self.creations.retain(|_, created| *created > large);
         for Bursts { all, open } in self.shapes.values_mut() {
             all.retain(|burst| burst.last > if burst.lost_rows < MIN_ROWS { small } else { large });
             open.clear();
@@ -270,6 +307,10 @@ impl Runs {
     fn count_again(&mut self) {
         self.shapes.retain(|_, bursts| !bursts.all.is_empty());
         self.bursts = self.members().count();
+        let shapes = self.shapes.iter();
+        self.bytes = shapes
+            .map(|(shape, one)| bytes_of_shape(shape) + one.all.len() * bytes_of_burst(shape))
+            .sum();
         self.records = self.members().map(|one| one.burst.records.len() - 1).sum();
     }
 
@@ -278,190 +319,4 @@ impl Runs {
             bursts.all.iter().map(|burst| Member { shape, burst, siblings: &bursts.all })
         })
     }
-
-    pub(super) fn small(&self) -> impl Iterator<Item = Run> {
-        self.members()
-            .filter(|one| {
-                one.burst.lost_rows < MIN_ROWS && one.burst.transactions < USUAL_RANK as u64
-            })
-            .map(|one| run_of(&[one]))
-    }
-
-    /// The small runs that have changed much of a table, and do not recur.
-    pub(super) fn large_for_their_tables(
-        &self,
-        is_large: impl Fn(&QualifiedName, u64) -> bool,
-    ) -> impl Iterator<Item = Run> {
-        let stands_out = move |Member { shape, burst, siblings }: &Member<'_>| {
-            let is_much = |(effect, rows): (&Effect, &u64)| {
-                effect.verb != Verb::Insert
-                    && is_large(&effect.table, burst.distinct.count().min(*rows))
-                    && !self.is_first_use(effect, burst)
-            };
-            let comparable =
-                siblings.iter().filter(|other| other.size() * MIN_FACTOR as f64 > burst.size());
-            burst.lost_rows < MIN_ROWS
-                && shape.iter().zip(&burst.rows).any(is_much)
-                && comparable.take(USUAL_RANK).map(|other| other.transactions).sum::<u64>()
-                    < USUAL_RANK as u64
-        };
-        self.members().filter(stands_out).map(|one| run_of(&[one]))
-    }
-
-    /// Returns the runs that end above `oldest`.
-    ///
-    /// With `peaks`, transactions are missing outside of them, so a burst may only seem to be new.
-    pub(super) fn standing_out(
-        &self,
-        range: Range,
-        oldest: CommitTs,
-        accidents: &[Accident],
-        peaks: Option<&[Peak]>,
-    ) -> Vec<Run> {
-        let is_in_a_peak = |one: Member<'_>| {
-            peaks.is_none_or(|peaks| {
-                peaks.iter().any(|peak| peak.has(one.shape, one.burst.first(), one.burst.last))
-            })
-        };
-        let is_accident = |one: Member<'_>| {
-            accidents
-                .iter()
-                .any(|accident| one.burst.records.binary_search(&accident.record).is_ok())
-        };
-        let mut seeds: Vec<_> = self
-            .members()
-            .filter(|one| one.burst.lost_rows >= MIN_ROWS && one.burst.last > oldest)
-            .collect();
-        seeds.retain(|one| self.stands_out(*one, range) && is_in_a_peak(*one) || is_accident(*one));
-        seeds.sort_by_key(|one| Reverse(one.burst.lost_rows));
-        let mut taken = BTreeSet::new();
-        let mut runs = Vec::new();
-        for seed in seeds {
-            if taken.insert(seed.burst.records[0]) {
-                runs.push(self.grow(seed, &mut taken));
-            }
-        }
-        runs
-    }
-
-    fn stands_out(&self, member: Member<'_>, range: Range) -> bool {
-        let Member { shape, burst, siblings } = member;
-        let factor = MIN_FACTOR as f64;
-        let mut comparable = siblings.iter().filter(|other| {
-            other.lost_rows * MIN_FACTOR > burst.lost_rows && other.size() * factor > burst.size()
-        });
-        if comparable.nth(USUAL_RANK - 1).is_some() {
-            return false;
-        }
-        let first = member.similar().next().unwrap_or(burst);
-        let inserts = shape.iter().any(|effect| effect.verb == Verb::Insert);
-        if burst.is_bulk() {
-            let start = millis(
-                self.first_event.filter(|event| *event < first.first()).unwrap_or(range.after),
-            );
-            let busy: u64 = member.similar().map(|one| one.duration() + one.mean_pause()).sum();
-            let fills_the_range = 2 * busy >= millis(range.through).saturating_sub(start);
-            // An accident may have taken the job's table away.
-            let is_a_steady_job =
-                !first.is_new_since(start) && (fills_the_range || first.has_ended_at_a_ddl());
-            // A user who knows when a loop began starts the search just there.
-            return !is_a_steady_job || busy < MIN_JOB_MILLIS && !inserts;
-        }
-        if shape.iter().all(|effect| self.is_first_use(effect, burst)) {
-            return false;
-        }
-        // Single rows are the application's daily work, so a loop over them must be new, and fast.
-        let start = millis(self.first_loss.filter(|_| self.bursts > 1).unwrap_or(range.after));
-        let earlier_pace =
-            burst.earlier_rows as f64 / millis(burst.first()).saturating_sub(start).max(1) as f64;
-        let is_fast = burst.lost_rows as f64 >= factor * earlier_pace * burst.duration() as f64;
-
-        first.first() == burst.first() && burst.is_new_since(start) && is_fast && !inserts
-    }
-
-    /// A new application begins to change its rows as soon as it has its tables.
-    fn is_first_use(&self, effect: &Effect, burst: &Burst) -> bool {
-        let created = self.creations.get(&effect.table);
-        let age = created.and_then(|at| millis(burst.first()).checked_sub(millis(*at)));
-        age.is_some_and(|age| age <= MAX_PAUSE_MILLIS)
-    }
-
-    /// Adds the odd batches of a loop: its last one, and those that met no children.
-    fn grow(&self, seed: Member<'_>, taken: &mut BTreeSet<RecordId>) -> Run {
-        let slack = 3 * seed.burst.longest_pause + SLACK_MILLIS;
-        let mut from = millis(seed.burst.first()).saturating_sub(slack);
-        let mut until = millis(seed.burst.last) + slack;
-        let mut related: Vec<_> = self
-            .members()
-            .filter(|one| {
-                is_part_of(one.shape, seed.shape)
-                    || is_part_of(seed.shape, one.shape) && one.burst.is_bulk()
-            })
-            .collect();
-        related.sort_by_key(|one| one.burst.first().raw().abs_diff(seed.burst.first().raw()));
-        let mut members = vec![seed];
-        // Then the sizes vary widely.
-        let has_cascades = seed.shape.len() > 1;
-        let is_loop = seed.burst.transactions > 1;
-        let mut lookalikes = Vec::new();
-        for one in related {
-            let is_inside =
-                |burst: &Burst| from <= millis(burst.first()) && millis(burst.last) <= until;
-            // A loop that has emptied its table goes on, and meets the application's new rows.
-            let is_tail = one.shape == seed.shape && one.burst.first() > seed.burst.last;
-            let is_odd_one = one.burst.transactions == 1 && one.burst.first() > seed.burst.first();
-            let may_be_batch = one.burst.is_bulk() == seed.burst.is_bulk()
-                || one.burst.is_bulk() && has_cascades
-                || is_loop && (is_tail || is_odd_one);
-            if !may_be_batch || !one.similar().all(is_inside) {
-                lookalikes.push(one.burst);
-            } else if taken.insert(one.burst.records[0]) {
-                from = from.min(millis(one.burst.first()).saturating_sub(slack));
-                until = until.max(millis(one.burst.last) + slack);
-                members.push(one);
-            }
-        }
-        let mut run = run_of(&members);
-        run.has_few_rows = seed.burst.distinct.count() < MIN_ROWS;
-        if is_loop && members.iter().all(|one| one.burst.last <= seed.burst.last) {
-            let until = millis(seed.burst.last) + 2 * seed.burst.longest_pause;
-            let smaller = lookalikes.iter().filter(|burst| burst.size() < seed.burst.size());
-            let records = smaller.flat_map(|burst| burst.records.iter().copied());
-            run.possible_ends = records
-                .filter(|one| one.commit_ts > seed.burst.last && millis(one.commit_ts) <= until)
-                .collect();
-            run.possible_ends.sort_unstable();
-        }
-        run
-    }
-}
-
-impl<'a> Member<'a> {
-    /// The bursts with this shape and about this size, in order. They include this one.
-    fn similar(self) -> impl Iterator<Item = &'a Burst> {
-        self.siblings.iter().filter(move |other| are_similar(other.size(), self.burst.size()))
-    }
-}
-
-fn is_part_of(shape: &[Effect], whole: &[Effect]) -> bool {
-    shape.iter().all(|part| {
-        whole.iter().any(|other| {
-            part.table == other.table
-                && part.verb == other.verb
-                && part.columns.is_subset(&other.columns)
-        })
-    })
-}
-
-fn run_of(members: &[Member<'_>]) -> Run {
-    let mut run = Run { samples: members[0].burst.samples.clone(), ..Run::default() };
-    for Member { shape, burst, .. } in members {
-        run.records.extend(&burst.records);
-        run.unlisted += burst.transactions - burst.records.len() as u64;
-        for (effect, rows) in shape.iter().zip(&burst.rows) {
-            *run.rows.entry(effect.clone()).or_default() += rows;
-        }
-    }
-    run.records.sort_unstable();
-    run
 }
