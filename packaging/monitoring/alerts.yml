@@ -171,7 +171,7 @@ groups:
           description: binlogctl compare says how it differs, or why it cannot be compared.
 
       # The room must shrink in two periods in a row, so one large file does not count. The lowest value of each hour is
-      # compared, because GC frees space once an hour. The shorter periods find a disk that ends within two hours.
+      # compared, because GC frees space in steps. The shorter periods find a disk that ends within two hours.
       - alert: BinlogDiskEnds
         expr: |
           binlog:disk_room_bytes <= 0

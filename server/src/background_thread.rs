@@ -1,25 +1,111 @@
-//! Runs work that must leave the processors to the writes.
+//! Runs work that must leave the processors to the writes, and starts it again after a panic.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use binlog_types::Backoff;
+use prometheus::IntCounter;
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// Runs `work` to its end on a dedicated thread, because a nice value applies to a whole thread.
-/// The work's token is cancelled with `stop`, or when the caller is aborted.
-pub(crate) async fn run(
-    name: &'static str,
-    nice: i32,
-    stop: &CancellationToken,
-    work: impl FnOnce(CancellationToken) + Send + 'static,
-) -> std::io::Result<()> {
-    let (ended, has_ended) = oneshot::channel::<()>();
-    let stop = stop.child_token();
-    let _stop_guard = stop.clone().drop_guard();
-    std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-        if let Err(error) = rustix::process::nice(nice) {
-            tracing::warn!(%error, "cannot lower the priority of the {name}");
+/// The pause after a panic doubles between these limits.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// The nice value of a thread.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Priority {
+    /// Keeps a tenth of a busy processor. For work that somebody waits for.
+    Low = 10,
+    /// Uses only spare time.
+    Lowest = 19,
+}
+
+impl Priority {
+    /// Gives it to the calling thread, and to the threads that this one starts.
+    pub(crate) fn apply(self) {
+        if let Err(error) = rustix::process::nice(self as i32) {
+            tracing::warn!(%error, "cannot lower the priority of a thread; it competes with writes");
         }
-        work(stop);
-        let _ = ended.send(());
-    })?;
-    has_ended.await.map_err(|_| std::io::Error::other("its thread has panicked"))
+    }
+}
+
+/// Work with a thread of its own, because a nice value applies to a whole thread.
+pub(crate) struct BackgroundThread {
+    pub(crate) name: &'static str,
+    pub(crate) priority: Priority,
+    pub(crate) panics: IntCounter,
+}
+
+/// Tells the work when to end.
+pub(crate) struct Stop {
+    pub(crate) token: CancellationToken,
+    runtime: Handle,
+}
+
+impl Stop {
+    pub(crate) fn is_due(&self) -> bool {
+        self.token.is_cancelled()
+    }
+
+    /// Ends early if the work must stop.
+    pub(crate) fn sleep(&self, pause: Duration) {
+        self.runtime.block_on(async {
+            tokio::select! {
+                // A timer must not be polled once the runtime shuts down.
+                biased;
+                () = self.token.cancelled() => {}
+                () = tokio::time::sleep(pause) => {}
+            }
+        });
+    }
+}
+
+impl BackgroundThread {
+    /// Runs `work` until it returns. It is told to stop with `stop`, or when the caller is aborted.
+    pub(crate) async fn run(
+        self,
+        stop: &CancellationToken,
+        work: impl Fn(&Stop) + Send + 'static,
+    ) -> std::io::Result<()> {
+        let (ended, has_ended) = oneshot::channel::<()>();
+        let stop = Stop { token: stop.child_token(), runtime: Handle::current() };
+        let _stop_guard = stop.token.clone().drop_guard();
+        std::thread::Builder::new().name(self.name.to_owned()).spawn(move || {
+            self.priority.apply();
+            let mut backoff = Backoff::new(MIN_PAUSE, MAX_PAUSE);
+            while catch_unwind(AssertUnwindSafe(|| work(&stop))).is_err() && !stop.is_due() {
+                self.panics.inc();
+                tracing::error!(
+                    task = self.name,
+                    "a background task has panicked, and starts again; the binlogs are not affected"
+                );
+                stop.sleep(backoff.next_pause());
+            }
+            // The caller closes the store next.
+            drop(work);
+            let _ = ended.send(());
+        })?;
+        has_ended.await.map_err(|_| std::io::Error::other("its thread has panicked"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn work_starts_again_after_a_panic_and_has_its_priority() {
+        let panics = IntCounter::new("panics", "-").unwrap();
+        let thread =
+            BackgroundThread { name: "test", priority: Priority::Lowest, panics: panics.clone() };
+        let (send, nice_values) = std::sync::mpsc::channel();
+        let work = move |_: &Stop| {
+            send.send(rustix::process::getpriority_process(None).unwrap()).unwrap();
+            assert!(panics.get() > 0, "the first attempt fails");
+        };
+        thread.run(&CancellationToken::new(), work).await.unwrap();
+        assert_eq!(Vec::from_iter(nice_values), [19, 19]);
+    }
 }

@@ -109,6 +109,8 @@ pub(crate) struct EmbeddedOracle {
     allocator: Mutex<Allocator>,
     /// Locked to read or raise the ceiling, and only by the task that holds `allocator`.
     oracle_lock: Arc<parking_lot::Mutex<OracleLock>>,
+    /// The main runtime. The blocking pool of a caller may have the low priority of readers.
+    runtime: tokio::runtime::Handle,
 }
 
 /// Computes timestamps. Contains the last one that was allocated.
@@ -138,7 +140,8 @@ impl EmbeddedOracle {
         // A store that was copied from elsewhere can be ahead of the clock and of the ceiling.
         let last_ts = oracle_lock.ceiling().max(store.watermark().ts());
         let oracle_lock = Arc::new(parking_lot::Mutex::new(oracle_lock));
-        EmbeddedOracle { clock, allocator: Mutex::new(Allocator { last_ts }), oracle_lock }
+        let runtime = tokio::runtime::Handle::current();
+        EmbeddedOracle { clock, allocator: Mutex::new(Allocator { last_ts }), oracle_lock, runtime }
     }
 
     /// Allocates `count` consecutive timestamps. Returns the highest.
@@ -152,7 +155,8 @@ impl EmbeddedOracle {
         if last_ts > self.oracle_lock.lock().ceiling() {
             let oracle_lock = Arc::clone(&self.oracle_lock);
             let ceiling = Ts::compose(last_ts.physical() + CEILING_STEP_MS, 0);
-            tokio::task::spawn_blocking(move || oracle_lock.lock().raise_ceiling(ceiling))
+            self.runtime
+                .spawn_blocking(move || oracle_lock.lock().raise_ceiling(ceiling))
                 .await
                 .map_err(|_| OracleError::Stopped)?
                 .map_err(OracleError::SaveCeiling)?;

@@ -11,9 +11,11 @@ use binlog_index::AccidentWatcher;
 use binlog_types::CommitTs;
 use prometheus::IntGaugeVec;
 
+use crate::background_thread::{Priority, Stop};
 use crate::context::{Context, SharedContext};
 use crate::membership::selections::uncovered;
 
+const NAME: &str = "watcher";
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of exported accidents. Each one creates a series in Prometheus, and an alert.
 const MAX_SHOWN: usize = 20;
@@ -37,30 +39,39 @@ struct Series {
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
+    let stop = context.stop.clone();
+    let thread = context.metrics.tasks.add(NAME, Priority::Low, context.registration_ts().into());
+    if let Err(error) = thread.run(&stop, move |stop| watch(&context, stop)).await {
+        tracing::warn!(%error, "cannot look for accidents; no alert will name one");
+    }
+}
+
+fn watch(context: &Context, stop: &Stop) {
     let mut watcher = None;
-    let mut accidents = Series { gauges: context.metrics.accidents.clone(), shown: Vec::new() };
-    let mut incidents = Series { gauges: context.metrics.incidents.clone(), shown: Vec::new() };
-    while context.stop.run_until_cancelled(tokio::time::sleep(POLL_INTERVAL)).await.is_some() {
+    let mut accidents = Series::new(&context.metrics.accidents);
+    let mut incidents = Series::new(&context.metrics.incidents);
+    let mut is_behind = false;
+    loop {
+        if !std::mem::take(&mut is_behind) {
+            stop.sleep(POLL_INTERVAL);
+        }
+        if stop.is_due() {
+            return;
+        }
         // A large record needs a temporary file, which must not take the last free space.
         if context.disk.shortage().is_some() {
             continue;
         }
-        let store = context.store.clone();
-        let index = context.history.index().clone();
-        let stop = context.stop.clone();
-        let reading = tokio::task::spawn_blocking(move || {
-            let findings = watcher
-                .get_or_insert_with(|| Box::new(AccidentWatcher::new(store, index)))
-                .advance(&|| stop.is_cancelled());
-            (watcher, findings)
-        });
-        let Ok((same_watcher, findings)) = reading.await else { return };
-        watcher = same_watcher;
+        let new = || AccidentWatcher::new(context.store.clone(), context.history.index().clone());
+        let watcher = watcher.get_or_insert_with(new);
+        let findings = watcher.advance(&|| stop.is_due());
+        context.metrics.tasks.set_position(NAME, watcher.position());
         match findings {
             Ok(findings) => {
+                is_behind = findings.is_behind;
                 let open = findings.accidents.iter().rev().filter(|one| one.undone != Undone::Yes);
-                accidents.replace(&context, open.map(|accident| of_accident(&context, accident)));
-                incidents.replace(&context, findings.incidents.iter().rev().map(of_incident));
+                accidents.replace(context, open.map(|accident| of_accident(context, accident)));
+                incidents.replace(context, findings.incidents.iter().rev().map(of_incident));
             }
             Err(error) => tracing::warn!(%error, "cannot look for accidents in the newest binlogs"),
         }
@@ -86,6 +97,12 @@ fn of_incident(incident: &Incident) -> Alert {
 }
 
 impl Series {
+    /// Removes what a watcher has shown before its panic.
+    fn new(gauges: &IntGaugeVec) -> Self {
+        gauges.reset();
+        Series { gauges: gauges.clone(), shown: Vec::new() }
+    }
+
     fn replace(&mut self, context: &Context, newest_first: impl Iterator<Item = Alert>) {
         let old = std::mem::take(&mut self.shown);
         for Alert { table, kind, commit_ts, command } in newest_first.take(MAX_SHOWN) {

@@ -11,6 +11,7 @@ use prometheus::{
     Registry, TextEncoder, exponential_buckets,
 };
 
+use crate::reporting::task_metrics::TaskMetrics;
 use crate::serving::budget::Budget;
 
 const ACCIDENT_LABELS: [&str; 6] =
@@ -44,6 +45,7 @@ pub(crate) struct Metrics {
     pub(crate) write_duration: Histogram,
     batch_histograms: BatchHistograms,
     pub(crate) runtime: RuntimeMetrics,
+    pub(crate) tasks: TaskMetrics,
 }
 
 /// Metrics of the batches that the store writes and syncs. The original times three separate steps.
@@ -160,6 +162,7 @@ impl Metrics {
                     .map(|kind| durations.with_label_values(&[kind])),
             },
             runtime: RuntimeMetrics::new()?,
+            tasks: TaskMetrics::register(&registry)?,
             rpc_duration,
             registry,
         };

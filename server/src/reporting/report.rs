@@ -107,6 +107,7 @@ pub(crate) fn current(context: &Context) -> Report {
 
 /// All metrics in Prometheus' text format. This can block.
 pub(crate) fn metrics_text(context: &Context) -> Result<String, prometheus::Error> {
+    context.metrics.tasks.update_lags(context.store.watermark());
     Ok(context.metrics.to_text()? + current(context).metrics()?.as_str())
 }
 

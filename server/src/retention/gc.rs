@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use binlog_cluster::{NodeState, NodeStatus};
 use binlog_types::{CommitTs, Range, Retention, utc};
+use tokio::time::Instant;
 
 use crate::context::SharedContext;
 use crate::reporting::metrics::as_gauge;
@@ -15,7 +16,16 @@ use crate::serving::grpc::schema;
 /// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts
 /// often still runs GC.
 const FIRST_RUN_AFTER: Duration = Duration::from_secs(90);
-const GC_INTERVAL: Duration = Duration::from_secs(3600);
+/// Each run deletes about a thousandth of the store, within these limits.
+const RUNS_PER_RETENTION: u32 = 1000;
+const MIN_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_INTERVAL: Duration = Duration::from_secs(600);
+/// The schema history is read whole for its GC, so that runs less often.
+const SCHEMA_INTERVAL: Duration = Duration::from_secs(3600);
+
+fn interval(retention: Retention) -> Duration {
+    (retention / RUNS_PER_RETENTION).clamp(MIN_INTERVAL, MAX_INTERVAL)
+}
 
 /// What one run of GC deletes.
 #[derive(Debug, PartialEq)]
@@ -71,29 +81,47 @@ fn checkpoint(node: &NodeStatus) -> CommitTs {
     CommitTs::new(u64::try_from(node.max_commit_ts).unwrap_or(0))
 }
 
-/// Runs GC 90 seconds after the start, then every hour and on request, until the pump stops.
+/// Runs GC 90 seconds after the start, then at its interval and on request, until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
-    let mut wait = FIRST_RUN_AFTER;
+    let mut next_run = Instant::now() + FIRST_RUN_AFTER;
+    let mut next_schema_run = next_run;
     loop {
         tokio::select! {
             () = context.stop.cancelled() => return,
-            () = tokio::time::sleep(wait) => {}
-            () = context.gc.wait_for_request() => {}
+            () = tokio::time::sleep_until(next_run) => {}
+            () = context.gc.wait_for_request() => next_schema_run = Instant::now(),
         }
-        wait = GC_INTERVAL;
         context.gc.set_running(true);
-        delete_old_binlogs(&context).await;
+        if let Some(plan) = plan_run(&context).await {
+            let with_schema = next_schema_run <= Instant::now();
+            delete_old_binlogs(&context, &plan, with_schema).await;
+            if with_schema {
+                next_schema_run = Instant::now() + SCHEMA_INTERVAL;
+            }
+        } else {
+            free_space(&context).await;
+        }
         context.gc.set_running(false);
+        next_run = next_run.max(Instant::now() + interval(context.settings.retention));
     }
 }
 
-async fn delete_old_binlogs(context: &SharedContext) {
+/// Compacts tombstones and overdue files, and leaves the safe point where it is.
+async fn free_space(context: &SharedContext) {
+    let store = context.store.clone();
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.gc(CommitTs::ZERO)).await {
+        tracing::warn!(%error, "GC cannot free the space of deleted entries until its next run");
+    }
+}
+
+/// `None`: no record may be deleted now.
+async fn plan_run(context: &SharedContext) -> Option<GcPlan> {
     let drainers = match context.registry_copy.drainers().await {
         Ok(drainers) => drainers,
         Err(error) => {
             tracing::warn!(%error, "cannot read the drainers' checkpoints from the registry; no \
                 binlogs are deleted until the next GC");
-            return;
+            return None;
         }
     };
     match hold::refresh(context).await {
@@ -101,12 +129,12 @@ async fn delete_old_binlogs(context: &SharedContext) {
         Ok(Some(end)) => {
             tracing::info!(until = %utc(end), "no binlogs are deleted, because an operator holds \
                 them; `binlogctl release` ends the hold");
-            return;
+            return None;
         }
         Err(error) => {
             tracing::warn!(%error, "cannot read from the registry whether an operator holds the \
                 binlogs; none are deleted until the next GC");
-            return;
+            return None;
         }
     }
     // Read the watermark first. Then `run_time` includes every clock jump below the watermark.
@@ -124,7 +152,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
         );
     }
     if plan.target <= context.store.safe_point() {
-        return;
+        return None;
     }
     context.metrics.gc_target_ts.set(as_gauge(plan.target));
     // If there is nothing to delete, keep the safe point, so that readers may still start below
@@ -135,8 +163,12 @@ async fn delete_old_binlogs(context: &SharedContext) {
         move || Ok::<_, binlog_storage::Error>(store.scan(range)?.next_batch(1)?.is_empty());
     if matches!(tokio::task::spawn_blocking(has_no_records).await, Ok(Ok(true))) {
         context.metrics.done_gc_ts.set(as_gauge(plan.target));
-        return;
+        return None;
     }
+    Some(plan)
+}
+
+async fn delete_old_binlogs(context: &SharedContext, plan: &GcPlan, with_schema: bool) {
     for drainer in &plan.losing_drainers {
         context.metrics.purged_for_drainer.with_label_values(&[drainer.node_id.as_str()]).inc();
         tracing::error!(
@@ -157,6 +189,9 @@ async fn delete_old_binlogs(context: &SharedContext) {
             None => store.gc(target)?,
         };
         let deleted = records_before.saturating_sub(estimated_records(&store));
+        if !with_schema {
+            return Ok((safe_point, deleted, 0));
+        }
         // Keep the schema versions that the remaining records and the unresolved prewrites need.
         let oldest =
             store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
@@ -234,6 +269,13 @@ mod tests {
         assert_eq!(make_plan(at(3), &steady(), HOUR * 7, None, &[]).target, CommitTs::ZERO);
         let ever = binlog_types::parse_retention("814488").unwrap();
         assert_eq!(make_plan(at(500_000), &steady(), ever, Some(ever), &[]).target, CommitTs::ZERO);
+    }
+
+    #[test]
+    fn the_interval_follows_the_retention() {
+        let seconds =
+            [HOUR / 12, HOUR * 24, HOUR * 168, Duration::MAX].map(|one| interval(one).as_secs());
+        assert_eq!(seconds, [10, 86, 600, 600]);
     }
 
     #[test]

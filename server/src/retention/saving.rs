@@ -1,5 +1,6 @@
 //! Runs the [`Saver`] beside the store, and reports on it. No failure here stops the pump.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,15 +11,13 @@ use binlog_cluster::PdClient;
 use binlog_saving::{CopyStore, DIRECTORY, Error, Host, Saver, State};
 use binlog_storage::Store;
 use binlog_types::{CommitTs, JobId};
-use tokio_util::sync::CancellationToken;
 
 use super::hold;
-use crate::background_thread;
+use crate::background_thread::{Priority, Stop};
 use crate::context::{Context, SharedContext};
 
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
-/// Unlike the index, a copy has a deadline. So it keeps a tenth of a busy processor.
-const NICE: i32 = 10;
+const NAME: &str = "saver";
 /// A copy ends this far before the pump would refuse writes.
 const DISK_MARGIN: u64 = 1 << 30;
 
@@ -63,17 +62,24 @@ pub(crate) async fn run(context: SharedContext) {
     }
     let own = context.clone();
     // With a runtime of its own, the connections to TiKV have the low priority, too.
-    let work = move |stop: CancellationToken| {
+    let has_run = Cell::new(false);
+    let work = move |stop: &Stop| {
+        if has_run.replace(true) {
+            report_problem(&own, &std::io::Error::other("the saver has panicked"));
+            close(&own);
+        }
         match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
-                runtime.block_on(stop.run_until_cancelled(Box::pin(save_and_retry(&own))));
+                runtime.block_on(stop.token.run_until_cancelled(Box::pin(save_and_retry(&own))));
             }
             Err(error) => report_problem(&own, &error),
         }
         own.saving.lock().problem.get_or_insert_with(|| "it is stopping".to_owned());
         close(&own);
     };
-    if let Err(error) = background_thread::run("saver", NICE, &context.stop, work).await {
+    // Unlike the index, a copy has a deadline.
+    let thread = context.metrics.tasks.add(NAME, Priority::Low, context.registration_ts().into());
+    if let Err(error) = thread.run(&context.stop, work).await {
         report_problem(&context, &error);
     }
 }
@@ -99,6 +105,7 @@ async fn save(context: &SharedContext) -> Result<Infallible, Error> {
     loop {
         saver.step().await?;
         context.saving.lock().problem = None;
+        metrics.tasks.set_position(NAME, saver.done_through());
         metrics.saved_bytes.set(copies.bytes() as i64);
         metrics.last_unsaved.set(last_seconds(State::GivenUp));
         metrics.last_eviction.set(last_seconds(State::Evicted));

@@ -23,21 +23,23 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::Connected as _;
 
+use crate::background_thread::Priority;
 use crate::context::SharedContext;
 use crate::error::{Error, with_causes};
 use crate::serving::connection_slots::{ConnectionSlot, ConnectionSlots};
 use crate::serving::request_dispatcher::RequestDispatcher;
 use crate::writing::store_writer::StoreWriter;
 
-/// The HTTP/2 flow-control window of one stream. It is small, because each request that waits for
-/// memory buffers this much. It still allows 128 MB/s at a round-trip time of 1 ms.
-const STREAM_WINDOW: u32 = 128 << 10;
+/// The HTTP/2 flow-control window of one stream. A request sends at most this much in a round trip,
+/// which is 26 MB/s at 20 ms. One that waits for memory buffers as much, because hyper cannot
+/// widen the window of a single stream later.
+const STREAM_WINDOW: u32 = 512 << 10;
 /// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests
 /// do not block others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
-/// The maximum number of concurrent requests on one connection, which limits their memory. If more
-/// sessions commit at once, TiDB queues the requests.
-const MAX_STREAMS: u32 = 4096;
+/// The maximum number of concurrent requests on one connection, so that the waiting ones buffer at
+/// most 256 MiB. If more sessions commit at once, TiDB queues the requests.
+const MAX_STREAMS: u32 = (256 << 20) / STREAM_WINDOW;
 
 /// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s,
 /// or, with unacknowledged data, until the kernel stops retransmitting. A slow reader stays
@@ -164,6 +166,9 @@ fn start_thread(
     let (connections, incoming) = mpsc::unbounded_channel();
     let (end_sender, end) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread()
+        // These are the threads of the blocking pool, on which readers scan the store.
+        .thread_name("reader")
+        .on_thread_start(|| Priority::Low.apply())
         .enable_all()
         .build()
         .map_err(Error::system("start the runtime of a service thread"))?;

@@ -2,26 +2,22 @@
 
 use std::time::Duration;
 
-use binlog_index::{Indexer, Progress};
-use tokio::runtime::Handle;
+use binlog_index::{Error, Indexer, Progress};
 
-use tokio_util::sync::CancellationToken;
-
-use crate::background_thread;
+use crate::background_thread::{Priority, Stop};
 use crate::context::SharedContext;
 
 /// How long to wait for new binlogs.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(60);
-/// The highest nice value, so that the indexer uses only spare CPU time.
-const LOWEST_PRIORITY: i32 = 19;
+const NAME: &str = "indexer";
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
-    let runtime = Handle::current();
     let stop = context.stop.clone();
-    let work = move |stop| build_index(&context, &runtime, &stop);
-    if let Err(error) = background_thread::run("indexer", LOWEST_PRIORITY, &stop, work).await {
+    let thread =
+        context.metrics.tasks.add(NAME, Priority::Lowest, context.registration_ts().into());
+    if let Err(error) = thread.run(&stop, move |stop| build_index(&context, stop)).await {
         tracing::warn!(%error, "cannot run the indexer; commands that look for single rows or \
             tables read all binlogs");
     }
@@ -36,8 +32,8 @@ fn has_full_disk(context: &SharedContext) -> bool {
     context.disk.shortage().is_some()
 }
 
-fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationToken) {
-    let is_stopped = || stop.is_cancelled();
+fn build_index(context: &SharedContext, stop: &Stop) {
+    let is_stopped = || stop.is_due();
     let mut indexer = None;
     while !is_stopped() {
         let progress = if has_full_disk(context) {
@@ -49,24 +45,22 @@ fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationTok
                 .and_then(|new| indexer.insert(new).advance(&is_stopped))
         };
         *context.last_undecodable.lock() = indexer.as_ref().and_then(Indexer::last_undecodable);
+        if let Some(position) = indexer.as_ref().and_then(Indexer::position) {
+            context.metrics.tasks.set_position(NAME, position);
+        }
         let pause = match progress {
             Ok(Progress::FileWritten | Progress::Stopped) => continue,
             Ok(Progress::UpToDate | Progress::NeedsSchema) => POLL_INTERVAL,
             Err(_) if is_stopped() => break,
+            // The next attempt begins at the safe point.
+            Err(Error::Store(binlog_storage::Error::Purged { .. })) => POLL_INTERVAL,
             Err(error) => {
                 tracing::warn!(%error, "cannot build the index now; commands that look for single \
                     rows or tables read all binlogs of this time");
                 PAUSE_AFTER_ERROR
             }
         };
-        runtime.block_on(async {
-            tokio::select! {
-            // A timer must not be polled once the runtime shuts down.
-            biased;
-                            () = stop.cancelled() => {}
-                            () = tokio::time::sleep(pause) => {}
-                        }
-        });
+        stop.sleep(pause);
     }
     if let Some(indexer) = indexer
         && let Err(error) = indexer.finish()

@@ -1,4 +1,4 @@
-//! Delays the traffic to a database server, as if it were in another region. The link loses
+//! Delays the traffic to a server, as if it were in another region. The link loses
 //! nothing, and has no limit on its bandwidth.
 
 use std::io::{self, Read as _, Write as _};
@@ -23,6 +23,14 @@ impl FarServer {
     /// # Errors
     /// If no port is free.
     pub fn before(server: SqlClient, round_trip: Duration) -> io::Result<Self> {
+        Self::before_port(server.port(), round_trip)
+    }
+
+    /// Opens a link to any server on 127.0.0.1.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn before_port(server: u16, round_trip: Duration) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let far = FarServer { port: listener.local_addr()?.port(), round_trips: Arc::default() };
         let round_trips = Arc::clone(&far.round_trips);
@@ -48,11 +56,11 @@ impl FarServer {
 
 fn connect(
     client: TcpStream,
-    server: SqlClient,
+    server: u16,
     delay: Duration,
     round_trips: Arc<AtomicU64>,
 ) -> io::Result<()> {
-    let server = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port()))?;
+    let server = TcpStream::connect((Ipv4Addr::LOCALHOST, server))?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let has_answered = Arc::new(AtomicBool::new(false));

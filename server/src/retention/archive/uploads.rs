@@ -13,14 +13,17 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::settings::ArchiveSettings;
+use crate::background_thread::Priority;
 use crate::context::SharedContext;
 use crate::data_dir::DataDir;
 use crate::error::Error;
 use crate::settings::checked::Settings;
 
-/// How long the start waits for the bucket. The wait is limited, because TiDB needs the pump even
-/// while the bucket is down.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the first start waits for the bucket, so that it can refuse wrong settings.
+const FIRST_START_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a later start waits. Listing an archive takes longer as it grows, and TiDB needs the
+/// pump even while the bucket is down.
+const START_TIMEOUT: Duration = Duration::from_secs(2);
 /// The size of a segment before compression. A reader downloads whole segments.
 const SEGMENT_BYTES: usize = 128 << 20;
 /// A segment ends this long before the watermark. By then, the pump has the schema of its records.
@@ -55,7 +58,8 @@ pub(crate) async fn open(
     let connecting = history.clone();
     let owner = owner(data_dir.path());
     let mut connection = spawn_detached(move || Archiver::connect(&connecting, &owner, now));
-    match timeout(START_TIMEOUT, &mut connection).await {
+    let patience = if is_first_use { FIRST_START_TIMEOUT } else { START_TIMEOUT };
+    match timeout(patience, &mut connection).await {
         Ok(Ok(Err(error))) if is_first_use && !error.is_transient() => {
             return Err(Error::Archive(error));
         }
@@ -87,9 +91,10 @@ fn spawn_detached<T: Send + 'static>(
 ) -> oneshot::Receiver<T> {
     let (sender, receiver) = oneshot::channel();
     // If the thread does not start, the receiver gets an error.
-    let _ = std::thread::Builder::new()
-        .name("archiver".to_owned())
-        .spawn(move || sender.send(work()).is_ok());
+    let _ = std::thread::Builder::new().name("archiver".to_owned()).spawn(move || {
+        Priority::Low.apply();
+        sender.send(work()).is_ok()
+    });
     receiver
 }
 

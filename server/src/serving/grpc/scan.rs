@@ -8,7 +8,9 @@ use binlog_archive::{Error, HistoryScan, Snapshot};
 use binlog_index::Selection;
 use binlog_proto::store as wire;
 use binlog_types::{CommitTs, Gap, Range};
+use futures::stream::{Stream, try_unfold};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tonic::Status;
 
 use super::reader::{self, RangeReader, ReadError};
@@ -17,12 +19,11 @@ use super::tables::TableMatcher;
 use crate::context::{CountedPuller, SharedContext};
 
 const DEFAULT_BATCH_BYTES: usize = 1 << 20;
-/// The largest batch that a client can ask for, in bytes. The pump keeps one batch in memory for
+/// The largest batch that a client can ask for, in bytes. The pump keeps two batches in memory for
 /// each client that has stopped reading.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// The stream of one client. It reads the next batch only when the connection has taken the last
-/// one.
+/// The stream of one client.
 #[derive(Debug)]
 pub(super) struct ScanStream {
     context: SharedContext,
@@ -102,8 +103,22 @@ impl ScanStream {
         })
     }
 
+    /// Reads the next batch while the connection sends the last one.
+    pub(super) fn into_responses(self) -> impl Stream<Item = Result<wire::ScanResponse, Status>> {
+        let read = |mut scan: Self| async move { (scan.next().await, scan) };
+        // The set ends its task when the client goes away.
+        try_unfold(JoinSet::from_iter([read(self)]), move |mut reading| async move {
+            let Some(Ok((response, scan))) = reading.join_next().await else {
+                return Err(status::stopping());
+            };
+            let Some(response) = response? else { return Ok(None) };
+            reading.spawn(read(scan));
+            Ok(Some((response, reading)))
+        })
+    }
+
     /// Returns the next batch. None after the end.
-    pub(super) async fn next(&mut self) -> Result<Option<wire::ScanResponse>, Status> {
+    async fn next(&mut self) -> Result<Option<wire::ScanResponse>, Status> {
         loop {
             if self.has_ended {
                 return Ok(None);

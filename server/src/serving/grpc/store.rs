@@ -8,7 +8,7 @@ use binlog_proto::store as wire;
 use binlog_proto::store::store_server::Store as Service;
 use binlog_storage::internals::Feature;
 use binlog_types::{CommitTs, Range, SchemaVersion};
-use futures::stream::{TryStreamExt as _, try_unfold};
+use futures::stream::TryStreamExt as _;
 use tonic::{Code, Request, Response, Status};
 
 use super::pump::Responses;
@@ -146,10 +146,7 @@ impl Service for StoreService {
             return Err(status::wrong_store(&request.store_uuid, own_uuid));
         }
         let scan = ScanStream::new(self.context.clone(), &request)?;
-        let responses = try_unfold(scan, |mut scan| async move {
-            Ok::<_, Status>(scan.next().await?.map(|response| (response, scan)))
-        });
-        Ok(Response::new(Box::pin(responses)))
+        Ok(Response::new(Box::pin(scan.into_responses())))
     }
 
     async fn duplicates(

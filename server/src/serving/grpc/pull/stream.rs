@@ -2,13 +2,15 @@
 //! the drainer how far this pump is.
 
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use binlog_archive::Snapshot;
 use binlog_storage::Scan;
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 use bytes::Bytes;
-use tokio::sync::watch;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, watch};
 use tonic::Status;
 
 use super::frames::MessageEncoder;
@@ -19,6 +21,10 @@ use crate::serving::grpc::status;
 use crate::settings::config::PurgedPull;
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
+
+/// One for each core. More reads at once would only need more memory, and take more from writes.
+static READ_TURNS: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
 
 /// The stream of one drainer. It reads the next batch only when the connection has taken the last
 /// one. So at most one batch is in memory, however large a transaction is.
@@ -114,6 +120,8 @@ impl PullStream {
         let through = reader.through;
         let Some(mut encoder) = self.encoder.take() else { return Err(status::stopping().into()) };
         let read = move |scan: &mut Scan| {
+            // Not in the stream's own future, which a stuck client may keep from being polled.
+            let _turn = Handle::current().block_on(READ_TURNS.acquire());
             let encoded = encoder.read(scan, MAX_BATCH_BYTES);
             (encoder, encoded, scan.complete_through())
         };

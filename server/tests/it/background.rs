@@ -1,0 +1,73 @@
+//! What runs beside the writes gives way to them, and shows how far it is.
+
+use std::time::Duration;
+
+use binlog_cluster::{EmbeddedCluster, Hold};
+use binlog_testkit::FarServer;
+use binlog_types::Ts;
+use tokio::time::{sleep, timeout};
+
+use crate::harness::{Client, TestPump, prewrite, rollback};
+use crate::http::{request, storage_metric};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+async fn until(what: &str, is_done: impl AsyncFn() -> bool) {
+    let poll = async {
+        while !is_done().await {
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    timeout(PATIENCE, poll).await.expect(what);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gc_compacts_tombstones_during_a_hold() {
+    let mut pump = TestPump::start().await;
+    let registry = EmbeddedCluster::open_or_create(&pump.root.cluster_dir()).unwrap().registry();
+    registry.extend_hold(Hold::new("anna", Ts::MAX)).await.unwrap();
+    // Each stop flushes: first the prewrite, and then its tombstone.
+    let large = prewrite(pump.client.ts().await, 1, 100 << 10);
+    for binlog in [&large, &rollback(&large)] {
+        pump.client.send(binlog).await.unwrap();
+        pump = pump.restart().await;
+    }
+    assert!(storage_metric(&pump.addr, "pending_file_bytes").await > 0);
+    request(&pump.addr, "POST", "/debug/gc/trigger").await;
+    until("the files stay", async || storage_metric(&pump.addr, "pending_file_bytes").await == 0)
+        .await;
+    pump.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watcher_that_waits_for_a_schema_shows_its_lag_and_has_a_low_priority() {
+    let mut pump = TestPump::start().await;
+    pump.client.transaction(1, 10).await;
+    let lag = async |task: &str| {
+        let series = format!("binlog_pump_task_lag_seconds{{task=\"{task}\"}} ");
+        let metrics = request(&pump.addr, "GET", "/metrics").await;
+        metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse::<u64>().ok())
+    };
+    until("the watcher has no lag", async || matches!(lag("watcher").await, Some(3..100))).await;
+    until("the indexer has no lag", async || matches!(lag("indexer").await, Some(120..200))).await;
+    let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten();
+    let mut stats = threads.flat_map(|one| std::fs::read_to_string(one.path().join("stat")));
+    let stat = stats.find(|stat| stat.contains("(watcher)")).unwrap();
+    assert!(stat.split(' ').nth(18).unwrap().parse::<i32>().unwrap() >= 10, "{stat}");
+    pump.stop().await;
+}
+
+/// TiDB waits 15 s. At 20 ms, that is 750 round trips for 100 MB. This link is slower, so that the
+/// processor does not decide, and the limit is 400 for 100 MB.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_transaction_needs_few_round_trips() {
+    const ROUND_TRIP: Duration = Duration::from_millis(300);
+    let pump = TestPump::start().await;
+    let port = pump.addr.rsplit(':').next().unwrap().parse().unwrap();
+    let link = FarServer::before_port(port, ROUND_TRIP).unwrap();
+    let mut client = Client::connect(&format!("127.0.0.1:{}", link.client().port())).await;
+    let large = prewrite(client.ts().await, 1, 8_000_000);
+    timeout(32 * ROUND_TRIP, client.send(&large)).await.expect("it is too slow").unwrap();
+    drop(client);
+    pump.stop().await;
+}
