@@ -119,11 +119,12 @@ pub(crate) fn fill(
         ("in new files", share("rocksdb_flush_write_bytes")),
         ("in rewritten files", share("rocksdb_compact_write_bytes")),
     ];
+    let by_thread = meter.cpu_by_thread()?;
     store.close()?;
     let report = Report::new(name, written.transactions, written.bytes, &meter.usage()?);
     let report = report.with_latency(latencies.summary()).with("writes/batch", writes / batches);
     let report = parts.into_iter().fold(report, |report, (name, share)| report.with(name, share));
-    Ok(report.with_note(
+    Ok(report.with_cpu_of_threads(by_thread).with_note(
         "an op is a prewrite and a commit; latencies are of one write; measured until everything \
          is in files",
     ))

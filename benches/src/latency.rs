@@ -32,6 +32,7 @@ pub(crate) struct Second {
     pub(crate) operations: u64,
     pub(crate) p50: u64,
     pub(crate) p99: u64,
+    pub(crate) p999: u64,
     pub(crate) max: u64,
 }
 
@@ -42,7 +43,7 @@ struct Totals {
 
 /// The latencies of one benchmark. Each thread records them by its own [`Recorder`].
 pub(crate) struct Latencies {
-    begun: Instant,
+    pub(crate) begun: Instant,
     totals: Mutex<Totals>,
 }
 
@@ -55,7 +56,7 @@ impl Latencies {
 
     /// A recorder for one thread. It adds its latencies here once a second, and when it is dropped.
     pub(crate) fn recorder(&self) -> Recorder<'_> {
-        Recorder { latencies: self, second: 0, current: histogram(3) }
+        Recorder { latencies: self, second: 0, current: Vec::new() }
     }
 
     /// The percentiles of the whole benchmark, and of each second.
@@ -65,6 +66,7 @@ impl Latencies {
             operations: h.len(),
             p50: h.value_at_quantile(0.5),
             p99: h.value_at_quantile(0.99),
+            p999: h.value_at_quantile(0.999),
             max: h.max(),
         };
         (percentiles(&totals.all), totals.seconds.iter().map(second).collect())
@@ -87,7 +89,8 @@ impl Latencies {
 pub(crate) struct Recorder<'a> {
     latencies: &'a Latencies,
     second: usize,
-    current: Histogram<u64>,
+    /// In microseconds. To add a whole histogram each second would itself delay the operations.
+    current: Vec<u64>,
 }
 
 impl Recorder<'_> {
@@ -103,7 +106,7 @@ impl Recorder<'_> {
             self.add_to_totals();
             self.second = second;
         }
-        self.current.saturating_record(took.as_micros() as u64);
+        self.current.push(took.as_micros() as u64);
     }
 
     fn add_to_totals(&mut self) {
@@ -114,10 +117,10 @@ impl Recorder<'_> {
         while totals.seconds.len() <= self.second {
             totals.seconds.push(histogram(2));
         }
-        // Cannot fail: all histograms have the same upper bound.
-        let _ = totals.all.add(&self.current);
-        let _ = totals.seconds[self.second].add(&self.current);
-        self.current.reset();
+        for micros in self.current.drain(..) {
+            totals.all.saturating_record(micros);
+            totals.seconds[self.second].saturating_record(micros);
+        }
     }
 }
 

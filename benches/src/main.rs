@@ -17,6 +17,7 @@ mod process;
 mod reparo;
 mod report;
 mod rpc;
+mod schedule;
 mod session;
 mod store;
 

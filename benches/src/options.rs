@@ -50,9 +50,13 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 64)]
     pub(crate) threads: usize,
     /// Number of connections that the grpc writers share, as the sessions of a TiDB server share
-    /// one [default: one for each writer]
+    /// one [default: one for each writer; soak has two]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub(crate) connections: usize,
+    /// Transactions that arrive in a second, for grpcwrite and soak. A latency then counts from the
+    /// moment when the write was due [default: grpcwrite sends at once; soak takes half of that]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) rate: Option<u64>,
     /// Seed of the random payloads and positions.
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,

@@ -1,7 +1,8 @@
 //! Draws SVG plots: one with the latencies of all benchmarks, and one for each benchmark with its
-//! rate and p99 over time.
+//! rate and p99 over time. A long run also draws its course.
 
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
 use plotters::prelude::*;
@@ -101,5 +102,78 @@ fn line(
     chart.configure_mesh().x_desc("seconds").draw()?;
     let points = values.iter().enumerate().map(|(second, value)| (second as f64, *value));
     chart.draw_series(LineSeries::new(points, colour.stroke_width(2)))?;
+    Ok(())
+}
+
+/// One chart of a course.
+pub(crate) struct Panel {
+    pub(crate) caption: &'static str,
+    pub(crate) is_logarithmic: bool,
+    pub(crate) lines: Vec<(&'static str, Vec<(f64, f64)>)>,
+}
+
+/// Draws `panels` below each other, over `minutes`. Shades and names the `marks`.
+pub(crate) fn draw_course(
+    path: &Path,
+    minutes: f64,
+    panels: &[Panel],
+    marks: &[(&str, Range<f64>)],
+) -> anyhow::Result<()> {
+    let root = SVGBackend::new(path, (SIZE.0, 250 * panels.len() as u32)).into_drawing_area();
+    root.fill(&WHITE)?;
+    for (area, panel) in root.split_evenly((panels.len(), 1)).iter().zip(panels) {
+        draw_panel(area, minutes, panel, marks).map_err(failed)?;
+    }
+    Ok(root.present()?)
+}
+
+fn draw_panel(
+    area: &DrawingArea<SVGBackend<'_>, plotters::coord::Shift>,
+    minutes: f64,
+    panel: &Panel,
+    marks: &[(&str, Range<f64>)],
+) -> DrawResult {
+    let scaled = |points: &[(f64, f64)]| {
+        let all =
+            points.iter().map(|&(x, y)| (x, if panel.is_logarithmic { y.log10() } else { y }));
+        Vec::from_iter(all.filter(|(_, y)| y.is_finite()))
+    };
+    let values = || panel.lines.iter().flat_map(|(_, points)| scaled(points)).map(|(_, y)| y);
+    let bottom = values().fold(0.0, f64::min);
+    let top = values().fold(1.0, f64::max);
+    let top = if panel.is_logarithmic { top + 1.2 } else { top * 1.2 };
+    let mut chart = ChartBuilder::on(area)
+        .caption(panel.caption, FONT)
+        .margin(8)
+        .x_label_area_size(30)
+        .y_label_area_size(50)
+        .build_cartesian_2d(0.0..minutes, bottom..top)?;
+    let label = |y: &f64| format!("{:.0}", if panel.is_logarithmic { 10_f64.powf(*y) } else { *y });
+    let mut mesh = chart.configure_mesh();
+    mesh.max_light_lines(0)
+        .disable_x_mesh()
+        .x_desc("minutes")
+        .y_labels(5)
+        .y_label_formatter(&label)
+        .draw()?;
+    for (name, Range { start, end }) in marks {
+        chart.draw_series([Rectangle::new(
+            [(*start, bottom), (end - 0.05, top)],
+            BLACK.mix(0.07).filled(),
+        )])?;
+        chart.draw_series([Text::new((*name).to_owned(), (start + 0.05, top), (FONT.0, 13))])?;
+    }
+    for ((name, points), colour) in panel.lines.iter().zip(&COLOURS) {
+        chart
+            .draw_series(LineSeries::new(scaled(points), colour))?
+            .label(*name)
+            .legend(move |(x, y)| PathElement::new([(x, y), (x + 16, y)], colour.stroke_width(2)));
+    }
+    let mut legend = chart.configure_series_labels();
+    legend
+        .position(SeriesLabelPosition::UpperLeft)
+        .margin(4)
+        .background_style(WHITE.mix(0.8))
+        .draw()?;
     Ok(())
 }

@@ -52,6 +52,8 @@ impl Meter {
         for (name, cpu) in &mut seconds {
             *cpu = (*cpu - self.threads_before.get(name).copied().unwrap_or(0.0)).max(0.0);
         }
+        let rest = self.usage()?.cpu - seconds.values().sum::<f64>();
+        seconds.insert("ended threads".to_owned(), rest.max(0.0));
         Ok(seconds)
     }
 

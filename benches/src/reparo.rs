@@ -2,7 +2,7 @@
 
 use std::io::{Seek as _, read_to_string};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -32,12 +32,22 @@ pub(crate) async fn measure(command: &mut Command) -> anyhow::Result<Usage> {
     // A pipe would block a long report, because nobody reads it before the end.
     let mut messages = tempfile::tempfile()?;
     command.stdout(messages.try_clone()?).stderr(messages.try_clone()?);
-    let mut child = command.spawn().context("start reparo, which `./dev build` builds")?;
-    let usage = usage_at_end(child.id()).await;
-    let status = child.wait()?;
+    let child = command.spawn().context("start reparo, which `./dev build` builds")?;
+    let mut child = KilledOnDrop(child);
+    let usage = usage_at_end(child.0.id()).await;
+    let status = child.0.wait()?;
     messages.rewind()?;
     ensure!(status.success(), "{command:?} ended with {status}: {}", read_to_string(messages)?);
     usage
+}
+
+struct KilledOnDrop(Child);
+
+impl Drop for KilledOnDrop {
+    fn drop(&mut self) {
+        // Neither does anything if the process has ended.
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
 }
 
 async fn usage_at_end(pid: u32) -> anyhow::Result<Usage> {

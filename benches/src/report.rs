@@ -89,6 +89,16 @@ impl Report {
         self
     }
 
+    /// Adds the CPU time for an operation of each busy thread.
+    pub(crate) fn with_cpu_of_threads(mut self, seconds: BTreeMap<String, f64>) -> Self {
+        for (thread, cpu) in seconds {
+            let micros = cpu * 1e6 / self.operations.max(1) as f64;
+            self.figures
+                .extend((micros >= 0.1).then(|| (format!("cpu us/op of {thread}"), micros)));
+        }
+        self
+    }
+
     /// Payload per second; operations per second if there is no payload.
     fn speed(&self) -> f64 {
         if self.payload_bytes > 0 { self.mb_per_second } else { self.ops_per_second }

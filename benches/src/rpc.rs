@@ -15,11 +15,13 @@ use prost::Message as _;
 use tokio::runtime::Runtime;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::latency::Latencies;
+use crate::latency::{Latencies, Recorder};
 use crate::load::{self, Quota};
 use crate::options::Options;
+use crate::payload::Payloads;
 use crate::process::{Meter, Usage};
 use crate::report::Report;
+use crate::schedule::Schedule;
 
 /// The server that a benchmark measures.
 #[derive(Clone, Debug)]
@@ -31,7 +33,7 @@ pub(crate) struct Target {
 
 /// Hands out timestamps that lie 2 ms ahead of the clock. So they are above all timestamps that the
 /// pump has fetched from an oracle on this machine, as those of a new commit must be.
-struct WallOracle {
+pub(crate) struct WallOracle {
     clock: ClockHandle,
     last: AtomicU64,
 }
@@ -39,11 +41,11 @@ struct WallOracle {
 impl WallOracle {
     const AHEAD_MILLIS: u64 = 2;
 
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         WallOracle { clock: SystemClock::handle(), last: AtomicU64::new(0) }
     }
 
-    fn next(&self) -> u64 {
+    pub(crate) fn next(&self) -> u64 {
         let now = Ts::compose(self.clock.unix_millis() + Self::AHEAD_MILLIS, 0).raw();
         let next = |last: u64| now.max(last + 1);
         let before =
@@ -63,6 +65,7 @@ pub(crate) async fn connect(addr: &str) -> anyhow::Result<Channel> {
         .tcp_nodelay(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(32 << 20)
+        .max_frame_size(256 << 10)
         .connect_timeout(Duration::from_secs(10));
     endpoint.connect().await.with_context(|| format!("connect to {addr}"))
 }
@@ -114,10 +117,7 @@ impl Calls {
             .with_latency(self.latencies.summary())
             .with("client cpu us/op", per_op(self.client_cpu));
         if self.server_pid_known {
-            let busy = |(_, cpu): &(String, f64)| per_op(*cpu) >= 0.1;
-            for (thread, cpu) in self.by_thread.into_iter().filter(busy) {
-                report = report.with(format!("cpu us/op of {thread}"), per_op(cpu));
-            }
+            report = report.with_cpu_of_threads(self.by_thread);
         }
         let whose = if self.server_pid_known { "server" } else { "client" };
         report.with_note(format!(
@@ -141,15 +141,12 @@ pub(crate) fn write(options: &Options, target: &Target) -> anyhow::Result<Calls>
         let client_meter = Meter::start(None)?;
         let latencies = Arc::new(Latencies::new());
         let quota = load::quota(options);
+        let schedule = options.rate.map(Schedule::start).map(Arc::new);
         let mut tasks = tokio::task::JoinSet::new();
         for (n, channel) in channels.iter().cycle().take(options.writers()).enumerate() {
-            let writer = Writer {
-                client: PumpClient::new(channel.clone()),
-                cluster_id: target.cluster_id,
-                oracle: Arc::clone(&oracle),
-                latencies: Arc::clone(&latencies),
-            };
-            tasks.spawn(writer.run(options.clone(), n, quota));
+            let writer = Writer::new(channel, target, &oracle);
+            let latencies = Arc::clone(&latencies);
+            tasks.spawn(writer.run(load::payloads(options, n), quota, schedule.clone(), latencies));
         }
         let mut transactions = 0;
         let mut payload = 0;
@@ -174,46 +171,68 @@ pub(crate) fn write(options: &Options, target: &Target) -> anyhow::Result<Calls>
     })
 }
 
-struct Writer {
+/// A session of TiDB.
+pub(crate) struct Writer {
     client: PumpClient<Channel>,
     cluster_id: u64,
     oracle: Arc<WallOracle>,
-    latencies: Arc<Latencies>,
 }
 
 impl Writer {
+    pub(crate) fn new(channel: &Channel, target: &Target, oracle: &Arc<WallOracle>) -> Self {
+        let client = PumpClient::new(channel.clone());
+        Writer { client, cluster_id: target.cluster_id, oracle: Arc::clone(oracle) }
+    }
+
     async fn run(
         mut self,
-        options: Options,
-        number: usize,
+        mut payloads: Payloads,
         mut quota: Quota,
+        schedule: Option<Arc<Schedule>>,
+        latencies: Arc<Latencies>,
     ) -> anyhow::Result<(u64, u64)> {
-        let mut payloads = load::payloads(&options, number);
-        let latencies = Arc::clone(&self.latencies);
         let mut recorder = latencies.recorder();
         let mut transactions = 0;
         let mut bytes = 0;
         while quota.take() {
             let prewrite = payloads.prewrite(self.oracle.next());
-            let commit =
-                Binlog { tp: BinlogType::Commit as i32, prewrite_value: None, ..prewrite.clone() };
-            let payload = prewrite.encode_to_vec();
-            bytes += payload.len() as u64;
-            let begun = Instant::now();
-            self.call(payload).await?;
-            recorder.record_since(begun);
-            let commit =
-                Binlog { commit_ts: self.oracle.next().cast_signed(), ..commit }.encode_to_vec();
-            let begun = Instant::now();
-            self.call(commit).await?;
-            recorder.record_since(begun);
+            bytes += prewrite.encoded_len() as u64;
+            let due = Schedule::next(schedule.as_deref()).await;
+            self.transaction(prewrite, due, &mut recorder).await?;
             transactions += 1;
         }
         Ok((transactions, bytes))
     }
 
-    async fn call(&mut self, payload: Vec<u8>) -> anyhow::Result<()> {
-        let request = WriteBinlogReq { cluster_id: self.cluster_id, payload: payload.into() };
+    /// Records the latencies of the prewrite and of the commit.
+    pub(crate) async fn transaction(
+        &mut self,
+        prewrite: Binlog,
+        due: Instant,
+        recorder: &mut Recorder<'_>,
+    ) -> anyhow::Result<()> {
+        self.send(&prewrite).await?;
+        recorder.record_since(due);
+        let begun = Instant::now();
+        self.commit(prewrite).await?;
+        recorder.record_since(begun);
+        Ok(())
+    }
+
+    pub(crate) async fn commit(&mut self, prewrite: Binlog) -> anyhow::Result<()> {
+        let commit_ts = self.oracle.next().cast_signed();
+        self.send(&Binlog {
+            tp: BinlogType::Commit as i32,
+            commit_ts,
+            prewrite_value: None,
+            ..prewrite
+        })
+        .await
+    }
+
+    pub(crate) async fn send(&mut self, binlog: &Binlog) -> anyhow::Result<()> {
+        let request =
+            WriteBinlogReq { cluster_id: self.cluster_id, payload: binlog.encode_to_vec().into() };
         let response = self.client.write_binlog(request).await?.into_inner();
         anyhow::ensure!(
             response.errmsg.is_empty(),

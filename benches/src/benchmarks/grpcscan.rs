@@ -33,6 +33,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         usage.written = 0;
         let whose = if target.pid.is_some() { "server" } else { "client" };
         Ok(Report::new("grpcscan", records, bytes, &usage)
+            .with_cpu_of_threads(meter.cpu_by_thread()?)
             .with_note(format!("cpu and memory of the {whose}")))
     })
 }

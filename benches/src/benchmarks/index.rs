@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use binlog_catalog::encode::{insert_row, prewrite_value};
 use binlog_catalog::meta::{database_json, table_json};
-use binlog_catalog::{ColumnType, Database, Table, TableBuilder, TableFilter, Value};
+use binlog_catalog::{ColumnType, Database, Row, Table, TableBuilder, TableFilter, Value};
 use binlog_index::{IndexDirectory, Indexer, Progress, RowKey, Selection, SelectiveScan};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{ObjectKind, SchemaObject};
@@ -29,7 +29,7 @@ use crate::store::{self, FIRST_TS, Waiter};
 
 const TABLES: i64 = 1000;
 const ROWS: i64 = 10;
-const VERSION: SchemaVersion = SchemaVersion(1);
+pub(super) const VERSION: SchemaVersion = SchemaVersion(1);
 /// The indexer runs in every second round.
 pub(super) const ROUNDS: u64 = 6;
 const LOOKUPS: usize = 20;
@@ -53,12 +53,21 @@ pub(super) fn table(id: i64) -> Table {
         .build()
 }
 
+/// A row of a [`table`].
+pub(super) fn row(id: i64, rng: &mut SmallRng) -> Row {
+    let mut text = |length: usize| {
+        let words = (0..length / 4).map(|_| format!("{:03} ", rng.random_range(0..400)));
+        Value::Text(words.collect::<String>().into())
+    };
+    [Value::Int(id), Value::Int(id % 1_000_003), text(12), text(80)].map(Some).to_vec()
+}
+
 /// Spreads the timestamps over minutes and hours, as in a cluster: four of them in a millisecond.
 pub(super) fn spread(ts: u64) -> u64 {
     FIRST_TS + ((ts - FIRST_TS) << 16)
 }
 
-pub(super) fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
+pub(super) fn schema_objects(tables: &[Table]) -> Vec<SchemaObject> {
     let database = Database { id: 1, name: "bench".to_owned(), ..Database::default() };
     let object = |kind: ObjectKind, id: i64, json: Vec<u8>| {
         let kind = kind as i32;
@@ -76,13 +85,17 @@ pub(super) fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> 
     objects.extend(
         tables.iter().map(|table| object(ObjectKind::Table, table.id.0, table_json(table))),
     );
+    objects
+}
+
+pub(super) fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
     let entry = |object: SchemaObject| SchemaEntry {
         kind: object.kind as u8,
         id: object.id,
         schema_version: VERSION,
         value: object.encode_to_vec().into(),
     };
-    Ok(store.put_schema(objects.into_iter().map(entry).collect(), VERSION)?)
+    Ok(store.put_schema(schema_objects(tables).into_iter().map(entry).collect(), VERSION)?)
 }
 
 /// Writes a part of `--num` transactions. Adds some of their rows to `samples`. Returns the bytes
@@ -103,19 +116,8 @@ pub(super) fn write(
             let start = spread(oracle.next());
             let table = tables.choose(&mut rng).context("no table")?;
             let first_id = rng.random_range(0..i64::MAX / 2);
-            let text = |rng: &mut SmallRng, length: usize| {
-                let words = (0..length / 4).map(|_| format!("{:03} ", rng.random_range(0..400)));
-                Value::Text(words.collect::<String>().into())
-            };
-            let rows = (first_id..first_id + ROWS).map(|id| {
-                let values = [
-                    Value::Int(id),
-                    Value::Int(id % 1_000_003),
-                    text(&mut rng, 12),
-                    text(&mut rng, 80),
-                ];
-                insert_row(table, id, &values.map(Some).to_vec())
-            });
+            let rows =
+                (first_id..first_id + ROWS).map(|id| insert_row(table, id, &row(id, &mut rng)));
             let rows = rows.collect::<Result<_, _>>()?;
             let value = prewrite_value(VERSION, vec![(table.id, rows)]);
             let body = PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() };

@@ -30,8 +30,10 @@ mod reopen;
 mod repair;
 mod rescue;
 mod saving;
+mod soak;
 mod tail;
 mod upkeep;
+mod watcher;
 
 use std::fmt::Write as _;
 
@@ -98,8 +100,14 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "grpcpull", run: grpcpull::run, baseline: None,
         about: "read by PullBinlogs what grpcwrite wrote, or the first --num transactions of the \
                 pump" },
-    Benchmark { name: "grpcscan", run: grpcscan::run, baseline: None,
+    Benchmark { name: "grpcscan", run: grpcscan::run, baseline: Some("rawiterate"),
         about: "like grpcpull, but by Store.Scan, which only our pumps have" },
+    Benchmark { name: "soak", run: soak::run, baseline: None,
+        about: "a whole pump at a fixed rate for --duration or 30 minutes, with GC, index, archive \
+                and a reader; in turn beside scans, searches, a hold and stalls" },
+    Benchmark { name: "watcher", run: watcher::run, baseline: None,
+        about: "the memory of the watcher for accidents, while --num tables each get five large \
+                deletes and updates of rows of --value-size bytes" },
     Benchmark { name: "capture", run: capture::run, baseline: None,
         about: "a pump captures --num transactions of 10 updates from a local change feed; so does \
                 a client that only receives them" },

@@ -86,6 +86,33 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 }
 
 #[test]
+fn the_watcher_finds_every_accident_of_many_tables_within_its_budgets() {
+    let dir = tempfile::tempdir().unwrap();
+    // The samples of all their transactions would take 90 MB.
+    let reports = run(dir.path(), &["--benchmarks=watcher", "--num=500"]);
+    assert!((1.0..20.0).contains(&figure(&reports[0], "watcher MB")), "{}", reports[0]);
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_reader_gets_every_transaction_through_all_phases_of_a_soak() {
+    let dir = tempfile::tempdir().unwrap();
+    let pump = format!("--pump={}", sibling("pump").display());
+    let plot = format!("--plot={}", dir.path().display());
+    let reports =
+        run(dir.path(), &["--benchmarks=soak", "--duration=15", "--rate=200", &pump, &plot]);
+    assert!(figure(&reports[0], "operations") >= 2900.0, "{}", reports[0]);
+    for name in ["catch-up: longest 5 MB/before", "memory at the end/at minute 10"] {
+        assert!(figure(&reports[0], name) > 0.0, "{}", reports[0]);
+    }
+    for follower in ["reader", "watcher", "archive"] {
+        let lag = figure(&reports[0], &format!("last lag s of {follower}"));
+        assert!(lag < 60.0, "{}", reports[0]);
+    }
+    assert!(dir.path().join("soak-phases.svg").exists());
+}
+
+#[test]
 #[ignore = "needs a server: ./dev test --all"]
 fn the_benchmarks_of_growth_measure_two_sizes() {
     let dir = tempfile::tempdir().unwrap();
