@@ -37,7 +37,7 @@ const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
 /// The schema state in which TiDB writes an extra, early binlog for a DROP COLUMN.
 const DELETE_ONLY: i32 = 1;
 
-/// The watcher's budgets. Besides these, it needs up to 1 KB for each table with large changes.
+/// The watcher's budgets. Its counts for each table with large changes come on top.
 const DEFINITION_BYTES: usize = 6 << 20;
 const SAMPLE_BYTES: usize = 4 << 20;
 const INCIDENT_BYTES: usize = 24 << 20;
