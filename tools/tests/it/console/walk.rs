@@ -126,7 +126,8 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
         .map(|place| browser.text(&format!("#commands .command:{place}-of-type code")));
     playground.save_picture(browser, "undo", "light");
     browser.click("//a[@id='download']");
-    assert!(wait_until(LIMIT, || downloads.join(&file).exists()), "{file} was not downloaded");
+    let has_arrived = || fs::metadata(downloads.join(&file)).is_ok_and(|file| file.len() > 0);
+    assert!(wait_until(LIMIT, has_arrived), "{file} was not downloaded");
     let script = fs::read_to_string(downloads.join(&file)).unwrap();
 
     // The server has the database after the accident, and beside it the one before.
@@ -142,7 +143,10 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
     let expected = accounts(&server, "expected");
     assert_eq!((accounts(&server, "branch").lines().count(), expected.lines().count()), (0, 2000));
     server.sql(&script).unwrap();
-    assert!(accounts(&server, "branch") == expected, "the script restores other rows");
+    assert!(
+        accounts(&server, "branch") == expected,
+        "the script restores other rows: {script:.2000}"
+    );
 
     let elsewhere = tempfile::tempdir().unwrap();
     paste(&write, elsewhere.path());
