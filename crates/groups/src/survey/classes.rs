@@ -155,6 +155,9 @@ impl Round<'_> {
                 }
             });
             match finding {
+                Some(finding) if tie.other_verb == Verb::Update => {
+                    findings.push(class.doubt_without_a_past(finding));
+                }
                 Some(finding) => findings.push(finding),
                 None => untied.extend(entries),
             }
@@ -162,7 +165,7 @@ impl Round<'_> {
         if !untied.is_empty() {
             untied.sort_unstable();
             let class = Class { entries: &untied, times: &self.shapes.times_of(&untied), ..all };
-            findings.extend(self.weigh_untied(class));
+            findings.extend(self.weigh_untied(class).map(|one| class.doubt_without_a_past(one)));
         }
     }
 

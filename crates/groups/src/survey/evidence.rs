@@ -241,6 +241,18 @@ impl Class<'_> {
         self.tied(tie, breadth, near, is_likely)
     }
 
+    /// Much of a finding may lie well before the mistake, and begin with the known past. Then it may
+    /// be daily work that the mistake has stopped, so it is only doubtful.
+    pub(super) fn doubt_without_a_past(&self, finding: Finding) -> Finding {
+        let lead = self.timeline.time(finding.entries[0])..=*self.period.core().start();
+        let Circumstances { is_named_shape, is_refill, .. } = self.circumstances;
+        let may_be_daily_work = !(is_named_shape || is_refill)
+            && length(&lead) > MIN_MARGIN_MILLIS
+            && lead.start() - self.times.known.start() < REACH_MILLIS
+            && 3 * self.timeline.within(&finding.entries, &lead).len() > finding.entries.len();
+        if may_be_daily_work { Finding { weight: Weight::Doubtful, ..finding } } else { finding }
+    }
+
     fn other_episodes(&self) -> usize {
         let episodes = self.times.episodes(MIN_MARGIN_MILLIS);
         episodes.filter(|times| !self.period.margin().contains(&times[0])).count()

@@ -328,3 +328,27 @@ fn a_second_usual_update_of_a_child_is_counted_as_a_visitors() {
     let ending = answer_all(&world.timeline(LIMITS, range()), &named, &world.accident);
     assert_eq!((ending.first[1].run.records.len(), ending.first[1].usual), (21, 1));
 }
+
+#[test]
+fn work_with_a_short_past_that_ends_with_the_mistake_is_proposed_to_keep() {
+    let update = rows(1, 100, |id| Set((ACCOUNTS, id, 0), STATE, 1));
+    let (mut world, records) = with_accident(0, [update]);
+    let first = world.commit(START - 20_000, [Insert((TAGS, 1, 0))]);
+    for id in 0..60 {
+        let time = START - 9000 + 150 * id as u64 + (id * id % 70) as u64;
+        world.commit(time, [Delete((SESSIONS, 500 + id, 0))]);
+        world.commit(time + 20, [Insert((DOCUMENTS, 700 + id, 1 + id))]);
+    }
+    let known = Range { after: first.commit_ts, ..range() };
+    let incident = &incident_of(records);
+    let named = Named {
+        incident,
+        entries: std::slice::from_ref(incident),
+        may_grow: true,
+        may_have_bystanders: false,
+        taken: &BTreeSet::new(),
+    };
+    let groups = survey(&world.timeline(LIMITS, known), known, named, |_| None).groups;
+    let likely = Vec::from_iter(groups.iter().filter(|one| one.is_likely).map(|one| &one.reason));
+    assert_eq!(likely, [&Reason::Named]);
+}
