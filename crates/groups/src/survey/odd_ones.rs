@@ -30,12 +30,16 @@ pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> Vec<Finding> {
             })
             .collect();
     }
+    let few_values = few_values(timeline, entries);
     let weight_alone = |id: EntryId| {
         let own = timeline.entry(id).assignment;
         match (
             values.map(|usual| own.values == usual),
             differences.map(|usual| own.differences == usual),
         ) {
+            (None, None) if few_values.as_ref().is_some_and(|few| !few.contains(&own.values)) => {
+                Weight::Doubtful
+            }
             (Some(true), _) | (None, None | Some(true)) => Weight::Likely(Standing::Certain),
             // `v = v + 1` looks like `v = 1` where most rows had 0.
             (Some(false), Some(true)) => Weight::Likely(Standing::Timed),
@@ -60,6 +64,19 @@ pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> Vec<Finding> {
         Finding { entries, weight, reason, usual: 0.0 }
     })
     .into()
+}
+
+/// A loop over a table of keys and values may set a few values in turn. Returns their hashes, if
+/// nearly all `entries` have one of them.
+fn few_values(timeline: &Timeline, entries: &[EntryId]) -> Option<Vec<u32>> {
+    let mut counts = HashMap::<u32, usize>::new();
+    for id in entries {
+        *counts.entry(timeline.entry(*id).assignment.values).or_default() += 1;
+    }
+    let few = entries.len().div_ceil(RARITY);
+    counts.retain(|hash, count| *hash != Assignment::VARIOUS && *count > few);
+    let others = entries.len() - counts.values().sum::<usize>();
+    (counts.len() > 1 && others <= few).then(|| counts.into_keys().collect())
 }
 
 /// Any one of these may be the mistake.

@@ -9,8 +9,8 @@ use super::generator::generate;
 use super::operator::{Ending, answer_all};
 use super::world::Write::{Delete, Insert, Set};
 use super::world::{
-    ACCOUNTS, DETAILS, DOCUMENTS, END_MILLIS, LIMITS, NOTES, References, SESSIONS, STATE, TAGS,
-    TOTALS, World, Write, incident_of, range,
+    ACCOUNTS, DETAILS, DOCUMENTS, END_MILLIS, LIMITS, NOTES, PROFILES, References, SESSIONS, STATE,
+    TAGS, TOTALS, World, Write, incident_of, range,
 };
 use crate::{GroupId, Label, Limits, ListedGroup, Named, Reason, survey};
 
@@ -351,4 +351,14 @@ fn work_with_a_short_past_that_ends_with_the_mistake_is_proposed_to_keep() {
     let groups = survey(&world.timeline(LIMITS, known), known, named, |_| None).groups;
     let likely = Vec::from_iter(groups.iter().filter(|one| one.is_likely).map(|one| &one.reason));
     assert_eq!(likely, [&Reason::Named]);
+}
+
+#[test]
+fn a_visitor_leaves_a_named_loop_that_sets_a_few_values_in_turn() {
+    for values in 2..=4 {
+        let sets = (0..24).map(|id| vec![Set((PROFILES, id, 0), STATE, 1 + id % values)]);
+        let (mut world, mut named) = with_accident(50, sets);
+        named.insert(0, world.commit(START - 50, [Set((PROFILES, 99, 0), STATE, 77)]));
+        assert_eq!(ends_right(&world, named).proposed(), world.accident);
+    }
 }
