@@ -330,6 +330,7 @@ impl Detector {
                 undone: one.undone(),
             }));
         }
+        accidents.shrink_to_fit();
         accidents.sort_by(|a, b| (a.record, a.kind, &a.table).cmp(&(b.record, b.kind, &b.table)));
         accidents
     }

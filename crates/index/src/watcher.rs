@@ -40,7 +40,7 @@ const DELETE_ONLY: i32 = 1;
 /// The watcher's budgets. Its counts for each table with large changes come on top.
 const DEFINITION_BYTES: usize = 6 << 20;
 const SAMPLE_BYTES: usize = 4 << 20;
-const INCIDENT_BYTES: usize = 24 << 20;
+const INCIDENT_BYTES: usize = 14 << 20;
 /// After so much payload, the watcher reports what it has found.
 const STEP_BYTES: u64 = 256 << 20;
 

@@ -36,7 +36,7 @@ pub struct RecentIncidents {
 impl RecentIncidents {
     /// For the records above `start`, in about `max_bytes` of memory.
     pub fn new(start: CommitTs, max_bytes: usize) -> Self {
-        let max_ddl_bytes = max_bytes / 12;
+        let max_ddl_bytes = max_bytes / 7;
         let runs = Runs::with_budget(max_bytes - max_ddl_bytes);
         RecentIncidents { start, runs, max_ddl_bytes, ..RecentIncidents::default() }
     }

@@ -237,14 +237,14 @@ fn alerts_of_a_loop(recent: &mut RecentIncidents, hour: u64, rows: u64) -> usize
 
 #[test]
 fn a_nightly_loop_raises_no_alert_from_its_fifth_run_until_it_is_forgotten() {
-    let mut recent = RecentIncidents::new(ts(0).into(), 24 << 20);
+    let mut recent = RecentIncidents::new(ts(0).into(), 14 << 20);
     let alerts = [0, 1, 2, 3, 4, 5, 20].map(|day| alerts_of_a_loop(&mut recent, day * 24, 100));
     assert_eq!(alerts, [1, 1, 1, 1, 0, 0, 1]);
 }
 
 #[test]
 fn a_job_from_before_a_restart_raises_no_alert_but_a_larger_loop_does() {
-    let mut recent = RecentIncidents::new(ts(0).into(), 24 << 20);
+    let mut recent = RecentIncidents::new(ts(0).into(), 14 << 20);
     recent.add_earlier_job(&QualifiedName::of(&table("log")), Verb::Delete, 100);
     assert_eq!(alerts_of_a_loop(&mut recent, 0, 100), 0);
     assert_eq!(alerts_of_a_loop(&mut recent, 1, 1000), 1);
@@ -261,7 +261,7 @@ fn a_steady_job_that_ends_with_its_table_is_no_incident() {
 
 #[test]
 fn endless_ddls_do_not_keep_an_alert_on() {
-    let mut recent = RecentIncidents::new(ts(0).into(), 24 << 20);
+    let mut recent = RecentIncidents::new(ts(0).into(), 14 << 20);
     let creations = (1..500).map(|at| ddl(at * 20_000, SchemaChange::CreateTable(table("tmp"))));
     for event in [ddl(1, SchemaChange::DropTable(table("items")))].into_iter().chain(creations) {
         let Event::Ddl(ddl) = event else { panic!("no DDL") };
