@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// A point between two steps of the write path. The variants are in order of execution.
+/// A point between two steps of the write path. All but the last are in order of execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FailPoint {
@@ -34,6 +34,8 @@ pub enum FailPoint {
     AfterOtherFlushes,
     /// After the safe point is stored, before records at or below it are deleted.
     AfterSafePoint,
+    /// Between two batches of deletions, if a flush has covered many records.
+    BetweenDeletions,
 }
 
 /// A function that the store calls at every point. If it returns a reason, the step fails with this

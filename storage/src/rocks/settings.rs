@@ -17,6 +17,10 @@ const WINDOW_BITS: i32 = -14;
 /// The fastest level of zstd.
 const FASTEST_ZSTD_LEVEL: i32 = 1;
 
+/// The block cache of each column family but `log`. RocksDB's default is 32 MiB, which one backlog
+/// would fill for good with prewrites that nobody reads again.
+const SMALL_CACHE_BYTES: usize = 2 << 20;
+
 /// Settings that differ between stores.
 pub(crate) struct DbSettings {
     /// The size of a file of the column family `log`.
@@ -115,13 +119,14 @@ impl DbSettings {
                 options.set_periodic_compaction_seconds(0);
                 options.set_ttl(0);
                 table.set_block_size(32 << 10);
-                table.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
             }
             Cf::Bundle | Cf::Pending => options.set_compression_type(DBCompressionType::None),
             Cf::Commit | Cf::Schema | Cf::Meta | Cf::MetaCopy => {
                 options.set_compression_type(DBCompressionType::Lz4)
             }
         }
+        let cache_bytes = if cf == Cf::Log { self.block_cache_bytes } else { SMALL_CACHE_BYTES };
+        table.set_block_cache(&Cache::new_lru_cache(cache_bytes));
         options.set_block_based_table_factory(&table);
         if cf == Cf::Log {
             // With the first key of each block in the index, RocksDB reads only the blocks of a

@@ -133,7 +133,7 @@ impl Store {
         let flusher = Flusher::start(Arc::clone(&shared), Arc::clone(&db))?;
         let mut writer = Writer::new(Arc::clone(&shared), db, log_writer, flusher);
         // A crash loses the newest records in `log`. Write them again before readers can use the
-        // store.
+        // store. A backlog above the stored watermark waits for the first timestamp of the oracle.
         writer.advance()?;
         let writer_thread = std::thread::Builder::new()
             .name("binlog-writer".to_owned())

@@ -43,6 +43,8 @@ pub(crate) struct Committer {
     pub(crate) prewrite_bytes: usize,
     /// Bytes of standalone watermark writes since the last flush of all column families.
     pub(crate) watermark_bytes: usize,
+    /// The size of all writes that have passed between the fragments of large prewrites.
+    pub(crate) passed_bytes: usize,
     pub(crate) last_sync_duration: Duration,
     /// The watermark in `meta`.
     stored_watermark: CommitTs,
@@ -58,6 +60,7 @@ impl Committer {
             buffers: Buffers::default(),
             prewrite_bytes: 0,
             watermark_bytes: 0,
+            passed_bytes: 0,
             last_sync_duration: Duration::ZERO,
             stored_watermark: CommitTs::ZERO,
             deferred: VecDeque::new(),
@@ -137,7 +140,8 @@ impl Committer {
             committer.commit_small_writes(Some(prewrite.start_ts))
         };
         for fragment in 0..fragments.saturating_sub(1) {
-            write_fragment(self, fragment).map_err(|error| shared.health.poison(&error))?;
+            self.passed_bytes +=
+                write_fragment(self, fragment).map_err(|error| shared.health.poison(&error))?;
         }
         Ok(fragments.saturating_sub(1))
     }

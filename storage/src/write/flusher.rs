@@ -96,7 +96,7 @@ fn delete_prewrites_and_markers(
     deletions: &[DeleteAfterFlush],
 ) -> Result<(), Error> {
     let mut obsolete = ObsoleteEntries::default();
-    delete_in_batches(db, DELETION_BATCH_BYTES, deletions, |one, batch| {
+    delete_in_batches(shared, db, DELETION_BATCH_BYTES, deletions, |one, batch| {
         if let PrewriteLocation::Fragments(fragments) = one.location {
             bundles::delete_fragments(one.start_ts, fragments, batch);
         }
@@ -110,17 +110,18 @@ fn delete_prewrites_and_markers(
             (MarkerLocation::Bundle(commit), PrewriteLocation::Bundle(prewrite)) if commit < prewrite)
     });
     let batch_bytes = if has_early_commit { usize::MAX } else { DELETION_BATCH_BYTES };
-    delete_in_batches(db, batch_bytes, obsolete.by_bundle(), |(id, entries), batch| {
+    delete_in_batches(shared, db, batch_bytes, obsolete.by_bundle(), |(id, entries), batch| {
         shared.bundles.lock().mark_obsolete(id, entries, batch);
     })?;
     shared.failpoints().hit(FailPoint::BeforeMarkerDeletions)?;
     let own = deletions.iter().filter(|one| one.marker_location == MarkerLocation::OwnKey);
-    delete_in_batches(db, DELETION_BATCH_BYTES, own, |one, batch| {
+    delete_in_batches(shared, db, DELETION_BATCH_BYTES, own, |one, batch| {
         batch.delete(Cf::Commit, &commit_key(one.start_ts));
     })
 }
 
 fn delete_in_batches<T>(
+    shared: &Shared,
     db: &Db,
     batch_bytes: usize,
     entries: impl IntoIterator<Item = T>,
@@ -134,6 +135,7 @@ fn delete_in_batches<T>(
                 std::mem::replace(&mut batch, db.batch(DELETION_BATCH_BYTES)),
                 Durability::Logged,
             )?;
+            shared.failpoints().hit(FailPoint::BetweenDeletions)?;
         }
     }
     db.write(batch, Durability::Logged)

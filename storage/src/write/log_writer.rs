@@ -47,8 +47,9 @@ pub(crate) struct LogWriter {
     /// The bytes to preallocate for the next batch, estimated from the last ones. This avoids a
     /// reallocation.
     batch_capacity: usize,
-    /// The last result of [`CommitSmallWrites`], and the bytes that were read back since.
-    small_write_bytes: usize,
+    /// How much must be copied before small writes have their next turn.
+    owed_bytes: usize,
+    /// The bytes that were read back since the last full batch.
     read_back_bytes: u64,
 }
 
@@ -61,10 +62,11 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The bytes to preallocate for a full batch, whose last record ends beyond [`BATCH_BYTES`].
 const FULL_BATCH_BYTES: usize = BATCH_BYTES + BATCH_BYTES / 8;
 
-/// Records that must be read back take much longer, so small writes get their turn after so many
-/// bytes of them. Twice the last small writes are added, so that a backlog also shrinks on a disk
-/// with slow syncs.
-const READ_BACK_BYTES: u64 = 64 << 10;
+/// Records that must be read back take much longer, so their batches end after so many bytes.
+pub(super) const READ_BACK_BYTES: u64 = 64 << 10;
+/// Between two turns of the small writes, the copy does so many times their size. So they cannot
+/// make a backlog grow, however many they are, and however slow a sync is.
+const COPY_FACTOR: usize = 2;
 
 /// A function that the log writer calls between two batches, so that small writes need not wait for
 /// large records. It returns their size.
@@ -80,7 +82,7 @@ impl LogWriter {
             prewrite_reader: PrewriteReader::default(),
             value_buffer: Vec::new(),
             batch_capacity: 0,
-            small_write_bytes: 0,
+            owed_bytes: 0,
             read_back_bytes: 0,
         }
     }
@@ -153,19 +155,13 @@ impl LogWriter {
             self.deletions.push(DeleteAfterFlush { start_ts, location, marker_location });
             let same_commit_ts =
                 records.get(index + 1).is_some_and(|next| next.commit_ts == record.commit_ts);
-            let is_turn_of_writes =
-                self.read_back_bytes >= READ_BACK_BYTES + 2 * self.small_write_bytes as u64;
-            if (batch.bytes() >= BATCH_BYTES || is_turn_of_writes) && !same_commit_ts {
-                stats.bytes += batch.bytes();
-                db.write(
-                    std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)),
-                    Durability::Memory,
-                )?;
-                self.small_write_bytes = commit_small_writes()?;
-                self.read_back_bytes = 0;
+            let is_full = batch.bytes() >= BATCH_BYTES || self.read_back_bytes >= READ_BACK_BYTES;
+            if is_full && !same_commit_ts {
+                self.end_batch(&db, &mut batch, &mut stats, commit_small_writes)?;
             }
         }
         if !batch.is_empty() {
+            self.owed_bytes = self.owed_bytes.saturating_sub(batch.bytes());
             stats.bytes += batch.bytes();
             db.write(batch, Durability::Memory)?;
         }
@@ -176,6 +172,24 @@ impl LogWriter {
         self.log_bytes += stats.bytes;
         self.failpoints.hit(FailPoint::AfterLogWrite)?;
         Ok(stats)
+    }
+
+    /// Writes a full batch, and then lets the small writes pass if it is their turn.
+    fn end_batch<'db>(
+        &mut self,
+        db: &'db Db,
+        batch: &mut Batch<'db>,
+        stats: &mut LogWriteStats,
+        commit_small_writes: CommitSmallWrites<'_>,
+    ) -> Result<(), Error> {
+        stats.bytes += batch.bytes();
+        self.owed_bytes = self.owed_bytes.saturating_sub(batch.bytes());
+        self.read_back_bytes = 0;
+        db.write(std::mem::replace(batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
+        if self.owed_bytes == 0 {
+            self.owed_bytes = COPY_FACTOR * commit_small_writes()?;
+        }
+        Ok(())
     }
 
     /// Writes captured records into `log`. The caller has checked their order.
@@ -300,9 +314,7 @@ impl LogWriter {
             record::encode(&header, extra, payload, &mut self.value_buffer);
             batch.put(Cf::Log, &log_key(record, fragment), &self.value_buffer);
             if batch.bytes() >= BATCH_BYTES && fragment + 1 < fragments {
-                stats.bytes += batch.bytes();
-                db.write(std::mem::replace(batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
-                commit_small_writes()?;
+                self.end_batch(db, batch, stats, commit_small_writes)?;
             }
         }
         Ok(())

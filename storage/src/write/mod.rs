@@ -17,5 +17,6 @@ pub(crate) mod bundles;
 pub(crate) mod committer;
 pub(crate) mod flusher;
 pub(crate) mod log_writer;
+mod pace;
 pub(crate) mod queue;
 pub(crate) mod writer;

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::mpsc::SyncSender;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use binlog_types::{CommitTs, Fragment};
 use parking_lot::{Condvar, Mutex};
@@ -106,14 +106,15 @@ impl Queue {
         std::mem::take(&mut state.commands)
     }
 
-    /// Returns when there is a command, or after `timeout`.
-    pub(crate) fn wait_for_command(&self, timeout: Duration) {
+    /// Returns when there is a write, or after `timeout`.
+    pub(crate) fn wait_for_write(&self, timeout: Duration) {
+        let end = Instant::now() + timeout;
         let mut state = self.state.lock();
-        if state.commands.is_empty() {
+        while state.writes == 0 && Instant::now() < end {
             state.wake_at_writes = Some(1);
-            self.ready.wait_for(&mut state, timeout);
-            state.wake_at_writes = None;
+            self.ready.wait_until(&mut state, end);
         }
+        state.wake_at_writes = None;
     }
 
     /// Takes all commands without waiting.

@@ -19,19 +19,20 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use binlog_types::{CommitTs, Fragment};
 
 use crate::format::keys::commit_key;
-use crate::pairing::record::RecordKind;
+use crate::pairing::record::{FinishedRecord, RecordKind};
 use crate::rocks::{Cf, Db, Durability};
 use crate::shared::Shared;
 use crate::write::acks::{PendingAck, Results, WRITER_PANICKED};
 use crate::write::bundles;
 use crate::write::committer::{self, BatchEntry, Committer};
 use crate::write::flusher::{self, Cycle, Flusher};
-use crate::write::log_writer::LogWriter;
+use crate::write::log_writer::{LogWriteStats, LogWriter};
+use crate::write::pace::turn_of_writes;
 use crate::write::queue::{GroupCommitWait, WriterCommand};
 use crate::{Error, Prewrite, Write};
 
@@ -61,21 +62,23 @@ pub(crate) struct Writer {
 /// The time between two steps of a backlog.
 #[derive(Default)]
 struct BacklogPause {
-    prewrite_bytes: usize,
+    /// The writes during the last step, and the large prewrites after it.
+    written_bytes: usize,
+    /// The writes while the copy has waited for the flusher.
     small_write_bytes: usize,
 }
 
 impl BacklogPause {
     /// Whether the writes alone are faster than the flusher.
     fn has_filled(&self, file_bytes: usize) -> bool {
-        self.prewrite_bytes + self.small_write_bytes >= file_bytes
+        self.written_bytes + self.small_write_bytes >= file_bytes
     }
 
-    /// The next step makes up for the large prewrites of the pause, and for small ones that the
+    /// The next step makes up for the writes, and for those during a wait that the
     /// flusher cannot follow. So writes cannot make the backlog grow.
     fn next_step_bytes(&self, file_bytes: usize) -> usize {
         let small = if self.has_filled(file_bytes) { self.small_write_bytes } else { 0 };
-        file_bytes.min(STEP_BYTES) + self.prewrite_bytes + small
+        file_bytes.min(STEP_BYTES) + self.written_bytes + small
     }
 }
 
@@ -199,10 +202,12 @@ impl Writer {
 
     /// Stores a large prewrite one fragment at a time.
     fn write_large(&mut self, ack: PendingAck, prewrite: Prewrite) {
+        let written = self.committer.write_fragments(&prewrite);
+        let passed_bytes = std::mem::take(&mut self.committer.passed_bytes);
         if let Some(pause) = &mut self.backlog_pause {
-            pause.prewrite_bytes += prewrite.payload.len();
+            pause.written_bytes += prewrite.payload.len() + passed_bytes;
         }
-        match self.committer.write_fragments(&prewrite) {
+        match written {
             Ok(written_fragments) => {
                 let entry = BatchEntry::PartlyWritten { ack, prewrite, written_fragments };
                 self.commit_batch(&mut vec![entry]);
@@ -274,7 +279,7 @@ impl Writer {
             if self.committer.has_deferred_writes() {
                 return Ok(false);
             }
-            self.shared.queue.wait_for_command(FLUSHER_POLL_INTERVAL);
+            self.shared.queue.wait_for_write(FLUSHER_POLL_INTERVAL);
             pause.small_write_bytes += self.committer.commit_small_writes(None)?;
         }
         Ok(true)
@@ -304,9 +309,7 @@ impl Writer {
                 records.push(record);
             }
         }
-        let committer = &mut self.committer;
-        let stats =
-            self.log_writer.write_records(&records, &mut || committer.commit_small_writes(None))?;
+        let stats = self.copy_beside_writes(&records)?;
         self.shared.counters.settled_records.add(stats.records);
         self.shared.counters.missing_prewrites.add(stats.missing_prewrites);
         self.shared.counters.settled_bytes.add(stats.bytes);
@@ -319,6 +322,28 @@ impl Writer {
         }
         self.flush_if_due()?;
         Ok(true)
+    }
+
+    /// Writes records into `log`, and commits the small writes that arrive meanwhile.
+    fn copy_beside_writes(&mut self, records: &[FinishedRecord]) -> Result<LogWriteStats, Error> {
+        let Writer { shared, committer, log_writer, backlog_pause, .. } = self;
+        let mut slice_begun = Instant::now();
+        log_writer.write_records(records, &mut || {
+            let Some(pause) = backlog_pause else { return committer.commit_small_writes(None) };
+            // A large prewrite waits for the end of the step, so nothing may slow that down.
+            let slice = if committer.has_deferred_writes() {
+                Duration::ZERO
+            } else {
+                slice_begun.elapsed()
+            };
+            let bytes = turn_of_writes(slice, |timeout| {
+                shared.queue.wait_for_write(timeout);
+                committer.commit_small_writes(None)
+            })?;
+            pause.written_bytes += bytes;
+            slice_begun = Instant::now();
+            Ok(bytes)
+        })
     }
 
     /// Writes captured records into `log`, and advances the watermark to `complete_through`.

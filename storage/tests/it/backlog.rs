@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use binlog_storage::{FailPoint, FailPoints, Store, Tuning, Write, WriteCallback, WriteResult};
+use binlog_types::CommitTs;
 use bytes::Bytes;
 use tempfile::TempDir;
 
@@ -212,4 +213,38 @@ fn writes_pass_while_a_backlog_waits_for_the_flusher() {
     drop(release_flusher);
     store.flush().unwrap();
     assert!(rows(&store) == [backlog(), later].concat());
+}
+
+#[test]
+fn a_start_restores_what_readers_saw_and_leaves_the_backlog_to_the_running_store() {
+    let catching_up = CatchingUp::before_first_step();
+    // The second write stores the watermark of the first step.
+    for start in [2000, 2002] {
+        let writes = vec![prewrite(start), rollback(start)];
+        assert_eq!(catching_up.step_with(writes), vec![Ok(()); 2]);
+    }
+    let image = crash_image(catching_up.dir.path());
+
+    // A pump knows no timestamp when it opens its store.
+    let mut options = unsynced();
+    options.oracle_ts = CommitTs::ZERO;
+    options.tuning = Tuning::default();
+    let store = Store::open(image.path(), options).unwrap();
+    let at_start = rows(&store);
+    assert!((RECORDS_PER_STEP..=2 * RECORDS_PER_STEP).contains(&at_start.len()));
+    assert!(backlog().starts_with(&at_start));
+    store.offer_ts(CommitTs::new(3000));
+    eventually("the rest follows", || rows(&store) == backlog());
+}
+
+#[test]
+fn the_backlog_shrinks_however_many_small_prewrites_arrive() {
+    let catching_up = CatchingUp::before_first_step();
+    let small = |first| {
+        let records = (first..).take(2 * RECORDS_PER_STEP).map(|start| record(start, RECORD_BYTES));
+        prewrites(&Vec::from_iter(records))
+    };
+    let accepted = [1000, 2000].map(|first| catching_up.step_with(small(first)).len());
+    assert_eq!(accepted, [2 * RECORDS_PER_STEP, 0]);
+    assert!(rows(&catching_up.store).len() >= 2 * accepted[0]);
 }

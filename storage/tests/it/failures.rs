@@ -456,3 +456,29 @@ fn after_a_panic_every_waiting_write_gets_a_result() {
     assert!(matches!(store.flush(), Err(Error::Poisoned { .. })));
     assert!(store.poison_reason().unwrap().contains("panicked"));
 }
+
+#[test]
+fn a_crash_between_two_batches_of_deletions_loses_nothing() {
+    let dir = quick_dir();
+    let path = dir.path().to_owned();
+    let (keep_image, images) = std::sync::mpsc::channel();
+    let failpoints = FailPoints::new(move |point| {
+        if point == FailPoint::BetweenDeletions {
+            keep_image.send(crash_image(&path)).unwrap();
+        }
+        None
+    });
+    let mut hooked = unsynced();
+    hooked.tuning = binlog_storage::Tuning { failpoints, ..Default::default() };
+    let store = Store::open(dir.path(), hooked).unwrap();
+    // Each write has a bundle of its own, and many lie between a prewrite and its commit.
+    let commits = BTreeSet::from_iter((1..=600).map(|n| (10 * n, 10_000 + n)));
+    commits.iter().for_each(|(start, _)| store.write(prewrite(*start)).unwrap());
+    commits.iter().for_each(|(start, at)| store.write(commit(*start, *at)).unwrap());
+    store.flush().unwrap();
+    let images = Vec::from_iter(images.try_iter());
+    assert!(images.len() >= 2, "{} crashes", images.len());
+    for image in images {
+        check(&open(image.path()), &commits, FailPoint::BetweenDeletions);
+    }
+}
