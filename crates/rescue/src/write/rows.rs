@@ -117,7 +117,9 @@ impl Writer<'_> {
             if reading.has_unseen_run {
                 self.verdict.add_unseen_run(&report, &tally);
             }
-            let is_done = report.conflict_count == 0 && !by_difference;
+            // The application may have moved a counter to its old target since the reading.
+            let may_be_chance = report.unchanged_rows > 0 && tally.with_counters > 0;
+            let is_done = report.conflict_count == 0 && !by_difference && !may_be_chance;
             if reading.has_unseen_run || is_done && storage == self.storage_of(&tally).await? {
                 return Ok(Rows { reading, tally, has_failed, has_discarded: false });
             }

@@ -51,6 +51,7 @@ mod recovery;
 mod relay_log;
 mod relay_restore;
 mod released;
+mod rescue_counters;
 mod rescue_groups;
 mod resume;
 mod resume_sqlite;
