@@ -60,6 +60,12 @@ fn list_of(names: &BTreeSet<String>) -> String {
     shell_word(&Vec::from_iter(names.iter().cloned()).join(","))
 }
 
+/// Whether `DB.TABLE.COLUMN` is named like `num_stars` or `comment_count`.
+fn names_a_count(name: &str) -> bool {
+    let column = name.rsplit('.').next().unwrap_or(name).to_lowercase();
+    column.split('_').any(|word| ["num", "count", "counter", "cnt", "total"].contains(&word))
+}
+
 impl Questions {
     pub(crate) fn new(command: &str, given_counters: &[String]) -> Self {
         Questions {
@@ -71,6 +77,27 @@ impl Questions {
 
     fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
         format!("    {} {flag} {}", self.command, list_of(names))
+    }
+
+    /// One command for many columns, of whose `numbers` some are flags, times or percentages.
+    fn offer_by_names(
+        &self,
+        numbers: &BTreeSet<String>,
+        others: &BTreeSet<String>,
+    ) -> Option<[String; 2]> {
+        let counters =
+            BTreeSet::from_iter(numbers.iter().filter(|one| names_a_count(one)).cloned());
+        let rest = &(&(numbers - &counters) & &self.columns.keep_newer) | others;
+        if counters.is_empty() || counters == *numbers || rest.is_empty() {
+            return None;
+        }
+        let counted = self.command_with("-counters", &counters);
+        Some([
+            "If only the columns that are named like counts are counters, and the other newer \
+             values are right:"
+                .to_owned(),
+            format!("{counted} -keep-newer {}", list_of(&rest)),
+        ])
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
@@ -119,6 +146,7 @@ impl Questions {
             |name: &&String| !self.given_counters.iter().any(|given| given.is_same_name(name));
         let all_counters = BTreeSet::from_iter(counters.iter().filter(is_new).cloned());
         let others = BTreeSet::from_iter(keep_newer.difference(counters).filter(is_new).cloned());
+        lines.extend(self.offer_by_names(&all_counters, &others).into_iter().flatten());
         if all_counters.len() > 1 {
             lines.push("If all of these numbers are such counters:".to_owned());
             lines.push(self.command_with("-counters", &all_counters));
@@ -265,5 +293,20 @@ impl fmt::Display for Verdict {
             }
         }
         f.write_str(&self.last_line())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_command_answers_for_counts_and_for_other_numbers() {
+        let names = |list: &str| list.split(' ').map(|column| format!("d.t.{column}")).collect();
+        let mut questions = Questions::new("R", &[]);
+        questions.columns.counters = names("num_open discount is_closed");
+        questions.columns.keep_newer = names("num_open discount title");
+        let offer = "    R -counters d.t.num_open -keep-newer d.t.discount,d.t.title";
+        assert!(questions.lines().contains(&offer.to_owned()), "{:#?}", questions.lines());
     }
 }
