@@ -105,7 +105,10 @@ impl Class<'_> {
             let usual = rate.expected_in(span);
             let has_risen = rate.log_chance(positions.len(), span) < SMALL_CHANCE.ln();
             let finding = self.finding(positions, Weight::Doubtful, reason.clone())?;
-            (usual < FEW || has_risen).then_some(Finding { usual, ..finding })
+            let is_a_visit = reason == Reason::InStep
+                && !self.circumstances.is_named_shape
+                && self.is_a_request();
+            (usual < FEW && !is_a_visit || has_risen).then_some(Finding { usual, ..finding })
         })
     }
 
@@ -244,7 +247,7 @@ impl Class<'_> {
     /// Much of a finding may lie well before the mistake, and begin with the known past. Then it may
     /// be daily work that the mistake has stopped, so it is only doubtful.
     pub(super) fn doubt_without_a_past(&self, finding: Finding) -> Finding {
-        let lead = self.timeline.time(finding.entries[0])..=*self.period.core().start();
+        let lead = self.timeline.time(finding.entries[0])..=self.period.first;
         let Circumstances { is_named_shape, is_refill, .. } = self.circumstances;
         let may_be_daily_work = !(is_named_shape || is_refill)
             && length(&lead) > MIN_MARGIN_MILLIS
