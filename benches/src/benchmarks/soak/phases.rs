@@ -36,18 +36,19 @@ const fn phase(name: &'static str, activity: Activity, minutes: Range<f64>) -> P
 /// What the others are compared with.
 pub(super) const CALM: Phase = phase("calm", Activity::Nothing, 5.0..10.0);
 
-pub(super) const PHASES: [Phase; 11] = [
+pub(super) const PHASES: [Phase; 12] = [
     phase("warm-up", Activity::WarmUp, 0.0..5.0),
     CALM,
-    phase("cold scan", Activity::ColdScans, 10.0..12.0),
-    phase("search", Activity::Searches, 12.0..14.0),
-    phase("hold", Activity::Hold, 14.0..17.0),
-    phase("release", Activity::Release, 17.0..18.0),
-    phase("short stall", Activity::Stall, 18.0..18.5),
-    phase("short catch-up", Activity::CatchUp, 18.5..20.0),
-    phase("stall", Activity::Stall, 20.0..25.0),
-    phase("catch-up", Activity::CatchUp, 25.0..26.5),
-    phase("end", Activity::Nothing, 26.5..MINUTES),
+    phase("cold scan", Activity::ColdScans, 10.0..11.5),
+    phase("search", Activity::Searches, 11.5..13.0),
+    phase("hold", Activity::Hold, 13.0..15.0),
+    phase("release", Activity::Release, 15.0..16.0),
+    phase("short stall", Activity::Stall, 16.0..16.5),
+    phase("short catch-up", Activity::CatchUp, 16.5..18.0),
+    phase("stall", Activity::Stall, 18.0..23.0),
+    phase("catch-up", Activity::CatchUp, 23.0..24.5),
+    phase("late catch-up", Activity::CatchUp, 24.5..27.5),
+    phase("end", Activity::Nothing, 27.5..MINUTES),
 ];
 
 /// Converts between the minutes of a run and real time.
