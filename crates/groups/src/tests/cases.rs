@@ -362,3 +362,14 @@ fn a_visitor_leaves_a_named_loop_that_sets_a_few_values_in_turn() {
         assert_eq!(ends_right(&world, named).proposed(), world.accident);
     }
 }
+
+#[test]
+fn a_steady_request_that_hits_a_very_short_mistake_is_no_question() {
+    let (mut world, records) = with_accident(0, [rows(1, 100, |id| Delete((TAGS, id, 0)))]);
+    let visits = (0..90).map(|step| 1000 + step * 6000 + step * step * 370 % 3500);
+    for time in visits.chain([START + 100]) {
+        let id = time as i64;
+        world.commit(time, [Delete((NOTES, id, 0)), Insert((SESSIONS, id, 0))]);
+    }
+    assert_eq!(ends_right(&world, records).first[1].label, Label::Kept);
+}
