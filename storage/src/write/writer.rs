@@ -74,8 +74,8 @@ impl BacklogPause {
         self.written_bytes + self.small_write_bytes >= file_bytes
     }
 
-    /// The next step makes up for the writes, and for those during a wait that the
-    /// flusher cannot follow. So writes cannot make the backlog grow.
+    /// The next step makes up for the writes, so they cannot make the backlog grow. Writes during a
+    /// wait for the flusher count only if they alone are faster than the flusher.
     fn next_step_bytes(&self, file_bytes: usize) -> usize {
         let small = if self.has_filled(file_bytes) { self.small_write_bytes } else { 0 };
         file_bytes.min(STEP_BYTES) + self.written_bytes + small
