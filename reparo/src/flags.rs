@@ -181,6 +181,9 @@ binlog_cli::settings! {
             /// mysql://USER@HOST:PORT (also MariaDB and TiDB) or sqlite:FILE. The password is in
             /// $Reparo_DEST_DB_PASSWORD, or in the configuration file.
             into: String = text("DATABASE"),
+            /// An option file of the mysql client, such as ~/.my.cnf. It gives -live and -into the
+            /// user, password, port and TLS that no other setting names.
+            defaults_file: String = text("FILE"),
             /// The form of the output: text, sql, json, csv, or csv-excel for spreadsheets. look
             /// and diff also write parquet, into the directory of -out. activity, check and actions
             /// write text or json. Default: text.

@@ -5,8 +5,9 @@ use binlog_cli::{Flag, Group};
 pub(crate) const SOURCE: Group = Group::new("Source", &[]);
 
 pub(crate) const RANGE: Group = Group::new("Range", &[]).note(
-    "TIME is 12:57 (the last one), '2026-11-22 12:57:55', '2026-11-22 12:57 Europe/Berlin', \
-     2026-11-22T12:57:55Z, seconds or milliseconds since 1970, a TSO or a commit_ts.",
+    "TIME is 2h (ago), 'yesterday 14:00', 12:57 (the last one), '2026-11-22 12:57:55', \
+     '2026-11-22 12:57 Europe/Berlin', 2026-11-22T12:57:55Z, seconds or milliseconds since 1970, \
+     a TSO or a commit_ts.",
 );
 
 pub(crate) const WINDOW: Group = Group::new(

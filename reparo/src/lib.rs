@@ -26,6 +26,7 @@ mod flags;
 #[cfg(test)]
 mod fuzz;
 mod groups;
+mod hints;
 mod library;
 mod main_flags;
 mod process;

@@ -8,20 +8,23 @@ use std::process::ExitCode;
 use binlog_cli::{
     EarlyExit, LogTo, error_text, init_terminal_logging, shutdown_signal, version_text,
 };
+use binlog_database::Destination;
 use binlog_inspect::{LookSummary, bytes_text};
 use binlog_restore::{DrillReport, TableCopyReport, allow_if_harmless};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::flashback::{advice_for_losses, announce_flashback};
-use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome};
+use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome, last_entry};
+use binlog_task::error::undo::UndoError;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::reading::summary::Summary;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::{Context, Error};
-use binlog_types::{CommitTs, Range, SystemClock, Ts};
+use binlog_types::{CommitTs, Range, SystemClock, Ts, local_time};
 use binlog_undo::{UndoReport, UndoSettings};
 use binlog_undo_ddl::DdlUndoReport;
 
 use crate::command::{Command, RESCUE};
+use crate::hints;
 use crate::programs::PROGRAM;
 use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
@@ -56,30 +59,59 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         return exit.report(LogTo::Stderr);
     }
     let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
+    let env = |name: &str| std::env::var(name).ok();
     if args.first().is_some_and(|word| word == RESCUE) {
-        return match RescueTask::load(&args[1..], &|name| std::env::var(name).ok(), now) {
-            Ok(task) => exit_code(run_rescue(task)),
-            Err(EarlyExit::Fatal { error, .. }) => exit_code(Err(anyhow::anyhow!(error))),
-            Err(exit) => exit.report(LogTo::Stderr),
+        // A rescue may still have to ask for the password. The id of its incident fixes the
+        // members in any case.
+        let last_entry = |live: &Destination| Ok(read_last_entry(live).unwrap_or_default());
+        return match RescueTask::load(&args[1..], &env, &last_entry, now) {
+            Ok(task) => exit_code(run_rescue(task), &args),
+            Err(EarlyExit::Fatal { error, .. }) => exit_code(Err(anyhow::anyhow!(error)), &args),
+            Err(exit) => exit_early(exit, &args),
         };
     }
-    let (command, args) = Command::split(args);
-    let (task, log, options) =
-        match Task::load_with_options(command, args, |name| std::env::var(name).ok(), now) {
-            Ok(loaded) => loaded,
-            Err(exit) => return exit.report(LogTo::Stderr),
-        };
-    exit_code(run(command, task, &log, &options).map(|()| ExitCode::SUCCESS))
+    let (command, flags) = Command::split(args.clone());
+    match Task::load_with_options(command, flags, env, &read_last_entry, now) {
+        Ok((task, log, options)) => {
+            exit_code(run(command, task, &log, &options).map(|()| ExitCode::SUCCESS), &args)
+        }
+        Err(exit) => exit_early(exit, &args),
+    }
 }
 
-fn exit_code(result: anyhow::Result<ExitCode>) -> ExitCode {
-    match result {
-        Ok(code) => code,
-        Err(error) => {
-            let _ = writeln!(std::io::stderr(), "reparo failed: {}", error_text(&error));
-            ExitCode::FAILURE
-        }
+/// The range depends on this entry, so it is read before the task and its runtime exist.
+fn read_last_entry(database: &Destination) -> Result<serde_json::Value, Error> {
+    let read = || -> anyhow::Result<_> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        Ok(runtime.block_on(last_entry(database))?)
+    };
+    read().map_err(|error| Error::Config(error_text(&error)))
+}
+
+fn exit_early(exit: EarlyExit, args: &[OsString]) -> ExitCode {
+    let hints = match (&exit, hints::for_client_options(args)) {
+        // The usual message would repeat a `-pPASSWORD`.
+        (EarlyExit::Usage(_), Some(hint)) => return EarlyExit::Usage(hint).report(LogTo::Stderr),
+        (EarlyExit::Fatal { error, .. }, _) => hints::for_failure(args, error).collect(),
+        (_, hint) => Vec::from_iter(hint),
+    };
+    let code = exit.report(LogTo::Stderr);
+    for hint in hints {
+        let _ = writeln!(std::io::stderr(), "{hint}");
     }
+    code
+}
+
+fn exit_code(result: anyhow::Result<ExitCode>, args: &[OsString]) -> ExitCode {
+    result.unwrap_or_else(|error| {
+        let text = error_text(&error);
+        // Scripts find the error in the last line.
+        for hint in hints::for_failure(args, &text) {
+            let _ = writeln!(std::io::stderr(), "{hint}");
+        }
+        let _ = writeln!(std::io::stderr(), "reparo failed: {text}");
+        ExitCode::FAILURE
+    })
 }
 
 fn run(
@@ -95,6 +127,14 @@ fn run(
         version = version_text().lines().next().unwrap_or_default(),
         "Welcome to Reparo"
     );
+    if let Some(base) = options.time_base.as_ref().filter(|base| base.is_resumed) {
+        writeln!(
+            std::io::stderr(),
+            "This command is unfinished, so its times count from its first run at {}. With \
+             -restart, they count from now.",
+            local_time(base.now)
+        )?;
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let context = options.context();
     runtime.block_on(async {
@@ -148,13 +188,20 @@ async fn run_task(
         Task::Restore(settings) => {
             settings.check_stop()?;
             announce_flashback(&settings.range, settings.range.bounds.through).await;
-            let mut actions = ActionLog::new(settings.database());
+            let mut actions =
+                ActionLog::new(settings.database()).with_time_base(options.time_base.clone());
             let result = binlog_restore::restore_with_backup(settings, context, &mut actions).await;
+            let is_accepted = |summary: &Summary| {
+                options.allow_doubts || summary.tables_in_doubt().next().is_none()
+            };
+            if result.as_ref().is_ok_and(|end| end.next_ddl.is_none() && is_accepted(end)) {
+                actions.drop_time_base();
+            }
             let summary = log_end(actions, result, restore_outcome).await?;
             // Use stderr, because stdout may carry the restored data.
             writeln!(std::io::stderr(), "{summary}")?;
             anyhow::ensure!(
-                options.allow_doubts || summary.tables_in_doubt().next().is_none(),
+                is_accepted(&summary),
                 "the restore has ended, but the tables IN DOUBT may differ from the source. \
                  Restore them from a later full backup, or add -allow-doubts"
             );
@@ -162,7 +209,7 @@ async fn run_task(
         Task::Undo(settings) if options.undo.with_ddl => {
             run_ddl_undo(settings, options.undo, context).await?
         }
-        Task::Undo(settings) => run_undo(settings, options.undo, context).await?,
+        Task::Undo(settings) => run_undo(settings, options, context).await?,
         Task::Look(settings) => {
             let summary = binlog_inspect::look(settings, context).await?;
             let hint = match (summary.limit_reached, summary.shown) {
@@ -234,11 +281,22 @@ async fn run_task(
 
 async fn run_undo(
     settings: &UndoSettings,
-    options: UndoOptions,
+    options: &RunOptions,
     context: &Context,
 ) -> anyhow::Result<()> {
-    let mut actions = ActionLog::new(settings.database.as_ref());
-    let result = binlog_undo::undo(settings, options, context, &mut actions).await;
+    let mut actions =
+        ActionLog::new(settings.database.as_ref()).with_time_base(options.time_base.clone());
+    let result = binlog_undo::undo(settings, options.undo, context, &mut actions).await;
+    let is_unfinished = match &result {
+        Ok(report) => !report.is_complete(),
+        Err(Error::Undo(UndoError::NothingChanged { .. } | UndoError::Conflicts { .. })) => {
+            options.time_base.as_ref().is_some_and(|base| base.is_resumed)
+        }
+        Err(_) => true,
+    };
+    if !is_unfinished {
+        actions.drop_time_base();
+    }
     let report = log_end(actions, result, undo_outcome).await?;
     writeln!(std::io::stderr(), "{report}")?;
     for line in advice_for_losses(&settings.range, &report.losses).await {

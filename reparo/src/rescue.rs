@@ -71,7 +71,8 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         return Ok(task.consent == Consent::Withheld);
     };
 
-    let mut log = ActionLog::new(Some(&task.settings.live));
+    let mut log =
+        ActionLog::new(Some(&task.settings.live)).with_time_base(task.options.time_base.clone());
     let result =
         Box::pin(binlog_rescue::run(&mut cluster, &request, context, &mut log, &say)).await;
     let outcome = |verdict: &Verdict| ActionOutcome {

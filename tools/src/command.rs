@@ -9,6 +9,7 @@ use binlog_cli::{EarlyExit, Program};
 use binlog_range::{
     Bounds, BoundsSettings, ClusterAccess, NamedSources, RangeSettings, RunningPumps, Source,
 };
+use binlog_types::{SystemClock, Ts, absolute_time};
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -226,15 +227,17 @@ impl DumpFlags {
             Ok((database.to_owned(), table.to_owned()))
         });
         let names = names.collect::<anyhow::Result<Vec<_>>>()?;
+        let zone = TimeZone::system();
+        let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
         let bounds = BoundsSettings {
-            start_datetime: self.start,
-            stop_datetime: self.stop,
+            start_datetime: absolute_time(&self.start, &zone, now),
+            stop_datetime: absolute_time(&self.stop, &zone, now),
             ..BoundsSettings::default()
         };
         let range = RangeSettings {
             tables: TableFilter::user_tables(&self.db, &names, &[], &[])?,
             allow_gaps: self.allow_gaps,
-            ..RangeSettings::new(source, cluster, Bounds::resolve(&bounds, &TimeZone::system())?)
+            ..RangeSettings::new(source, cluster, Bounds::resolve(&bounds, &zone)?)
         };
         Ok(DumpOptions { range, style, limit: self.limit })
     }

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs;
-use std::io::{self, Read as _, Write};
+use std::io::{self, Write};
 
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
@@ -15,6 +14,7 @@ use crate::flags::split_list;
 use crate::program::{COMMON_GROUP, Program};
 use crate::refusals::{refuse_unused_certificate, refuse_value};
 use crate::show::{self, without_password};
+use crate::user_file::read_limited;
 use crate::{Flag, FlagKind, log, version_text};
 
 /// The part of a [`Flag::key`] that matches any name.
@@ -96,6 +96,11 @@ impl Program {
     /// Returns the value of `-config` in `args`.
     pub fn config_path(&self, args: &[OsString]) -> Option<String> {
         self.parse_arguments(args.iter().cloned()).ok()?.values.remove("config")
+    }
+
+    /// Whether `args` has `-config-check`, so that the program must not reach any server.
+    pub fn only_checks(&self, args: &[OsString]) -> bool {
+        self.parse_arguments(args.iter().cloned()).is_ok_and(|found| found.is_on("config-check"))
     }
 
     /// Returns the settings that this program has if `-config` is its only flag, or if it has no
@@ -308,16 +313,9 @@ impl Program {
     }
 }
 
-/// Reads a configuration file, which may be a pipe. Parsing needs many times its size in memory.
+/// Reads a configuration file, which may be a pipe.
 fn read_config(path: &str) -> io::Result<String> {
-    const MAX_MIB: u64 = 32;
-    let mut bytes = Vec::new();
-    fs::File::open(path)?.take((MAX_MIB << 20) + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_MIB << 20 {
-        return Err(io::Error::other(format!(
-            "it has more than {MAX_MIB} MiB, the limit for a configuration file"
-        )));
-    }
+    let bytes = read_limited(path.as_ref())?;
     String::from_utf8(bytes).map_err(|_| io::Error::other("it is not text in UTF-8"))
 }
 

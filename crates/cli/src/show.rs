@@ -87,9 +87,19 @@ fn redact(path: &str, value: &mut Value) {
             }
         }
         Value::Array(values) => values.iter_mut().for_each(|value| redact(path, value)),
+        Value::String(text) if is_server_without_scheme(path, text) => {
+            *text = without_password(&format!("://{text}")).split_off("://".len());
+        }
         Value::String(text) => *text = without_password(text),
         _ => {}
     }
+}
+
+/// Only its key tells that `user:password@host` is an address.
+fn is_server_without_scheme(path: &str, text: &str) -> bool {
+    matches!(path, ".live" | ".into" | ".source.url")
+        && !text.contains("://")
+        && !text.starts_with("sqlite:")
 }
 
 /// Returns the settings without their secrets.
@@ -135,6 +145,10 @@ mod tests {
 
     #[test]
     fn an_address_needs_no_scheme() {
+        let servers = "live = 'me:p1@db'\ninto = 'db:1?password=p2'".parse().unwrap();
+        let shown = without_secrets(&servers);
+        assert_eq!(shown["live"].as_str(), Some("me:******@db"));
+        assert_eq!(shown["into"].as_str(), Some("db:1?******"));
         assert_eq!(without_password("root:p@w@tcp(db:3306)/"), "root:******@tcp(db:3306)/");
         for open in ["db:3306", "sqlite:a@b.db", "t > '1:2' and mail = 'a@b:1'"] {
             assert_eq!(without_password(open), open);

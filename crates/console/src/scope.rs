@@ -9,7 +9,7 @@ use binlog_task::request::{
 use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_types::{
-    CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date,
+    CommitTs, Range, RecordId, StartTs, Ts, absolute_time, local_time, output_zone, parse_ts,
 };
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
@@ -243,7 +243,11 @@ fn exact_bound(text: &str, now: Ts) -> String {
 pub(crate) fn parse_time(text: &str, now: Ts) -> anyhow::Result<Option<Ts>> {
     let zone = output_zone();
     let text = text.trim();
-    Ok(if text.is_empty() { None } else { Some(parse_ts(&with_date(text, &zone, now), &zone)?) })
+    Ok(if text.is_empty() {
+        None
+    } else {
+        Some(parse_ts(&absolute_time(text, &zone, now), &zone)?)
+    })
 }
 
 /// A text that reparo reads as exactly this TSO: a time if possible.

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::sync::LazyLock;
 
 use binlog_changes::MemoryLimits;
-use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program, absolute_path};
+use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program, ServerUrl, absolute_path};
 use binlog_database::MySqlDestination;
 use binlog_range::{FileDecoding, RangeSettings, Source};
 use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, inherited_flags};
@@ -130,6 +130,11 @@ impl Settings {
 
         let mut context = Context::default();
         context.live = flags.live_server(env)?;
+        let live = values.get("live").and_then(Value::as_str).unwrap_or_default();
+        anyhow::ensure!(
+            ServerUrl::parse(live.trim()).unwrap_or_default().database.is_empty(),
+            "-live: name only the server, and choose the tables on the page"
+        );
         context.inherited = inherited_flags(&PROGRAM, args, values, env);
         let common_flags = CommonFlags::of_console(&window.range, &context, &log.mask);
         let Context { live, inherited, .. } = context;

@@ -405,8 +405,13 @@ fn client_command(server: Option<&MySqlDestination>) -> String {
     let user = shell_word(&server.user);
     // For `localhost`, the client would otherwise use the socket of some other server.
     let mut command = format!("mysql --protocol=tcp -h {host} -P {} -u {user}", server.port);
-    if !server.password.is_empty() {
+    if !server.password.is_empty()
+        || server.spare_password.as_ref().is_some_and(|one| one.is_accepted())
+    {
         command += " -p";
+    }
+    if let Some(mode) = server.ssl_mode {
+        command += &format!(" --ssl-mode={}", mode.name());
     }
     for (flag, file) in tls_files(&server.tls) {
         let file = absolute_path(file.as_ref()).display().to_string();

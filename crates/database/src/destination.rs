@@ -4,7 +4,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use binlog_types::TlsConfig;
+use binlog_types::{SslMode, TlsConfig};
+
+use crate::spare_password::SparePassword;
 
 /// A MySQL, MariaDB or TiDB server.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -17,11 +19,17 @@ pub struct MySqlDestination {
     pub user: String,
     /// Password of the account. Empty: none. Never logged.
     pub password: String,
+    /// The password to try if the server refuses `password`.
+    pub spare_password: Option<SparePassword>,
     /// Path of a unix socket, in place of host and port.
     pub socket: Option<String>,
     /// TLS settings. The CA verifies the server's certificate. Without a CA, the sink uses
     /// unverified TLS if the server offers it.
     pub tls: TlsConfig,
+    /// Overrides what the files of `tls` imply.
+    pub ssl_mode: Option<SslMode>,
+    /// The options of the URL that has named this server, with their `?`.
+    pub url_options: String,
     /// SQL modes to set besides those that the sink always sets.
     pub extra_sql_modes: Vec<String>,
     /// Names and values of session variables to set. If the server refuses one, the connection
@@ -36,6 +44,11 @@ pub struct MySqlDestination {
 }
 
 impl MySqlDestination {
+    /// The URL for a printed command. It has no password.
+    pub fn url(&self) -> String {
+        format!("mysql://{self}{}", self.url_options)
+    }
+
     /// Whether the user asked for strict mode. The server then refuses values that it cannot store
     /// unchanged.
     pub(crate) fn is_strict(&self) -> bool {

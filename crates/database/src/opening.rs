@@ -1,5 +1,6 @@
 //! Opens sessions with the settings that the sink needs.
 
+use binlog_types::SslMode;
 use sqlx::mysql::{MySqlConnectOptions, MySqlConnection, MySqlSslMode};
 use sqlx::{AssertSqlSafe, ConnectOptions};
 
@@ -106,43 +107,78 @@ fn is_failed_handshake(error: &sqlx::Error) -> bool {
     matches!(error, sqlx::Error::Io(error) if error.kind() == std::io::ErrorKind::InvalidData)
 }
 
-async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection> {
+fn ssl_mode(destination: &MySqlDestination) -> MySqlSslMode {
+    match destination.ssl_mode {
+        Some(SslMode::Disabled) => MySqlSslMode::Disabled,
+        Some(SslMode::Required) => MySqlSslMode::Required,
+        Some(SslMode::VerifyCa) => MySqlSslMode::VerifyCa,
+        Some(SslMode::VerifyIdentity) => MySqlSslMode::VerifyIdentity,
+        None if destination.tls.is_on() => MySqlSslMode::VerifyIdentity,
+        Some(SslMode::Preferred) | None => MySqlSslMode::Preferred,
+    }
+}
+
+async fn log_in(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection> {
+    const ACCESS_DENIED: u32 = 1045;
+    let Some(spare) = &destination.spare_password else {
+        return log_in_with(destination, &destination.password).await;
+    };
+    if !spare.is_accepted() {
+        match log_in_with(destination, &destination.password).await {
+            Err(error) if server_code(&error) == Some(ACCESS_DENIED) => {}
+            result => return result,
+        }
+    }
+    let connection = log_in_with(destination, &spare.text).await?;
+    spare.accept();
+    Ok(connection)
+}
+
+async fn log_in_with(
+    destination: &MySqlDestination,
+    password: &str,
+) -> sqlx::Result<MySqlConnection> {
+    let mode = ssl_mode(destination);
     let tls = &destination.tls;
     let mut options = MySqlConnectOptions::new()
         .username(&destination.user)
-        .ssl_mode(if tls.is_on() { MySqlSslMode::VerifyIdentity } else { MySqlSslMode::Preferred })
+        .ssl_mode(mode)
         .charset("utf8mb4")
         .pipes_as_concat(false)
         .no_engine_substitution(false)
         .timezone(None)
         .set_names(false)
         .disable_statement_logging();
-    if !destination.password.is_empty() {
-        options = options.password(&destination.password);
+    if !password.is_empty() {
+        options = options.password(password);
     }
     if tls.is_on() {
         options = options.ssl_ca(&tls.ssl_ca);
-        if !tls.ssl_cert.is_empty() {
-            options = options.ssl_client_cert(&tls.ssl_cert).ssl_client_key(&tls.ssl_key);
-        }
+    }
+    if !tls.ssl_cert.is_empty() {
+        options = options.ssl_client_cert(&tls.ssl_cert).ssl_client_key(&tls.ssl_key);
     }
     options = match &destination.socket {
         Some(path) => options.socket(path),
         None => options.host(&destination.host).port(destination.port),
     };
-    let mut connection = match Box::pin(options.connect()).await {
+    match Box::pin(options.connect()).await {
         // MySQL 5.7 offers TLS, but no cipher that rustls accepts. The user has not asked for TLS,
         // so connect without it.
-        Err(error) if !tls.is_on() && is_failed_handshake(&error) => {
+        Err(error) if matches!(mode, MySqlSslMode::Preferred) && is_failed_handshake(&error) => {
             static WARNING: std::sync::Once = std::sync::Once::new();
             WARNING.call_once(|| {
                 tracing::warn!(%error, "cannot agree on TLS with {destination}; connecting without \
                     it")
             });
-            Box::pin(options.ssl_mode(MySqlSslMode::Disabled).connect()).await?
+            Box::pin(options.ssl_mode(MySqlSslMode::Disabled).connect()).await
         }
-        connected => connected?,
-    };
+        connected => connected,
+    }
+}
+
+async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection> {
+    let mut connection = Box::pin(log_in(destination)).await?;
     sqlx::raw_sql(AssertSqlSafe(REQUIRED_SETTINGS.join(";"))).execute(&mut connection).await?;
     apply_optional_settings(&mut connection).await?;
     if !destination.extra_sql_modes.is_empty() {

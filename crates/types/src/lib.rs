@@ -17,6 +17,8 @@ mod gap;
 mod hidden_values;
 mod ids;
 mod known_pumps;
+mod relative_time;
+mod ssl_mode;
 mod stable_hash;
 mod time;
 mod tls;
@@ -39,6 +41,10 @@ pub use hidden_values::{
 };
 pub use ids::{ClusterId, JobId, NodeId, ParseNodeIdError, SchemaVersion, StoreUuid, TableId};
 pub use known_pumps::{KnownPumps, REGISTRATION_TS_KEY};
+#[doc(hidden)]
+pub use relative_time::{absolute_time, relative_time};
+#[doc(hidden)]
+pub use ssl_mode::SslMode;
 #[doc(hidden)]
 pub use stable_hash::stable_hash;
 pub use time::{

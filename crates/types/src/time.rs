@@ -176,7 +176,8 @@ fn parse_datetime(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
         return Ok(zoned.timestamp());
     }
     let hint = "write a TSO, 2026-11-22T12:57:55Z, \"2026-11-22 12:57:55 +08:00\", \"2026-11-22 \
-                12:57:55 Europe/Berlin\" or seconds since 1970";
+                12:57:55 Europe/Berlin\" or seconds since 1970. Commands also take 2h and \
+                \"yesterday 14:00\"";
     // Logs have their times in brackets.
     let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let mut words: Vec<&str> = text.split_whitespace().collect();

@@ -32,12 +32,12 @@ pub(crate) fn take_back_command(
         &report.common_flags.narrowed_to(&Vec::from_iter(names)),
         start,
         request,
-        &server.to_string(),
+        &server.url(),
     )
 }
 
 /// Returns the command that reverts the undo `undo.undo_id`, which began after `start`. `server` is
-/// the undo's database, as `USER@HOST:PORT`.
+/// the URL of the undo's database.
 fn take_undo_back(
     common: &CommonFlags,
     start: CommitTs,
@@ -46,7 +46,7 @@ fn take_undo_back(
 ) -> String {
     let mut request = Request { undo, ..of_selection(common) };
     request.bounds.start_datetime = start.to_string();
-    let target = Target::Database(format!("mysql://{server}"));
+    let target = Target::Database(server.to_owned());
     shell_command(&Subcommand::Undo(target), &request, common)
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn undo_with_tables(
         request.bounds.stop_datetime = stop.to_string();
     }
     let target = match &settings.database {
-        Some(Destination::MySql(server)) => Target::Database(format!("mysql://{server}")),
+        Some(Destination::MySql(server)) => Target::Database(server.url()),
         _ if settings.dry_run => Target::DryRun,
         _ => Target::Redirect(format!("undo-{start}-all.sql")),
     };
@@ -107,7 +107,7 @@ mod tests {
         };
         request.options.by_column = true;
         assert_eq!(
-            take_undo_back(common, moment, request, "u@h:1"),
+            take_undo_back(common, moment, request, "mysql://u@h:1"),
             "reparo undo -from d -start 7 -of-undo x -into mysql://u@h:1 -batch 5 -by-column"
         );
     }

@@ -225,6 +225,9 @@ binlog_cli::settings! {
             /// A TiDB of the cluster, as mysql://USER@HOST:PORT. The drainer only reads it, to
             /// compare tables and to copy those in doubt.
             url: String = text("URL").name("source"),
+            /// An option file of the mysql client, such as ~/.my.cnf. It gives -source the user,
+            /// password, port and TLS that no other setting names.
+            defaults_file: String = text("FILE").name("defaults-file"),
             /// The user's password.
             password: String = in_file("TEXT"),
             /// The password as `binlogctl -cmd encrypt` prints it, instead of `password`.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use binlog_cli::hostname;
-use binlog_database::MySqlDestination;
+use binlog_database::{MySqlDestination, SparePassword};
 use binlog_sink::{FileDestination, TopicDestination, UploadOptions};
 use binlog_types::{ByteSize, parse_retention};
 
@@ -173,6 +173,7 @@ fn parse_mysql(
         port,
         user: value_or_env(&to.user, "MYSQL_USER", "root"),
         password: decrypted.unwrap_or_else(|| value_or_env(&to.password, "MYSQL_PSWD", "")),
+        spare_password: SparePassword::from_env(env),
         socket: (!to.socket.is_empty()).then(|| to.socket.clone()),
         tls: to.security.clone(),
         extra_sql_modes: match &syncer.sql_mode {
@@ -188,6 +189,7 @@ fn parse_mysql(
         session_variables: session_variables(to)?,
         ddl_time_zone: ddl_time_zone(to)?,
         read_timeout: Some(parse_read_timeout(&to.read_timeout)?),
+        ..MySqlDestination::default()
     })
 }
 
@@ -220,6 +222,7 @@ pub(crate) fn parse_checkpoint(
         user: value_or(&config.user, "root"),
         password: decrypt(key, &config.encrypted_password, env)?
             .unwrap_or_else(|| config.password.clone()),
+        spare_password: SparePassword::from_env(env),
         tls: config.security.clone(),
         read_timeout: Some(DEFAULT_READ_TIMEOUT),
         ..MySqlDestination::default()

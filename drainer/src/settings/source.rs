@@ -3,13 +3,13 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
-use binlog_database::MySqlDestination;
+use binlog_cli::{Login, ServerUrl, ServerUrlError, read_option_file};
+use binlog_database::{MySqlDestination, SparePassword};
 use binlog_types::parse_retention;
 use binlog_upkeep::SourceSettings;
 
 use crate::error::{Error, refuse};
-use crate::settings::config::Config;
+use crate::settings::config::{Config, SourceConfig};
 use crate::settings::destination::decrypt;
 
 const TIDB_PORT: u16 = 4000;
@@ -22,6 +22,9 @@ pub(crate) fn parse(
     let source = &config.source;
     let syncer = &config.syncer;
     if source.url.is_empty() {
+        if !source.defaults_file.is_empty() {
+            return refuse("-defaults-file has the account for -source: add -source HOST:PORT");
+        }
         let flags = [
             ("copy", config.copy),
             ("copy-anew", config.copy_anew),
@@ -57,35 +60,13 @@ pub(crate) fn parse(
     if let Some((_, text)) = conflicts.iter().find(|(is_set, _)| *is_set) {
         return refuse(*text);
     }
-    let (user, HostPort { host, port }) = match ServerUrl::parse(&source.url, TIDB_PORT) {
-        Ok(url) if !url.user.is_empty() => (url.user, url.address),
-        Err(ServerUrlError::Password) => {
-            return refuse(
-                "-source must not contain a password, because others can see it. Set password \
-                     in [source]",
-            );
-        }
-        _ => {
-            return refuse(
-                "-source names an account and a server of TiDB: write mysql://USER@HOST:PORT",
-            );
-        }
-    };
-    let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
-        .unwrap_or_else(|| source.password.clone());
+    let server = parse_server(source, env)?;
     let compare_every = match config.compare_every.trim() {
         "" => None,
         every => Some(parse_duration("compare-every", every)?),
     };
     Ok(Some(SourceSettings {
-        server: MySqlDestination {
-            host,
-            port,
-            user,
-            password,
-            tls: source.security.clone(),
-            ..MySqlDestination::default()
-        },
+        server,
         copy: config.copy,
         copy_anew: config.copy_anew,
         copy_hold: parse_duration("copy-hold", &config.copy_hold)?,
@@ -100,6 +81,43 @@ pub(crate) fn parse(
     }))
 }
 
+fn parse_server(
+    source: &SourceConfig,
+    env: &impl Fn(&str) -> Option<String>,
+) -> Result<MySqlDestination, Error> {
+    let usage = "-source names an account and a server of TiDB: write mysql://USER@HOST:PORT";
+    let url = match ServerUrl::parse(&source.url) {
+        Ok(url) if url.database.is_empty() => url,
+        Ok(_) => return refuse(format!("{usage}, and select databases with replicate-do-db")),
+        Err(ServerUrlError::Password) => {
+            return refuse(
+                "-source must not contain a password, because others can see it. Set password in \
+                 [source]",
+            );
+        }
+        Err(ServerUrlError::Option(reason)) => return refuse(format!("-source: {reason}")),
+        Err(_) => return refuse(usage),
+    };
+    let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
+        .unwrap_or_else(|| source.password.clone());
+    let settings = Login { password, tls: source.security.clone(), ..Login::default() };
+    let file = read_option_file(&source.defaults_file).or_else(refuse)?;
+    let Login { host, port, user, password, tls, ssl_mode } = url.login.or(settings).or(file);
+    if user.is_empty() {
+        return refuse(usage);
+    }
+    Ok(MySqlDestination {
+        host,
+        port: port.unwrap_or(TIDB_PORT),
+        user,
+        password,
+        spare_password: SparePassword::from_env(env),
+        tls,
+        ssl_mode,
+        ..MySqlDestination::default()
+    })
+}
+
 /// Refuses zero, and a number without a unit, which `parse_retention` would read as days.
 pub(super) fn parse_duration(flag: &str, text: &str) -> Result<Duration, Error> {
     match parse_retention(text) {
@@ -111,6 +129,18 @@ pub(super) fn parse_duration(flag: &str, text: &str) -> Result<Duration, Error> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_account_may_be_that_of_the_mysql_client() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "[client]\nuser=anna\npassword=p").unwrap();
+        let args =
+            ["-source=tidb?ssl-mode=REQUIRED", "-defaults-file", file.path().to_str().unwrap()];
+        let config: Config = crate::PROGRAM.load(args.map(Into::into), |_| None).unwrap();
+        let server = parse(&config, &|_| None).unwrap().unwrap().server;
+        assert_eq!(format!("{server} {}", server.password), "anna@tidb:4000 p");
+        assert_eq!(server.ssl_mode, Some(binlog_types::SslMode::Required));
+    }
 
     #[test]
     fn wrong_use_says_what_to_do() {

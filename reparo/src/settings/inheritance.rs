@@ -7,7 +7,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use binlog_cli::{Flag, Group, Program, absolute_path, shell_word};
+use binlog_cli::{Flag, Group, Program, absolute_path, shell_word, user_path};
 use binlog_task::advice::common_flags::UNKNOWN_FILE;
 use binlog_task::advice::inherited_flags::{InheritedFlag, InheritedFlags};
 use toml::{Table, Value};
@@ -135,6 +135,7 @@ impl Running<'_> {
             // A key of the file has no flag.
             "" => None,
             "temp-dir" => Some(absolute_text(&running_value())),
+            "defaults-file" => Some(printed_option_file(&running_value())),
             name if KEPT_FLAGS.contains(&name) => Some(running_value()),
             name => {
                 let is_in_reset_group = RESET_GROUPS.iter().any(|reset| reset.title == group.title);
@@ -150,6 +151,16 @@ impl Running<'_> {
     fn has_any(&self, keys: &[&str]) -> bool {
         let mut values = keys.iter().filter_map(|key| self.values.get(key));
         values.any(|value| !value.as_array().is_some_and(Vec::is_empty))
+    }
+}
+
+/// Another process cannot read a pipe again.
+pub(super) fn printed_option_file(typed: &str) -> String {
+    let path = user_path(typed);
+    if typed.is_empty() || path.is_file() {
+        path.display().to_string()
+    } else {
+        UNKNOWN_FILE.to_owned()
     }
 }
 

@@ -10,7 +10,7 @@ use binlog_task::backup_to_load::BackupToLoad;
 use binlog_task::request::settings::{RequestSource, require_keys};
 use binlog_task::request::{Request, parse_condition, parse_transactions};
 use binlog_task::selection::changed_columns::ChangedColumns;
-use binlog_types::{ByteSize, Ts, with_date};
+use binlog_types::{ByteSize, Ts, absolute_time};
 use jiff::tz::TimeZone;
 
 use super::origin::Origin;
@@ -177,7 +177,7 @@ fn bounds(flags: &Flags, now: Ts) -> Result<BoundsSettings, Error> {
                 FlagUse { name: &format!("{name}-tso"), is_given: older_tso != 0 },
             ],
         )?;
-        Ok::<_, Error>(with_date(if has_text(text) { text } else { older_text }, &zone, now))
+        Ok::<_, Error>(absolute_time(if has_text(text) { text } else { older_text }, &zone, now))
     };
     Ok(BoundsSettings {
         start_datetime: moment("start", &flags.start, &flags.start_datetime, flags.start_tso)?,
@@ -186,7 +186,7 @@ fn bounds(flags: &Flags, now: Ts) -> Result<BoundsSettings, Error> {
         full_backup: flags.full_backup.clone(),
         stop_datetime: moment("stop", &flags.stop, &flags.stop_datetime, flags.stop_tso)?,
         stop_tso: flags.stop_tso,
-        before: with_date(&flags.before, &zone, now),
+        before: absolute_time(&flags.before, &zone, now),
         ..BoundsSettings::default()
     })
 }

@@ -14,6 +14,7 @@ mod invocation;
 mod log;
 mod origin;
 mod output;
+mod relative_times;
 mod reports;
 pub(crate) mod rescue;
 mod restore;
@@ -27,6 +28,7 @@ mod window;
 
 pub use inheritance::inherited_flags;
 pub use log::LogSettings;
+pub(crate) use output::MYSQL_PORT;
 pub(crate) use run_options::RunOptions;
 pub use task::Task;
 pub use window::{WindowSettings, window};

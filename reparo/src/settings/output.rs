@@ -3,8 +3,9 @@
 
 use std::path::PathBuf;
 
-use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
-use binlog_database::{Destination, MySqlDestination};
+use binlog_catalog::sql::backtick;
+use binlog_cli::{Login, ServerUrl, ServerUrlError, read_option_file, read_user_file};
+use binlog_database::{Destination, MySqlDestination, SparePassword};
 use binlog_inspect::ChangeFormat;
 use binlog_restore::DestinationSettings;
 use binlog_task::Error;
@@ -24,7 +25,7 @@ const PASSWORD_VARIABLE: &str = "Reparo_DEST_DB_PASSWORD";
 /// applies.
 const LIVE_PASSWORD_VARIABLE: &str = "Reparo_LIVE_DB_PASSWORD";
 
-const MYSQL_PORT: u16 = 3306;
+pub(crate) const MYSQL_PORT: u16 = 3306;
 
 const MISSING_DATABASE: &str = "dest-db config must not be empty: -dest-type mysql needs a \
     configuration file with host, port and user in [dest-db]; or write -into \
@@ -51,8 +52,17 @@ pub(super) struct Output {
     pub(super) name: String,
     pub(super) path: PathBuf,
     sql_dialect: String,
+    servers: Servers,
+}
+
+/// The settings that complete the URL of a server.
+#[derive(Debug)]
+struct Servers {
+    /// Empty without `-into`.
+    into: ServerUrl,
     dest_db: DestDb,
     live_db: Option<LiveDb>,
+    defaults_file: String,
 }
 
 impl Output {
@@ -94,8 +104,7 @@ impl Output {
             name: [format, dest_type].concat(),
             path: if has_path(&flags.out) { &flags.out } else { &flags.dest_path }.clone(),
             sql_dialect: flags.sql_dialect.clone(),
-            dest_db: flags.dest_db.clone().unwrap_or_default(),
-            live_db: flags.live_db.clone(),
+            servers: Servers::new(flags),
         };
         if has_text(&flags.into) { output.with_database(flags.into.trim()) } else { Ok(output) }
     }
@@ -113,10 +122,18 @@ impl Output {
                 ..self
             });
         }
-        let Some(dest_db) = self.dest_db.with_url("into", url)? else {
+        // A single word is more likely a database or a file than a host.
+        let Some(into) = parse_url("into", url)?.filter(|_| url.contains(['@', ':'])) else {
             return invalid("-into is not known: write mysql://USER@HOST:PORT or sqlite:FILE");
         };
-        Ok(Output { kind: Kind::MySql, name: "mysql".into(), dest_db, ..self })
+        if !into.database.is_empty() {
+            return invalid(format!(
+                "-into {into}: name only the server. -db selects a database, and -rename restores \
+                 it under another name"
+            ));
+        }
+        let servers = Servers { into, ..self.servers };
+        Ok(Output { kind: Kind::MySql, name: "mysql".into(), servers, ..self })
     }
 
     pub(super) fn has_path(&self) -> bool {
@@ -137,15 +154,13 @@ impl Output {
             Kind::Parquet => {
                 invalid("-format parquet works only with `reparo look` and `reparo diff`")
             }
-            Kind::MySql if self.dest_db.host.is_empty() => invalid(MISSING_DATABASE),
+            Kind::MySql if !self.servers.has_destination() => invalid(MISSING_DATABASE),
             Kind::MySql | Kind::Nothing if self.has_path() => invalid(format!(
                 "-dest-path names a file, and -dest-type {} writes none: leave one of them out",
                 self.name
             )),
             Kind::Nothing => text(Format::Nothing),
-            Kind::MySql => {
-                database(Destination::MySql(self.dest_db.server(self.dest_db.password(env)?)))
-            }
+            Kind::MySql => database(Destination::MySql(self.servers.destination(env)?)),
             Kind::Sqlite if !self.has_path() => {
                 invalid("-dest-type sqlite needs -dest-path=FILE; or write -into sqlite:FILE")
             }
@@ -187,81 +202,126 @@ impl Output {
     /// Returns the running database of `-live`. Settings that `url` lacks, such as the user or TLS,
     /// come from the destination.
     pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
-        self.dest_db.live_server(url, self.live_db.as_ref(), env)
+        self.servers.live(url, env)
     }
 }
 
 impl Flags {
     /// Returns the database of `-live`, for a command that has no destination.
     pub fn live_server(&self, env: Env) -> Result<Option<MySqlDestination>, Error> {
-        let dest_db = self.dest_db.clone().unwrap_or_default();
-        has_text(&self.live)
-            .then(|| dest_db.live_server(&self.live, self.live_db.as_ref(), env))
-            .transpose()
+        has_text(&self.live).then(|| Servers::new(self).live(&self.live, env)).transpose()
+    }
+
+    /// For a command that needs `-live`: without it, takes the host of the option file.
+    pub(super) fn default_live_server(&mut self) -> Result<(), Error> {
+        if !has_text(&self.live) {
+            let host = read_option_file(&self.defaults_file).map_err(Error::Config)?.host;
+            self.live = if host.contains(':') { format!("[{host}]") } else { host };
+        }
+        Ok(())
+    }
+
+    /// Takes the database in the URL of `-live` as `-db`. The flags `-db` and `-table` override it,
+    /// because the two together would select more than `-table` says.
+    pub(super) fn select_live_database(&mut self) {
+        let name = ServerUrl::parse(self.live.trim()).unwrap_or_default().database;
+        if !name.is_empty() && self.db.is_empty() && self.table.is_empty() {
+            self.db.push(backtick(&name));
+        }
+    }
+}
+
+impl Servers {
+    fn new(flags: &Flags) -> Self {
+        Servers {
+            into: ServerUrl::default(),
+            dest_db: flags.dest_db.clone().unwrap_or_default(),
+            live_db: flags.live_db.clone(),
+            defaults_file: flags.defaults_file.clone(),
+        }
+    }
+
+    fn has_destination(&self) -> bool {
+        !self.into.login.host.is_empty() || !self.dest_db.host.is_empty()
+    }
+
+    fn destination(&self, env: Env) -> Result<MySqlDestination, Error> {
+        let mut settings = self.account(self.dest_db.password(env)?);
+        if self.into.login.host.is_empty() {
+            settings.host.clone_from(&self.dest_db.host);
+            settings.port = Some(self.dest_db.port).filter(|port| *port != 0);
+        }
+        self.complete(&self.into, settings, env)
+    }
+
+    fn live(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
+        let Some(url) = parse_url("live", url.trim())? else {
+            return invalid("name the database to read: -live mysql://USER@HOST:PORT");
+        };
+        let mut settings = self.account(match password_from_env(LIVE_PASSWORD_VARIABLE, env) {
+            Some(password) => password,
+            None => self.dest_db.password(env)?,
+        });
+        if let Some(own) = &self.live_db {
+            settings.tls = own.security.clone();
+        }
+        self.complete(&url, settings, env)
+    }
+
+    /// The destination's user, and the TLS of `[dest-db]`.
+    fn account(&self, password: String) -> Login {
+        let of_url = &self.into.login.user;
+        let user = if of_url.is_empty() { &self.dest_db.user } else { of_url }.clone();
+        Login { user, password, tls: self.dest_db.security.clone(), ..Login::default() }
+    }
+
+    fn complete(
+        &self,
+        url: &ServerUrl,
+        settings: Login,
+        env: Env,
+    ) -> Result<MySqlDestination, Error> {
+        let file = read_option_file(&self.defaults_file).map_err(Error::Config)?;
+        let Login { host, port, user, password, tls, ssl_mode } =
+            url.login.clone().or(settings).or(file);
+        Ok(MySqlDestination {
+            host,
+            port: port.filter(|port| *port != 0).unwrap_or(MYSQL_PORT),
+            user,
+            password,
+            spare_password: SparePassword::from_env(env),
+            tls,
+            ssl_mode,
+            url_options: url.options(),
+            ..MySqlDestination::default()
+        })
+    }
+}
+
+/// Returns `None` if `url` names something else than a server. `flag` names the flag in errors.
+fn parse_url(flag: &str, url: &str) -> Result<Option<ServerUrl>, Error> {
+    let shown = binlog_cli::without_password(url);
+    let variable = if flag == "live" { LIVE_PASSWORD_VARIABLE } else { PASSWORD_VARIABLE };
+    match ServerUrl::parse(url) {
+        Ok(url) => Ok(Some(url)),
+        Err(ServerUrlError::Scheme) => Ok(None),
+        Err(ServerUrlError::Password) => invalid(format!(
+            "-{flag} must not contain a password, because other users of this machine can see it. \
+             Set the environment variable {variable}, add -defaults-file ~/.my.cnf, or name a \
+             file in the configuration file ([dest-db] password-file)"
+        )),
+        Err(ServerUrlError::Option(reason)) => invalid(format!("-{flag}: {reason}")),
+        Err(ServerUrlError::Address) if url == UNKNOWN_SERVER => invalid(format!(
+            "-{flag} {url}: replace USER, HOST and PORT with those of your database. The password \
+             belongs in the environment variable {PASSWORD_VARIABLE}"
+        )),
+        Err(ServerUrlError::Address) => {
+            invalid(format!("-{flag} {shown}: write mysql://USER@HOST:PORT"))
+        }
     }
 }
 
 impl DestDb {
-    fn live_server(
-        &self,
-        url: &str,
-        own: Option<&LiveDb>,
-        env: Env,
-    ) -> Result<MySqlDestination, Error> {
-        let Some(mut live) = self.with_url("live", url.trim())? else {
-            return invalid("name the database to read: -live mysql://USER@HOST:PORT");
-        };
-        let password = match password_from_env(LIVE_PASSWORD_VARIABLE, env) {
-            Some(password) => password,
-            None => live.password(env)?,
-        };
-        if let Some(own) = own {
-            live.security = own.security.clone();
-        }
-        Ok(live.server(password))
-    }
-
-    /// Returns a copy with the host, port and user of `url`, or `None` if `url` has no server
-    /// scheme. `flag` names the flag in errors.
-    fn with_url(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
-        let shown = binlog_cli::without_password(url);
-        let variable = if flag == "live" { LIVE_PASSWORD_VARIABLE } else { PASSWORD_VARIABLE };
-        match ServerUrl::parse(url, MYSQL_PORT) {
-            Ok(ServerUrl { user, address: HostPort { host, port } }) => {
-                let user = if user.is_empty() { self.user.clone() } else { user };
-                Ok(Some(DestDb { host, port, user, ..self.clone() }))
-            }
-            Err(ServerUrlError::Scheme) => Ok(None),
-            Err(ServerUrlError::Password) => invalid(format!(
-                "-{flag} must not contain a password, because other users of this machine can see \
-                 it. Set the environment variable {variable}, or name a file in the \
-                 configuration file ([dest-db] password-file)"
-            )),
-            Err(ServerUrlError::Database) => invalid(format!(
-                "-{flag} {shown}: name only the server. -rename restores a database under another \
-                 name"
-            )),
-            Err(ServerUrlError::Address) if url == UNKNOWN_SERVER => invalid(format!(
-                "-{flag} {url}: replace USER, HOST and PORT with those of your database. The \
-                 password belongs in the environment variable {PASSWORD_VARIABLE}"
-            )),
-            Err(ServerUrlError::Address) => {
-                invalid(format!("-{flag} {shown}: write mysql://USER@HOST:PORT"))
-            }
-        }
-    }
-
-    fn server(&self, password: String) -> MySqlDestination {
-        MySqlDestination {
-            host: self.host.clone(),
-            port: if self.port == 0 { MYSQL_PORT } else { self.port },
-            user: self.user.clone(),
-            password,
-            tls: self.security.clone(),
-            ..MySqlDestination::default()
-        }
-    }
-
     /// Returns the password from the configuration file, from `password-file`, or from the
     /// environment.
     pub(super) fn password(&self, env: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
@@ -275,9 +335,10 @@ impl DestDb {
         if !self.password.is_empty() {
             return invalid("[dest-db] has both password and password-file: give one of them");
         }
-        let text = std::fs::read_to_string(path).map_err(|e| {
-            Error::Config(format!("[dest-db] password-file {}: {e}", path.display()))
-        })?;
+        let text =
+            read_user_file(path).and_then(|bytes| std::io::read_to_string(&bytes[..])).map_err(
+                |e| Error::Config(format!("[dest-db] password-file {}: {e}", path.display())),
+            )?;
         let line = text.strip_suffix('\n').unwrap_or(&text);
         Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
     }
@@ -298,14 +359,14 @@ mod tests {
 
     #[test]
     fn a_destination_is_one_word() {
-        let Output { kind, dest_db, .. } = output(
-            "into = 'mysql://me@db:4000'\ndest-db = { host = 'other', password-file = 'f' }",
-        )
-        .unwrap();
-        assert_eq!((kind, dest_db.host.as_str(), dest_db.port), (Kind::MySql, "db", 4000));
-        assert_eq!((dest_db.user.as_str(), dest_db.password_file), ("me", "f".into()));
-        let ipv6 = output("into = 'mysql://[::1]'").unwrap().dest_db;
-        assert_eq!((ipv6.host.as_str(), ipv6.port), ("::1", 3306));
+        let server = |settings: &str| match output(settings).unwrap().database(&|_| None).unwrap() {
+            Some(Destination::MySql(server)) => format!("{server} {}", server.password),
+            other => panic!("{other:?}"),
+        };
+        let file = "dest-db = { host = 'other', port = 1, user = 'u', password = 'p' }";
+        assert_eq!(server(&format!("into = 'mysql://me@db:4000'\n{file}")), "me@db:4000 p");
+        assert_eq!(server(&format!("into = 'db:4000'\n{file}")), "u@db:4000 p");
+        assert_eq!(server(&format!("into = 'mysql://[::1]'\n{file}")), "u@[::1]:3306 p");
         for (url, path) in [
             ("sqlite:a.db", "a.db"),
             ("sqlite://a.db", "a.db"),
@@ -320,7 +381,7 @@ mod tests {
             password.contains("Reparo_DEST_DB_PASSWORD") && !password.contains("secret"),
             "{password}"
         );
-        let live = DestDb::default().with_url("live", "mysql://me:secret@db").err().unwrap();
+        let live = parse_url("live", "mysql://me:secret@db").err().unwrap();
         assert!(live.to_string().contains("Reparo_LIVE_DB_PASSWORD"), "{live}");
         assert!(output("into = 'mysql://db/shop'").unwrap_err().contains("-rename"));
         assert!(output("into = 'shop'").unwrap_err().contains("sqlite:FILE"));

@@ -8,15 +8,16 @@ use binlog_database::Destination;
 use binlog_rescue::{DEFAULT_BATCH_ROWS, GroupAnswers, RescueSettings};
 use binlog_task::Error;
 use binlog_task::request::settings::require_keys;
-use binlog_types::{CommitTs, Ts};
+use binlog_types::{CommitTs, Ts, relative_time};
 use toml::Value;
 
-use super::inheritance::inherited_flags;
+use super::inheritance::{inherited_flags, printed_option_file};
 use super::invocation::{Invocation, positive};
 use super::log::LogSettings;
 use super::output::Env;
+use super::relative_times::{LastEntry, NO_LOG};
 use super::run_options::RunOptions;
-use super::values::{invalid, read};
+use super::values::{has_text, invalid, read, time_zone};
 use crate::command::Command;
 use crate::flags::Flags;
 use crate::programs::RESCUE;
@@ -40,18 +41,33 @@ pub(crate) struct RescueTask {
 }
 
 impl RescueTask {
-    pub(crate) fn load(args: &[OsString], env: Env, now: Ts) -> Result<Self, EarlyExit> {
+    pub(crate) fn load(
+        args: &[OsString],
+        env: Env,
+        last_entry: LastEntry,
+        now: Ts,
+    ) -> Result<Self, EarlyExit> {
+        let last_entry = if RESCUE.only_checks(args) { NO_LOG } else { last_entry };
         let mut task = None;
         RESCUE.load_checked(args.to_vec(), env, |values: &Value| {
-            task =
-                Some(Self::from_values(args, values, env, now).map_err(|error| error.to_string())?);
+            task = Some(
+                Self::from_values(args, values, env, last_entry, now)
+                    .map_err(|error| error.to_string())?,
+            );
             Ok(())
         })?;
         Ok(task.expect("`load_checked` has called the check"))
     }
 
-    fn from_values(args: &[OsString], values: &Value, env: Env, now: Ts) -> Result<Self, Error> {
+    fn from_values(
+        args: &[OsString],
+        values: &Value,
+        env: Env,
+        last_entry: LastEntry,
+        now: Ts,
+    ) -> Result<Self, Error> {
         let mut flags: Flags = read(values)?;
+        flags.default_live_server()?;
         let live = match flags.live.strip_prefix("sqlite:") {
             Some(file) => Some(Destination::Sqlite(file.into())),
             None => flags.live_server(env)?.map(Destination::MySql),
@@ -80,6 +96,9 @@ impl RescueTask {
                  command lists the incidents",
             );
         }
+        if reverts.is_empty() {
+            flags.select_live_database();
+        }
         if !flags.condition.is_empty() && flags.table.is_empty() {
             return invalid("-where needs -table, because an incident can have several tables");
         }
@@ -102,6 +121,9 @@ impl RescueTask {
         flags.full_backup.clear();
         flags.allow_gaps = false;
 
+        let database = || Ok((!incidents.is_empty()).then(|| live.clone()));
+        options.time_base = flags.time_base("rescue", database, last_entry, now)?;
+        let now = options.time_base.as_ref().map_or(now, |base| base.now);
         let invocation = Invocation::new(flags, now)?;
         let flags = &invocation.flags;
         let range = invocation.range_with_optional_source()?;
@@ -122,8 +144,8 @@ impl RescueTask {
             batch_rows,
             undo: options.undo,
             memory: invocation.memory()?,
-            command: repeated_command(args, &[]),
-            bare_command: repeated_command(args, &CHOICES),
+            command: printed_command(args, &[], &invocation, now)?,
+            bare_command: printed_command(args, &CHOICES, &invocation, now)?,
         };
         let consent = match (flags.dry_run, flags.yes) {
             (true, _) => Consent::Withheld,
@@ -155,6 +177,33 @@ const PRINTED: [&str; 7] = ["incident", "revert", "stop", "also", "except", "as-
 /// The flags that select rows, or answer for them.
 const CHOICES: [&str; 8] =
     ["find", "start", "db", "table", "where", "counters", "keep-newer", "new-ids"];
+
+/// Like [`repeated_command`], but replaces the values that would mean something else later.
+fn printed_command(
+    args: &[OsString],
+    left_out: &[&str],
+    invocation: &Invocation,
+    now: Ts,
+) -> Result<String, Error> {
+    let Invocation { flags, bounds, .. } = invocation;
+    let zone = time_zone(&flags.time_zone)?;
+    let mut fixed = Vec::new();
+    if has_text(&flags.defaults_file) {
+        fixed.push(("defaults-file", printed_option_file(&flags.defaults_file)));
+    }
+    for (name, typed) in [("start", &flags.start), ("start-datetime", &flags.start_datetime)] {
+        if !left_out.contains(&name) && relative_time(typed, &zone, now).is_some() {
+            fixed.push((name, bounds.start_datetime.clone()));
+        }
+    }
+    let mut left_out = left_out.to_vec();
+    left_out.extend(fixed.iter().map(|(name, _)| *name));
+    let mut command = repeated_command(args, &left_out);
+    for (name, value) in fixed {
+        command += &format!(" -{name} {}", shell_word(&value));
+    }
+    Ok(command)
+}
 
 /// The command line without `left_out`, and without the flags that a printed command sets itself.
 fn repeated_command(args: &[OsString], left_out: &[&str]) -> String {
@@ -188,6 +237,28 @@ mod tests {
             assert!(!help.contains(word), "{word}: {help}");
         }
         assert!(help.contains(&format!("Default: {DEFAULT_BATCH_ROWS}.")), "{help}");
+    }
+
+    fn settings(line: &str) -> RescueSettings {
+        let args = Vec::from_iter(line.split(' ').map(OsString::from));
+        let now = Ts::compose(1_546_355_220_000, 0);
+        RescueTask::load(&args, &|_| None, NO_LOG, now).unwrap().settings
+    }
+
+    #[test]
+    fn a_printed_command_has_a_fixed_start() {
+        assert_eq!(
+            settings("-start 2h -live u@h:1 -time-zone UTC").command,
+            "reparo rescue -live u@h:1 -time-zone UTC -start 2019-01-01T13:07:00.000Z"
+        );
+    }
+
+    #[test]
+    fn the_database_of_the_url_never_widens_a_selection() {
+        let databases = |line| settings(line).range.required_names.databases;
+        assert_eq!(databases("-live u@h:1/shop"), ["shop"]);
+        assert!(databases("-live u@h:1/shop -table shop.orders").is_empty());
+        assert!(databases("-live u@h:1/shop -revert 7x1").is_empty());
     }
 
     #[test]

@@ -5,6 +5,7 @@ use binlog_formats::backup::DumpForm;
 use binlog_inspect::ActivityLimits;
 use binlog_task::advice::inherited_flags::InheritedFlags;
 use binlog_task::backup_to_load::BackupToLoad;
+use binlog_task::bookkeeping::time_base::TimeBase;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::changed_columns::ChangedColumns;
 use binlog_task::selection::text_search::TextSearch;
@@ -34,6 +35,7 @@ pub(crate) struct RunOptions {
     pub(crate) live: Option<MySqlDestination>,
     pub(crate) full_backup: Option<BackupToLoad>,
     pub(crate) inherited: InheritedFlags,
+    pub(crate) time_base: Option<TimeBase>,
 }
 
 impl RunOptions {

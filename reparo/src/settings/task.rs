@@ -19,7 +19,8 @@ use toml::Value;
 use super::inheritance::inherited_flags;
 use super::invocation::Invocation;
 use super::log::LogSettings;
-use super::output::Env;
+use super::output::{Env, Output};
+use super::relative_times::{LastEntry, NO_LOG};
 use super::run_options::RunOptions;
 use super::values::{has_text, invalid, read};
 use super::window::WindowSettings;
@@ -73,7 +74,7 @@ impl Task {
         env: impl Fn(&str) -> Option<String>,
         now: Ts,
     ) -> Result<(Self, LogSettings), EarlyExit> {
-        let (task, log, options) = Self::load_with_options(command, args, env, now)?;
+        let (task, log, options) = Self::load_with_options(command, args, env, NO_LOG, now)?;
         if options.find.is_some() || options.changed.is_some() || options.undo.with_ddl {
             let text =
                 "-find, -changed and -with-ddl work only in the program reparo, not in its library";
@@ -86,12 +87,15 @@ impl Task {
         command: Command,
         args: impl IntoIterator<Item = OsString>,
         env: impl Fn(&str) -> Option<String>,
+        last_entry: LastEntry,
         now: Ts,
     ) -> Result<(Self, LogSettings, RunOptions), EarlyExit> {
         let args: Vec<OsString> = args.into_iter().collect();
+        let last_entry = if command.program().only_checks(&args) { NO_LOG } else { last_entry };
         let mut settings = None;
         let check = |values: &Value| {
-            let task = Self::from_values(command, values, &env, now).and_then(|(task, options)| {
+            let loaded = Self::from_values(command, values, &env, last_entry, now);
+            let task = loaded.and_then(|(task, options)| {
                 let log: LogSettings = read(values)?;
                 let has_masks = !log.masks()?.is_empty();
                 if has_masks && matches!(&task, Task::Backup(settings) if !settings.dry_run) {
@@ -122,6 +126,7 @@ impl Task {
         command: Command,
         values: &Value,
         env: Env,
+        last_entry: LastEntry,
         now: Ts,
     ) -> Result<(Self, RunOptions), Error> {
         if command == Command::Window {
@@ -131,7 +136,19 @@ impl Task {
             ));
         }
         let flags: Flags = read(values)?;
-        let options = RunOptions::new(command, &flags, env)?;
+        let mut options = RunOptions::new(command, &flags, env)?;
+        let resumable = match command {
+            Command::Undo => (!flags.with_ddl).then_some("undo"),
+            Command::Restore | Command::RestoreWithBackup | Command::Plan => {
+                (!has_text(&flags.live)).then_some("restore")
+            }
+            _ => None,
+        };
+        if let Some(name) = resumable {
+            let database = || Output::new(&flags)?.database(env);
+            options.time_base = flags.time_base(name, database, last_entry, now)?;
+        }
+        let now = options.time_base.as_ref().map_or(now, |base| base.now);
         Ok((Self::from_flags(command, flags, env, now)?, options))
     }
 
@@ -148,10 +165,18 @@ impl Task {
         for (flag, _) in command.program().refused_flags() {
             match flag {
                 "into" => flags.into.clear(),
+                "live" => flags.live.clear(),
                 "format" => flags.format.clear(),
                 "out" => flags.out.clear(),
                 _ => {}
             }
+        }
+        if command == Command::Backup {
+            flags.default_live_server()?;
+        }
+        // A drill accepts `-live`, but does not use it.
+        if command != Command::Drill {
+            flags.select_live_database();
         }
         let mut is_json_report = false;
         if matches!(
@@ -209,11 +234,11 @@ impl Task {
         Ok(if dry_run { Task::Plan(settings) } else { Task::Restore(settings) })
     }
 
-    /// Returns the database of an undo, as `USER@HOST:PORT`.
+    /// Returns the URL of an undo's database.
     fn undo_server(&self) -> Option<String> {
         let Task::Undo(settings) = self else { return None };
         match &settings.database {
-            Some(Destination::MySql(server)) => Some(server.to_string()),
+            Some(Destination::MySql(server)) => Some(server.url()),
             _ => None,
         }
     }

@@ -389,7 +389,7 @@ fn a_check_finds_what_a_run_would_refuse() {
     for command in [Command::Restore, Command::Plan, Command::Undo] {
         assert_eq!(refused_pumps(command, &[]), "");
         for (args, word) in [
-            (["-start-datetime", "yesterday"], "yesterday"),
+            (["-start-datetime", "some day"], "some day"),
             (["-dest-type", "oracle"], "oracle"),
             (["-table", "t"], "DB.TABLE"),
         ] {

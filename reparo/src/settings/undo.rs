@@ -104,6 +104,7 @@ mod tests {
     use binlog_types::Ts;
 
     use crate::settings::RunOptions;
+    use crate::settings::relative_times::NO_LOG;
     use crate::{Command, Task, UndoSettings};
 
     const TXN: &str = "-txn 470641433747128323";
@@ -114,7 +115,7 @@ mod tests {
     }
 
     fn load(flags: &str) -> Result<(UndoSettings, RunOptions), String> {
-        match Task::load_with_options(Command::Undo, arguments(flags), |_| None, Ts::MAX) {
+        match Task::load_with_options(Command::Undo, arguments(flags), |_| None, NO_LOG, Ts::MAX) {
             Ok((Task::Undo(settings), _, options)) => Ok((*settings, options)),
             other => Err(format!("{other:?}")),
         }

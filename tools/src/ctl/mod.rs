@@ -43,7 +43,7 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
             savepoint::generate(config, pd.ts().await?, clock)
         }
         "compare" => tables::compare(&open_registry(config).await?, config).await,
-        "locate" => locate::run(&open_registry(config).await?, config).await,
+        "locate" => locate::run(&open_registry(config).await?, config, clock).await,
         "encrypt" => encrypt::run(&config.text),
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
         | "offline-drainer" | "skip" | "trust" | "copy-table" | "cancel" | "hold" | "release" => {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use binlog_catalog::sql::backtick;
 use binlog_cli::{pd_addresses, shell_word, tls_files, without_password};
+use binlog_database::MySqlDestination;
 use binlog_range::{RangeSettings, RunningPumps, Source};
 
 use crate::advice::flashback::split_name;
@@ -59,7 +60,7 @@ impl CommonFlags {
         let source = source_arguments(range);
         let mut inherited = context.inherited.flags.clone();
         inherited.retain(|flag| !source.contains(&format!("-{}", flag.name)));
-        let live = context.live.as_ref().map(ToString::to_string);
+        let live = context.live.as_ref().map(MySqlDestination::url);
         let server = context.inherited.server.clone().or(live);
         CommonFlags {
             source: shell_words(&source),
@@ -67,7 +68,7 @@ impl CommonFlags {
             is_tikv: matches!(range.source, Source::Tikv),
             selection: TableRequest::of_names(&range.required_names),
             file_selects_tables: context.inherited.file_selects_tables,
-            server: server.map(|server| format!("mysql://{server}")),
+            server,
             full_backup: context.full_backup.clone(),
             inherited,
             ..CommonFlags::default()

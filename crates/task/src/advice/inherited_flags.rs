@@ -7,7 +7,7 @@ pub struct InheritedFlags {
     pub flags: Vec<InheritedFlag>,
     /// Whether the configuration file has `replicate-do-db` or `replicate-do-table`.
     pub file_selects_tables: bool,
-    /// The database that the running undo changes, as `USER@HOST:PORT`.
+    /// The URL of the database that the running undo changes.
     pub server: Option<String>,
 }
 

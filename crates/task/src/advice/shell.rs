@@ -28,8 +28,16 @@ const REPORT_ORDER: [&str; 13] = [
 ];
 
 /// A rescue takes these flags as an undo does.
-const RESCUE_INHERITS: [&str; 7] =
-    ["config", "temp-dir", "unknown-ddl", "old-collations", "memory", "time-zone", "mask"];
+const RESCUE_INHERITS: [&str; 8] = [
+    "config",
+    "defaults-file",
+    "temp-dir",
+    "unknown-ddl",
+    "old-collations",
+    "memory",
+    "time-zone",
+    "mask",
+];
 
 /// The command of reparo that runs a request.
 #[derive(Clone, Debug)]

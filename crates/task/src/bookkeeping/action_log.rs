@@ -6,8 +6,10 @@ use std::time::Duration;
 use binlog_cli::{error_text, new_action_entry};
 use binlog_database::{Destination, Session};
 use binlog_types::{ActionEntry, ActionResult, ClockHandle, Range, SystemClock, Ts};
+use serde_json::{Value, json};
 
 use crate::bookkeeping::own_tables::ACTIONS;
+use crate::bookkeeping::time_base::TimeBase;
 use crate::error::Error;
 use crate::error::undo::UndoError;
 
@@ -36,13 +38,30 @@ pub struct ActionLog {
     clock: ClockHandle,
     /// The command's entry. `None` until the command begins to change the database.
     action: Option<ActionEntry>,
+    time_base: Option<TimeBase>,
 }
 
 impl ActionLog {
     /// Prepares the log for a command that changes `database`. If `database` is `None`, nothing is
     /// logged.
     pub fn new(database: Option<&Destination>) -> Self {
-        ActionLog { database: database.cloned(), clock: SystemClock::handle(), action: None }
+        ActionLog {
+            database: database.cloned(),
+            clock: SystemClock::handle(),
+            action: None,
+            time_base: None,
+        }
+    }
+
+    /// Saves `time_base` with the entry, until [`ActionLog::drop_time_base`].
+    #[must_use]
+    pub fn with_time_base(self, time_base: Option<TimeBase>) -> Self {
+        ActionLog { time_base, ..self }
+    }
+
+    /// Notes that nothing is left to resume, so that the next run counts from its own start.
+    pub fn drop_time_base(&mut self) {
+        self.time_base = None;
     }
 
     fn now(&self) -> Ts {
@@ -57,7 +76,7 @@ impl ActionLog {
         }
         let mut action = new_action_entry(self.now());
         action.set_range(range);
-        if let Err(why) = write(database, &action, LOG_TIMEOUT).await {
+        if let Err(why) = write(database, &action, self.time_base.as_ref(), LOG_TIMEOUT).await {
             tracing::warn!(
                 why,
                 "cannot write into the action log of the database; trying again at the end"
@@ -92,7 +111,7 @@ impl ActionLog {
                 action.end(now, result, &error_text(error));
             }
         }
-        write(database, &action, timeout).await
+        write(database, &action, self.time_base.as_ref(), timeout).await
     }
 }
 
@@ -110,12 +129,20 @@ fn is_interruption(error: &Error) -> bool {
 async fn write(
     database: &Destination,
     action: &ActionEntry,
+    time_base: Option<&TimeBase>,
     timeout: Duration,
 ) -> Result<(), String> {
     let write = async {
         let mut session = Session::open(database).await?;
         let action = action.shortened();
-        let json = serde_json::to_string(&action).unwrap_or_default();
+        let json = match time_base {
+            None => serde_json::to_string(&action).unwrap_or_default(),
+            Some(time_base) => {
+                let mut entry = json!(action);
+                time_base.add_to(&mut entry);
+                entry.to_string()
+            }
+        };
         let values = [&action.id, &json].map(|text| session.text_literal(text)).join(", ");
         ACTIONS.create(&mut session).await?;
         ACTIONS.replace(&mut session, &values).await?;
@@ -147,6 +174,23 @@ pub async fn actions(settings: &ActionsSettings) -> Result<Vec<ActionEntry>, Err
     {
         return Err(Error::Config(format!("{}: there is no such file", path.display())));
     }
+    Ok(read(database).await?.into_iter().map(|(action, _)| action).collect())
+}
+
+/// Returns the newest entry with all its fields, or null if there is none.
+///
+/// # Errors
+/// If the database cannot be read.
+pub async fn last_entry(database: &Destination) -> Result<Value, Error> {
+    if matches!(database, Destination::Sqlite(path) if !path.is_file()) {
+        return Ok(Value::Null);
+    }
+    let last = read(database).await?.pop();
+    Ok(last.and_then(|(_, text)| text.parse().ok()).unwrap_or_default())
+}
+
+/// Returns each entry with its stored text, oldest first.
+async fn read(database: &Destination) -> Result<Vec<(ActionEntry, String)>, Error> {
     let read = async {
         let mut session = Session::open(database).await?;
         let rows = ACTIONS.select_column(&mut session, "action", "").await?;
@@ -154,9 +198,11 @@ pub async fn actions(settings: &ActionsSettings) -> Result<Vec<ActionEntry>, Err
         Ok::<_, binlog_sink::Error>(rows)
     };
     let rows = Box::pin(read).await.map_err(|source| Error::ActionLog { source })?;
-    let mut actions: Vec<ActionEntry> =
-        rows.iter().filter_map(|text| serde_json::from_str(text).ok()).collect();
-    actions.sort_by_key(|action| action.time);
+    let mut actions: Vec<(ActionEntry, String)> = rows
+        .into_iter()
+        .filter_map(|text| Some((serde_json::from_str(&text).ok()?, text)))
+        .collect();
+    actions.sort_by_key(|(action, _)| action.time);
     Ok(actions)
 }
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use binlog_types::{CommitTs, output_zone, parse_retention, parse_ts};
+use binlog_types::{
+    CommitTs, SystemClock, Ts, absolute_time, output_zone, parse_retention, parse_ts,
+};
 
 /// The shortest `capture-gc-ttl`. After a crash, the pump captures the last five minutes again.
 const MIN_GC_TTL: Duration = Duration::from_secs(600);
@@ -36,7 +38,9 @@ impl CaptureSettings {
                 "capture reads from TiKV, so it needs pd-urls instead of cluster-dir".to_owned()
             );
         }
-        let after = after.map(|text| parse_ts(text, &output_zone())).transpose();
+        let zone = output_zone();
+        let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
+        let after = after.map(|text| parse_ts(&absolute_time(text, &zone, now), &zone)).transpose();
         let after = after.map_err(|error| format!("capture-after: {error}"))?.map(CommitTs::from);
         match parse_retention(gc_ttl.trim()).map_err(|error| format!("capture-gc-ttl: {error}"))? {
             gc_ttl if gc_ttl >= MIN_GC_TTL => Ok(Some(CaptureSettings { after, gc_ttl })),
@@ -48,6 +52,12 @@ impl CaptureSettings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_start_may_be_relative() {
+        let after = |text| CaptureSettings::parse(true, text, "2h", true).unwrap().unwrap().after;
+        assert!(after("2h") < after("5 minutes ago"));
+    }
 
     #[test]
     fn settings_that_cannot_work_are_refused() {

@@ -26,6 +26,7 @@ mod files_into_sqlite;
 mod finding;
 mod full_backup;
 mod guides;
+mod habits;
 mod idle_pumps;
 mod imports;
 mod integer_tables;

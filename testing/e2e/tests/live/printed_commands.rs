@@ -7,7 +7,8 @@ use crate::site::{Mode, Site};
 
 const ORDERS: &str = "SELECT * FROM shop.orders ORDER BY id";
 
-/// Undoes a DROP COLUMN and a DELETE, and takes the second undo back.
+/// Undoes a DROP COLUMN and a DELETE, and takes the second undo back. Then rescues another DELETE,
+/// as a user of the `mysql` client types it.
 pub(crate) fn there_and_back(site: &mut Site) -> Result<()> {
     let tidb = site.source.client();
     tidb.sql(
@@ -40,5 +41,21 @@ pub(crate) fn there_and_back(site: &mut Site) -> Result<()> {
     let undone = make_and_undo("DELETE FROM shop.orders")?;
     let taken_back = shell.run(printed_command(&undone, "reparo undo", "-of-undo")?, 0)?;
     ensure!(tidb.sql(ORDERS)?.is_empty(), "{taken_back}");
+
+    tidb.sql("INSERT INTO shop.orders VALUES (3, 'lost by habit')")?;
+    let start = site.source.now()?;
+    tidb.sql("DELETE FROM shop.orders")?;
+    std::fs::write(shell.path("my.cnf"), "[client]\nuser=anna\npassword=hunter2")?;
+    let port = tidb.port();
+    let list = shell.run(
+        &format!(
+            "reparo rescue -live 127.0.0.1:{port}/shop -defaults-file my.cnf \
+             -start {start} -stop now"
+        ),
+        0,
+    )?;
+    let rescue = printed_command(&list, "reparo rescue", "-incident")?.replace(" -dry-run", "");
+    let verdict = shell.run(&format!("{rescue} -except others -yes"), 0)?;
+    ensure!(tidb.sql(ORDERS)?.contains("lost by habit"), "{verdict}");
     tidb.sql("DROP USER anna").map(drop)
 }

@@ -1,0 +1,38 @@
+//! The password in `MYSQL_PWD`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// A password to try after a refused login. It cannot come first: it may be meant for another
+/// server, and an account without a password would refuse it.
+#[derive(Clone)]
+pub struct SparePassword {
+    pub(crate) text: String,
+    /// Shared by all connections to a server, because many refused logins can lock an account.
+    is_accepted: Arc<AtomicBool>,
+}
+
+impl SparePassword {
+    /// Reads `MYSQL_PWD`.
+    pub fn from_env(env: impl Fn(&str) -> Option<String>) -> Option<Self> {
+        let text = env("MYSQL_PWD").filter(|text| !text.is_empty())?;
+        Some(SparePassword { text, is_accepted: Arc::default() })
+    }
+
+    /// Whether the server has taken this password.
+    pub fn is_accepted(&self) -> bool {
+        self.is_accepted.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn accept(&self) {
+        self.is_accepted.store(true, Ordering::Relaxed);
+    }
+}
+
+impl PartialEq for SparePassword {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for SparePassword {}

@@ -1,0 +1,41 @@
+//! The moment from which a command counts its relative times, such as `-start 2h`.
+
+use binlog_types::{Ts, stable_hash};
+use serde_json::{Value, json};
+
+/// The field in an entry of the action log. The number is the version of its form.
+const FIELD: &str = "time_base_1";
+
+/// An unfinished command leaves this in the action log, so that its next run has the same range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TimeBase {
+    /// A hash, because a condition may have masked values.
+    command: String,
+    /// When the first run began.
+    pub now: Ts,
+    /// Whether `now` is that of an earlier run.
+    pub is_resumed: bool,
+}
+
+impl TimeBase {
+    /// `words` are the command's name, times and selection, as they were typed.
+    pub fn new(words: &[&str], now: Ts) -> Self {
+        let command = format!("{:016x}", stable_hash(&[words.join("\0").as_bytes()]));
+        TimeBase { command, now, is_resumed: false }
+    }
+
+    pub(super) fn add_to(&self, entry: &mut Value) {
+        entry[FIELD] = json!({ "command": self.command, "now": self.now.raw().to_string() });
+    }
+
+    /// Takes the moment from `entry`, if the same command has left one there.
+    pub fn resume(&mut self, entry: &Value) {
+        let saved = &entry[FIELD];
+        if saved["command"] == self.command
+            && let Some(now) = saved["now"].as_str().and_then(|text| text.parse().ok())
+        {
+            self.now = Ts::new(now);
+            self.is_resumed = true;
+        }
+    }
+}
