@@ -75,6 +75,8 @@ pub struct StreamOptions {
     pub observer: Option<Arc<dyn ReceiveObserver>>,
     /// The transactions and DDLs that an [`EventStream`](crate::EventStream) skips.
     pub skipped_commits: SkippedCommits,
+    /// See [`binlog_catalog::Interpreter::set_begun_jobs`].
+    pub begun_jobs: Vec<binlog_types::JobId>,
     /// The directory where an [`EventStream`](crate::EventStream) spools transactions of more than
     /// 4 MiB, in files without a name, up to 1 GiB a pump. It returns their rows in chunks
     /// ([`Chunk`](binlog_catalog::Chunk)). None: it keeps them in memory and returns them whole, as
@@ -104,6 +106,7 @@ impl Default for StreamOptions {
             virtual_values: false,
             observer: None,
             skipped_commits: SkippedCommits::default(),
+            begun_jobs: Vec::new(),
             spool_dir: None,
         }
     }

@@ -250,6 +250,14 @@ impl CheckedRange {
         }
     }
 
+    /// Tells the later readers which DDL jobs an interrupted restore has begun to apply.
+    #[doc(hidden)]
+    pub fn set_begun_jobs(&mut self, jobs: &[binlog_types::JobId]) {
+        if let RangeFeed::Pumps(pumps) = &mut self.feed {
+            pumps.begun_jobs = jobs.to_vec();
+        }
+    }
+
     /// Lets pumps that divide the selected tables count, too. Returns whether they divide them. A
     /// transaction then counts once for each pump, and may come without the rows of some pumps.
     #[doc(hidden)]

@@ -41,6 +41,8 @@ pub enum DoubtCause {
     SetAside,
     /// The destination may still have an outdated table under a name that is no longer replicated.
     LeftBehind,
+    /// The source has renamed the table, and the destination keeps it under its old name.
+    Outdated,
     /// Any other cause, such as one that only a later version knows.
     #[serde(other)]
     Other,

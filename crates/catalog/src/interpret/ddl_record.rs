@@ -151,6 +151,7 @@ impl Interpreter {
         if let Some(state) = &self.state {
             session_names::make_session_independent(&mut ddl, state);
         }
+        self.remark_on_ddl(&job, &ddl.changes, commit_ts);
         self.check_writes_during(&job, &ddl);
         Ok(Interpreted::Event(Event::Ddl(ddl)))
     }

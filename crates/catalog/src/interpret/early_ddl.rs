@@ -34,6 +34,13 @@ impl Interpreter {
         self.early.next_stop = stop;
     }
 
+    /// Names the jobs that an earlier run has begun to apply after the stream's start. They move
+    /// whatever the stops are, because the destination may have their result.
+    #[doc(hidden)]
+    pub fn set_begun_jobs(&mut self, jobs: Vec<JobId>) {
+        self.early.begun = jobs;
+    }
+
     /// Whether a DDL was returned early, and its own record comes after `position`.
     pub fn is_inside_ddl(&self, position: CommitTs) -> bool {
         let has_ended =
@@ -84,7 +91,7 @@ impl Interpreter {
 
     /// Decides whether to return a job before the row at `commit_ts`. A job cannot move if its
     /// record may lie before the stream's start or beyond the next stop. The table is then in doubt
-    /// once the job is applied.
+    /// once the job is applied. A job that an earlier run has begun always moves.
     fn decide_to_move(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
         let id = JobId(job.id);
         let after = self.early.after.unwrap_or_default().raw();
@@ -103,7 +110,8 @@ impl Interpreter {
         let last_version = self.ended_job(id).map_or(job.version, |ended| ended.version);
         let is_ahead = after < last_change_ts
             || matches!(self.start, Start::Version(version) if version < last_version);
-        let moves = is_ahead && self.early.next_stop.is_none_or(|stop| stop.raw() >= finished_ts);
+        let ends_before_stop = self.early.next_stop.is_none_or(|stop| stop.raw() >= finished_ts);
+        let moves = self.early.begun.contains(&id) || (is_ahead && ends_before_stop);
         if !moves {
             let reason = "rows that were written during a DDL were applied before it";
             let mut doubt = doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, reason);
@@ -149,6 +157,9 @@ impl Interpreter {
         if is_partial && self.early.partly_marked.insert(JobId(job.id)) {
             let reason = "a pump before 0.3.0 has recorded only half of a running ALTER";
             self.add_doubt(doubt_about(after, commit_ts, DoubtCause::DdlUnderWrites, reason));
+            // Equal rows do not show a missed DROP INDEX. Only a copy mends the definition.
+            let doubt = doubt_about(after, commit_ts, DoubtCause::Definition, reason);
+            self.remarks.replica_doubts.push(doubt);
         }
     }
 
@@ -162,6 +173,7 @@ impl Interpreter {
     ) -> Ddl {
         self.ddl_applied = true;
         self.early.moved.insert(JobId(job.id));
+        self.remark_on_ddl(job, &changes, commit_ts);
         Ddl {
             start_ts: StartTs::new(
                 start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64),

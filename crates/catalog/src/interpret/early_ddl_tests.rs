@@ -290,6 +290,8 @@ fn a_reader_that_has_applied_half_of_an_alter_says_so_at_its_record() {
         let end = job_with_json(&spec(JOB, kind, 10, 5, Some(&whole)));
         interpreter.add_schema_objects(end, SchemaVersion(5)).unwrap();
         interpret(&mut interpreter, 49, &ddl(JOB)).unwrap();
+        let causes = interpreter.remarks.replica_doubts.iter().map(|doubt| doubt.cause);
+        assert_eq!(Vec::from_iter(causes), vec![DoubtCause::Definition; expected.len()]);
         assert_eq!(doubts(&mut interpreter), expected);
     }
 }
@@ -303,6 +305,30 @@ fn a_ddl_moves_again_after_a_restart_between_its_last_change_and_its_record() {
     interpreter.move_ddls_early(CommitTs::new(48));
     assert_eq!(moved(&mut interpreter, 49, &insert(3, 2)).job_id, JobId(JOB));
     assert!(matches!(interpret(&mut interpreter, 50, &ddl(JOB)).unwrap(), Interpreted::Skipped(_)));
+}
+
+#[test]
+fn a_job_that_an_earlier_run_has_begun_always_moves() {
+    // A skip that was ordered since, and a restore that resumes in the job's last step.
+    for (after, stop) in [(30, Some(49)), (48, None)] {
+        let mut interpreter = during_drop_partition("`id`");
+        interpreter.start = Start::At(CommitTs::new(after));
+        interpreter.move_ddls_early(CommitTs::new(after));
+        interpreter.set_next_stop(stop.map(CommitTs::new));
+        interpreter.set_begun_jobs(vec![JobId(JOB)]);
+        assert_eq!(moved(&mut interpreter, after + 1, &insert(3, 2)).job_id, JobId(JOB));
+    }
+}
+
+#[test]
+fn a_job_that_runs_at_the_start_is_remarked() {
+    for (after, expected) in [(BEGAN - 1, vec![]), (BEGAN, vec![JobId(JOB)])] {
+        let mut interpreter = during_drop_partition("`id`");
+        interpreter.take_remarks();
+        interpreter.move_ddls_early(CommitTs::new(after));
+        event(&mut interpreter, 49, &ddl(JOB));
+        assert_eq!(interpreter.take_remarks().jobs_across_start, expected);
+    }
 }
 
 /// The user may stop just before the DDL, to get the partition back.

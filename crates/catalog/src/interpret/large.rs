@@ -241,6 +241,7 @@ impl Interpreter {
                     continue;
                 }
             };
+            self.report_lost_values(&open.table, &open.plan, commit_ts, &kind);
             let kind = self.discard_lost_rows(&open.table, &open.plan, commit_ts, kind);
             if let Some(kind) = kind {
                 changes.push(RowChange { table: open.table.clone(), kind });

@@ -13,8 +13,8 @@
 //! - DDLs go to `ddl_record`. `ddl` applies the job to the schema in `state`, and `session_names`
 //!   corrects the DDL's text.
 //!
-//! `early_ddl`, `early_index_drop`, `new_tables` and `partition_writes` handle rows that are
-//! written while a DDL runs. `notices` collects the [`Remarks`].
+//! `early_ddl`, `early_index_drop`, `lost_values`, `new_tables` and `partition_writes` handle rows
+//! that are written while a DDL runs. `notices` collects the [`Remarks`].
 
 mod ahead;
 mod ddl;
@@ -22,6 +22,7 @@ mod ddl_record;
 mod early_ddl;
 mod early_index_drop;
 mod large;
+mod lost_values;
 mod mutation;
 mod new_tables;
 mod notices;
@@ -339,6 +340,8 @@ struct EarlyDdls {
     next_stop: Option<CommitTs>,
     /// Whether the reader skips the present record.
     is_skipping: bool,
+    /// The jobs that an earlier run has begun to apply after the stream's start.
+    begun: Vec<JobId>,
     /// The jobs for which it is already decided whether they move.
     decided: HashSet<JobId>,
     /// The jobs that were returned early, and whose own records are still to come.

@@ -1,13 +1,13 @@
 //! Collects [`Remarks`] from notices and DDLs: doubts about tables, and the values of sequences.
 
-use binlog_types::{CommitTs, Doubt, DoubtCause, TableId};
+use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 
 use crate::history::ttl::has_ttl;
 use crate::interpret::Interpreter;
 use crate::interpret::remarks::{Remarks, SequenceValue, doubt_about};
 use crate::meta::{Job, Notice, is_being_imported, job_type};
 use crate::sql_name::SqlName as _;
-use crate::{TableKind, TableRef};
+use crate::{SchemaChange, TableKind, TableRef};
 
 const IMPORTED: &str = "the source has imported rows as files, which no binlog has";
 
@@ -56,6 +56,33 @@ impl Interpreter {
         let since_ddl = self.remarks.doubts.get(self.doubts_before_ddl..).unwrap_or_default();
         if !since_ddl.iter().rev().take(RECENT).any(is_same) {
             self.remarks.doubts.push(doubt);
+        }
+    }
+
+    /// Adds what a sink must know of a DDL, and cannot learn from its filtered changes.
+    pub(super) fn remark_on_ddl(
+        &mut self,
+        job: &Job,
+        changes: &[SchemaChange],
+        commit_ts: CommitTs,
+    ) {
+        if self.early.after.is_some_and(|after| (1..=after.raw()).contains(&job.run_start_ts)) {
+            self.remarks.jobs_across_start.push(JobId(job.id));
+        }
+        for change in changes {
+            if let SchemaChange::RenameTable { before, after } = change
+                && before.table.kind == TableKind::Table
+                && !self.early.is_skipping
+                && self.selection.includes_name(&before.schema, &before.table.name)
+                && !self.selection.includes_name(&after.schema, &after.table.name)
+            {
+                let reason = "the source has renamed it to a name that the filter excludes. Drop \
+                              it in the destination, and run `binlogctl trust`";
+                // Just before the DDL, which may give the name to another table.
+                let since = commit_ts.ts().prev().into();
+                let doubt = doubt_about(before, since, DoubtCause::Outdated, reason);
+                self.remarks.replica_doubts.push(doubt);
+            }
         }
     }
 

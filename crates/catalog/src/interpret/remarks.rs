@@ -1,6 +1,6 @@
 //! Remarks: information from the stream that is not an event.
 
-use binlog_types::{CommitTs, Doubt, DoubtCause};
+use binlog_types::{CommitTs, Doubt, DoubtCause, JobId};
 
 use crate::TableRef;
 
@@ -14,6 +14,13 @@ pub struct Remarks {
     pub sequences: Vec<SequenceValue>,
     /// The tables whose TTL deletes rows without a binlog. A stream names each one once.
     pub tables_with_ttl: Vec<TableRef>,
+    /// The doubts that matter only in a database that keeps following the source's DDLs.
+    #[doc(hidden)]
+    pub replica_doubts: Vec<Doubt>,
+    /// The returned DDLs that were already running at the stream's start. A backup or a restore
+    /// that ends there may have their result.
+    #[doc(hidden)]
+    pub jobs_across_start: Vec<JobId>,
 }
 
 /// The last value of a sequence that TiDB may have handed out.
@@ -34,11 +41,14 @@ impl Remarks {
         self.doubts.append(&mut later.doubts);
         self.sequences.append(&mut later.sequences);
         self.tables_with_ttl.append(&mut later.tables_with_ttl);
+        self.replica_doubts.append(&mut later.replica_doubts);
+        self.jobs_across_start.append(&mut later.jobs_across_start);
     }
 
     /// Removes the remarks of the records above `position`.
     pub fn truncate(&mut self, position: CommitTs) {
         self.doubts.retain(|doubt| doubt.since <= position);
+        self.replica_doubts.retain(|doubt| doubt.since <= position);
         self.sequences.retain(|value| value.commit_ts <= position);
     }
 }

@@ -12,7 +12,7 @@ use super::mutation::{DecodedRows, InvalidRows, decode_rows};
 use super::state::RemovedTable;
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
-use crate::{Error, RowChange, TableRef};
+use crate::{ChangeKind, Error, RowChange, TableRef};
 
 impl Interpreter {
     /// Starts decoding the rows of the next records on worker threads. This speeds up
@@ -36,7 +36,8 @@ impl Interpreter {
             let id = TableId(mutation.table_id);
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
-            let add = |kind| {
+            let add = |kind: ChangeKind| {
+                self.report_lost_values(&table, &plan, commit_ts, &kind);
                 if let Some(kind) = self.discard_lost_rows(&table, &plan, commit_ts, kind) {
                     changes.push(RowChange { table: table.clone(), kind });
                 }

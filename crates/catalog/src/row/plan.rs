@@ -48,6 +48,8 @@ pub(crate) struct Plan {
     pub(super) forms: Vec<UsualForm>,
     pub(crate) handle: Handle,
     pub(crate) absent: Vec<Absent>,
+    /// The offsets of the target's stored columns that a DDL has added or rewritten after `source`.
+    pub(crate) newer_columns: Vec<usize>,
     /// The partitions of `target`, if it has any and they can be computed.
     pub(crate) partitioning: Option<Partitioning>,
     /// The partitions that were removed by the job that created `target`, if any.
@@ -91,6 +93,9 @@ impl Plan {
             }
         };
         let absent = target.columns.iter().map(|c| value_if_absent(c, &source)).collect();
+        let is_newer = |column: &Column| is_in_rows(column) && !is_public_in(&source, column);
+        let newer_columns =
+            (0..target.columns.len()).filter(|at| is_newer(&target.columns[*at])).collect();
         let forms = target.columns.iter().map(|column| UsualForm::of(&column.ty)).collect();
         Ok(Plan {
             source,
@@ -99,6 +104,7 @@ impl Plan {
             forms,
             handle,
             absent,
+            newer_columns,
             partitioning: None,
             loss: None,
             precedes_loss: false,
@@ -134,8 +140,12 @@ fn is_in_rows(column: &Column) -> bool {
     column.is_visible() && (!column.is_generated() || column.generated_stored)
 }
 
+fn is_public_in(table: &Table, column: &Column) -> bool {
+    table.columns.iter().any(|c| c.id == column.id && c.public)
+}
+
 fn value_if_absent(column: &Column, source: &Table) -> Absent {
-    let known = source.columns.iter().any(|c| c.id == column.id && c.public);
+    let known = is_public_in(source, column);
     // TiDB reads the original default, also in a column that the writer did not know. The
     // destination would fill in the present one.
     let has_other_default = column.default.is_some() && column.default != column.origin_default;

@@ -63,6 +63,8 @@ pub struct Pumps {
     pub(crate) allows_partial_counts: bool,
     /// See [`StreamOptions::trims_after`].
     pub(crate) trims_after: CommitTs,
+    /// See [`StreamOptions::begun_jobs`].
+    pub(crate) begun_jobs: Vec<binlog_types::JobId>,
     /// The pumps and stores, if they capture from TiKV.
     replicas: Replicas,
     /// The tables that must be complete.
@@ -199,6 +201,7 @@ impl Pumps {
             through: Some(range.through),
             needed_tables,
             trims_after: self.trims_after,
+            begun_jobs: self.begun_jobs.clone(),
             memory_budget: MEMORY_BUDGET,
             unknown_ddl: self.unknown_ddl,
             connect: self.connect.clone(),

@@ -170,6 +170,7 @@ impl Pumps {
             allows_partial_counts: false,
             allows_missing_tables: false,
             trims_after: CommitTs::MAX,
+            begun_jobs: Vec::new(),
             wanted: replicas.want_captured(&FilterLists::default()),
             replicas,
             takes_any_tables: true,

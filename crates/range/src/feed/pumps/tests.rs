@@ -42,6 +42,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         is_display_only: false,
         allows_missing_tables: false,
         trims_after: CommitTs::MAX,
+        begun_jobs: Vec::new(),
         replicas: Replicas::default(),
         wanted: Wanted::default(),
         takes_any_tables: false,

@@ -1,0 +1,100 @@
+//! Names the rows in which TiDB has lost the value of a column.
+//!
+//! A prepared UPDATE can keep its plan in a transaction that outlasts an ALTER. TiDB 6.7 then writes
+//! the whole row without the columns that the ALTER has added or rewritten, and reads their defaults
+//! from then on. A destination keeps the values. The live test `update_of_the_old_shape` shows that.
+
+use binlog_types::{CommitTs, DoubtCause};
+
+use super::Interpreter;
+use super::remarks::doubt_about;
+use crate::row::Plan;
+use crate::{ChangeKind, Row, Table, TableRef};
+
+impl Interpreter {
+    /// Logs the row and doubts its table, if `change` is an update that lacks columns.
+    #[inline]
+    pub(super) fn report_lost_values(
+        &mut self,
+        table: &TableRef,
+        plan: &Plan,
+        commit_ts: CommitTs,
+        change: &ChangeKind,
+    ) {
+        let ChangeKind::Update { after, .. } = change else { return };
+        // A caller that moves no DDLs, such as a pump's indexer, has no destination.
+        if plan.newer_columns.is_empty() || self.early.after.is_none() {
+            return;
+        }
+        let lost = plan.newer_columns.iter().filter(|at| after[**at].is_none());
+        let names = Vec::from_iter(lost.map(|at| format!("`{}`", plan.target.columns[*at].name)));
+        if names.is_empty() {
+            return;
+        }
+        let columns = names.join(", ");
+        tracing::warn!(
+            schema = &*table.schema, table = table.table.name, row = key_text(&plan.target, after),
+            columns, %commit_ts,
+            "an update from before an ALTER has reset columns of this row in the source"
+        );
+        // Anybody can read the doubts, so they have no values.
+        let reason = format!(
+            "an update from before an ALTER has reset {columns} in the source, while the \
+             destination keeps the values (the log has the rows)"
+        );
+        self.add_doubt(doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, reason));
+    }
+}
+
+/// Writes `id=1, name=a`. Without a whole key, all values name the row.
+fn key_text(table: &Table, row: &Row) -> String {
+    let key = table.key_columns().filter(|key| key.iter().all(|at| row[*at].is_some()));
+    let offsets = key.unwrap_or_else(|| (0..row.len()).collect());
+    let parts = offsets.into_iter().filter_map(|at| {
+        let column = &table.columns[at];
+        let bytes = row[at].as_ref()?.to_text(column).unwrap_or_else(|| b"NULL".to_vec());
+        let text = String::from_utf8(bytes);
+        let text = text.unwrap_or_else(|error| error.as_bytes().escape_ascii().to_string());
+        Some(format!("{}={text}", column.name))
+    });
+    Vec::from_iter(parts).join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::SchemaVersion;
+
+    use super::*;
+    use crate::Start;
+    use crate::encode::update_row;
+    use crate::interpret::tests::{database, dml, event, job, row, table};
+    use crate::meta::job_type;
+
+    #[test]
+    fn only_an_update_that_lacks_the_rewritten_column_makes_a_doubt() {
+        let old = table(10, "t", 2);
+        let mut new = table(10, "t", 3);
+        new.columns[1].id = 9;
+        let mut objects = vec![database()];
+        objects.extend(job(100, job_type::CREATE_TABLE, 10, 2, Some(&old)));
+        objects.extend(job(101, job_type::MODIFY_COLUMN, 10, 3, Some(&new)));
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(3)));
+        interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
+        interpreter.move_ddls_early(CommitTs::new(30));
+        // Both transactions began before the ALTER.
+        for (shape, expected) in [(&new, 0), (&old, 1)] {
+            let update = update_row(shape, 0, &row(1, "7"), &row(1, "7")).unwrap();
+            event(&mut interpreter, 31, &dml(2, 10, vec![update]));
+            let doubts = interpreter.take_remarks().doubts;
+            assert_eq!(doubts.len(), expected);
+            assert!(doubts.iter().all(|doubt| doubt.reason.contains("reset `v`")));
+        }
+    }
+
+    #[test]
+    fn a_row_is_named_by_its_key_or_by_all_values() {
+        let keyed = table(10, "t", 2);
+        assert_eq!(key_text(&keyed, &row(1, "a")), "id=1");
+        assert_eq!(key_text(&Table { indexes: Vec::new(), ..keyed }, &row(1, "a")), "id=1, v=a");
+    }
+}
