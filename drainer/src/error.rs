@@ -182,6 +182,10 @@ fn advice(error: &binlog_sink::Error) -> &'static str {
     if error.refused_at().is_none() {
         return "";
     }
+    if error.exceeds_table_limit() {
+        return ". The table exceeds a limit of the destination. Give it a definition that fits \
+                there and skip a refused DDL (binlogctl skip), or add the table to ignore-table";
+    }
     ". With -source and -repair, the drainer sets a refused table aside and copies it, unless \
      event rules, sync-ddl, sync-mode or -repairs-per-day 0 forbid that copy"
 }

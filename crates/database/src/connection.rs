@@ -59,6 +59,8 @@ pub struct Connection {
     writer: Option<Arc<Writer>>,
     /// A new session would run the rest of a transaction outside of it.
     pub(crate) must_keep_session: bool,
+    /// See [`Connection::with_fence`].
+    fence_statement: Option<String>,
     /// The server's warnings, if the server coerced values of the last statement.
     pub(super) changed_values: Vec<Warning>,
 }
@@ -76,6 +78,7 @@ impl Connection {
             observer: None,
             writer: None,
             must_keep_session: false,
+            fence_statement: None,
             changed_values: Vec::new(),
         }
     }
@@ -122,6 +125,16 @@ impl Connection {
         Connection { writer, ..self }
     }
 
+    /// Lets transactions commit only together with `fence_statement`, and only if it matches a row.
+    pub fn with_fence(self, fence_statement: Option<String>) -> Self {
+        Connection { fence_statement, ..self }
+    }
+
+    /// Whether other servers write the same data as the pinned one.
+    pub fn has_peers(&self) -> bool {
+        self.required_server.as_ref().is_some_and(|server| server.has_peers())
+    }
+
     /// See [`MySqlDestination::ddl_time_zone`].
     pub fn ddl_time_zone(&self) -> Option<&str> {
         self.destination.ddl_time_zone.as_deref()
@@ -139,13 +152,11 @@ impl Connection {
     ///
     /// In a cluster, a lost session may be on a server where nobody can end it. So the COMMIT goes
     /// out only after the statement's answer. A late statement then never commits, and a late
-    /// COMMIT conflicts with the writes that have overtaken it.
+    /// COMMIT conflicts in its fence row.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
-        let has_several_servers =
-            self.required_server.as_ref().is_some_and(|server| server.has_peers());
         let mut retries = Retries::default();
         loop {
-            let result = if self.update_mark_statement.is_some() || has_several_servers {
+            let result = if self.update_mark_statement.is_some() || self.has_peers() {
                 let result = self.execute_and_commit(sql).await;
                 if result.is_err() {
                     self.rollback().await;
@@ -159,18 +170,6 @@ impl Connection {
                 result => return result,
             }
         }
-    }
-
-    async fn execute_and_commit(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
-        let rows = if self.update_mark_statement.is_some() {
-            self.begin().await?;
-            self.execute_in_transaction(sql).await?
-        } else {
-            // One packet saves a round trip.
-            self.execute_in_transaction(&Arc::new(format!("START TRANSACTION;{sql}"))).await?
-        };
-        self.commit().await?;
-        Ok(rows)
     }
 
     /// Runs a statement that writes rows, once and within the read timeout. Returns the number of

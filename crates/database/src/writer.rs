@@ -10,6 +10,7 @@
 //! fails.
 //!
 //! TiDB and Galera lack cheap named locks. There, sessions that are already open are not killed.
+//! The sink's fence rows keep them from committing rows.
 
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
@@ -67,6 +68,11 @@ impl Writer {
         fetch(session, sql).await?;
         writer.end_other_sessions(session).await?;
         Ok(writer)
+    }
+
+    /// The random id of this right.
+    pub fn id(&self) -> &str {
+        &self.id
     }
 
     /// Whether another sink has had this right before.

@@ -294,6 +294,11 @@ impl Error {
         }
     }
 
+    /// Whether a table's definition exceeds a limit of the server. A copy does not help then.
+    pub fn exceeds_table_limit(&self) -> bool {
+        self.statement_error().is_some_and(refusal::exceeds_limit)
+    }
+
     /// Whether MySQL's binlog cannot express a change, so that a restart would fail at it again.
     pub fn is_refused_by_binlog(&self) -> bool {
         match self {

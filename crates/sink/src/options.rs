@@ -23,6 +23,8 @@ pub struct SinkOptions {
     pub keep_transactions_whole: bool,
     /// The source's time. No earlier run has applied a change above it. Zero: unknown.
     pub opened_at: CommitTs,
+    /// Up to here, a run with another checkpoint may have applied the same DDLs.
+    pub repeats_through: CommitTs,
     /// Schema of the checkpoint, progress and intent tables (MySQL).
     pub checkpoint_schema: String,
     /// Name of the checkpoint table (MySQL).
@@ -97,6 +99,7 @@ impl Default for SinkOptions {
             batch_rows: 20,
             keep_transactions_whole: false,
             opened_at: CommitTs::ZERO,
+            repeats_through: CommitTs::ZERO,
             checkpoint_schema: "tidb_binlog".to_owned(),
             checkpoint_table: "checkpoint".to_owned(),
             checkpoint_topic: None,

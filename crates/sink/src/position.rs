@@ -1,6 +1,7 @@
 //! What a sink saves about its position in the stream.
 
-use binlog_catalog::Event;
+use binlog_catalog::meta::job_type;
+use binlog_catalog::{Ddl, Event, SchemaChange};
 use binlog_types::{CommitTs, RecordId, SchemaVersion};
 
 /// The record that an event comes from.
@@ -9,6 +10,18 @@ pub(crate) fn record_of(event: &Event) -> RecordId {
         Event::Transaction(txn) => RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts },
         Event::Ddl(ddl) => RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts },
     }
+}
+
+/// Whether a DDL may take effect before its record. Two runs may then get it at different
+/// positions, so only its job identifies it.
+pub(crate) fn may_move(ddl: &Ddl) -> bool {
+    ddl.job_id.0 > 0
+        && match &ddl.changes[..] {
+            [SchemaChange::AlterTable { .. }] => ddl.job_type == job_type::MULTI_SCHEMA_CHANGE,
+            [SchemaChange::CreateTable(new)] => !new.table.foreign_keys.is_empty(),
+            [SchemaChange::DropPartitions { .. }] => true,
+            _ => false,
+        }
 }
 
 /// How far row changes have been applied: all records before `record`, plus the first

@@ -38,6 +38,11 @@ pub(crate) fn refuses_conversion(ddl: &Ddl, error: &sqlx::Error) -> bool {
         )
 }
 
+/// Whether a definition exceeds a limit of the server, so that a copy would be refused, too.
+pub(crate) fn exceeds_limit(error: &sqlx::Error) -> bool {
+    matches!(server_code(error), Some(1069..=1071 | 1074 | 1117 | 1118 | 1170 | 1709))
+}
+
 /// Whether the error says that the destination lacks the table.
 pub(crate) fn is_missing_table(error: &sqlx::Error) -> bool {
     let Some(answer) = error.as_database_error() else { return false };

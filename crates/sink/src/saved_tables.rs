@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use binlog_types::{CommitTs, SystemClock, Ts};
 
+use crate::sql::names::{Syntax, TableName};
+
 /// Begins the name of a table that is saved whole.
 pub const TABLE_PREFIX: &str = "replaced";
 /// Keeps the whole name within 64 characters.
@@ -27,4 +29,18 @@ pub(crate) fn name_of_copy(table: &str) -> String {
     let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
     let at = CommitTs::new(now.raw() + COPIES.fetch_add(1, Ordering::Relaxed));
     name(TABLE_PREFIX, table, at).chars().take(MAX_COPY_NAME_CHARS).collect()
+}
+
+/// Returns the SQL that turns `table` into a saved table in `schema`, and logs the new name.
+pub(crate) fn move_statement(table: &TableName, schema: &str, syntax: Syntax) -> String {
+    let saved = TableName { schema: schema.into(), table: name_of_copy(&table.table).into() };
+    let [table, saved_in] = [table, &saved].map(|name| name.quoted(syntax));
+    tracing::warn!(table, saved_in, "an outdated table makes way for a new one");
+    match syntax {
+        Syntax::MySql => format!("RENAME TABLE {table} TO {saved_in}"),
+        // A rename would not free the names of the indexes.
+        Syntax::Sqlite => {
+            format!("CREATE TABLE {saved_in} AS SELECT * FROM {table}; DROP TABLE {table}")
+        }
+    }
 }

@@ -1,15 +1,15 @@
 //! The interface of the crate: a sink for any kind of destination.
 
+mod stream_doubts;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Event, Remarks, SequenceValue, TableRef, doubt_about};
+use binlog_catalog::{Ddl, Event, SequenceValue};
 use binlog_database::writer::Writer;
 use binlog_database::{DbKind, Destination};
-use binlog_types::{CommitTs, Doubt, DoubtCause, RecordId, TableId};
+use binlog_types::{CommitTs, Doubt, JobId, RecordId, TableId};
 
-use crate::ddl::conversion_doubts::conversion_doubts;
-use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
 use crate::doubts::{Doubts, Place};
 use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
@@ -35,6 +35,11 @@ pub struct Sink {
     undecodable: Vec<Doubt>,
     /// See [`Sink::distrust_row_progress`].
     miscounted: Option<RecordId>,
+    /// See [`Sink::begun_jobs`].
+    begun_jobs: Vec<JobId>,
+    /// Whether the sink continues no interrupted run. A backup, a copy or a restore may then have
+    /// left the destination in the middle of a DDL.
+    starts_afresh: bool,
 }
 
 #[derive(Debug)]
@@ -64,16 +69,19 @@ impl Sink {
             )
         });
         let doubts = Doubts::new(&options, tables::used_with_each_change(&options));
-        let backend = match destination {
-            Destination::MySql(server) => Backend::MySql(Box::new(
-                Box::pin(MySqlSink::open(server, options, doubts.clone())).await?,
-            )),
+        let (begun_jobs, backend) = match destination {
+            Destination::MySql(server) => {
+                let sink = Box::pin(MySqlSink::open(server, options, doubts.clone())).await?;
+                (sink.begun_jobs(), Backend::MySql(Box::new(sink)))
+            }
             Destination::Sqlite(path) => {
                 let sink = Box::pin(SqliteSink::open(path, options, doubts.clone())).await?;
-                Backend::Sqlite(Box::new(SqliteActor::spawn(sink)))
+                (sink.begun_jobs().to_vec(), Backend::Sqlite(Box::new(SqliteActor::spawn(sink))))
             }
         };
-        Sink::new(backend, doubts, place).await
+        let sink = Sink::new(backend, doubts, place).await?;
+        let starts_afresh = sink.checkpoint().await?.is_none_or(|saved| saved.consistent);
+        Ok(Sink { begun_jobs, starts_afresh, ..sink })
     }
 
     /// Loads the doubts. The backend must already be open: until it has taken over, an earlier sink
@@ -89,6 +97,8 @@ impl Sink {
             sequences: Vec::new(),
             undecodable: Vec::new(),
             miscounted: None,
+            begun_jobs: Vec::new(),
+            starts_afresh: false,
         })
     }
 
@@ -102,33 +112,6 @@ impl Sink {
     pub fn writer(&self) -> Option<Arc<Writer>> {
         let Backend::MySql(sink) = &self.backend else { return None };
         sink.saved_state.as_ref().map(|state| Arc::clone(&state.writer))
-    }
-
-    /// Adds the doubts and sequence values that records carry besides their events. Call this
-    /// before a checkpoint passes these records.
-    pub fn add_remarks(&mut self, remarks: Remarks) {
-        for doubt in remarks.doubts {
-            if let Backend::Files(sink) = &mut self.backend {
-                sink.doubts.add(doubt.clone());
-            }
-            if doubt.cause == DoubtCause::MissingRows {
-                self.undecodable.push(doubt.clone());
-            }
-            self.doubts.add(doubt);
-        }
-        for TableRef { schema, table } in remarks.tables_with_ttl {
-            let text = format!(
-                "{schema}.{} has a TTL, and binlogs lack its deletes, so the destination keeps \
-                 expired rows. Pumps with -capture record them",
-                table.name
-            );
-            tracing::warn!("{text}");
-            self.doubts.add_omission(text);
-        }
-        for new in remarks.sequences {
-            self.sequences.retain(|old| old.sequence.table.id != new.sequence.table.id);
-            self.sequences.push(new);
-        }
     }
 
     /// Opens a sink that writes binlog files. Its events are durable only after
@@ -198,6 +181,12 @@ impl Sink {
         (progress.record, progress.applied_changes)
     }
 
+    /// The DDL jobs that earlier runs have begun after the checkpoint. Those that took effect early
+    /// must again come before their rows. The sink applies each once, at whatever position.
+    pub fn begun_jobs(&self) -> &[JobId] {
+        &self.begun_jobs
+    }
+
     /// The transaction of which an earlier run has applied only some rows.
     pub fn partly_applied(&self) -> Option<RecordId> {
         let (record, rows) = self.applied_keyless();
@@ -228,25 +217,6 @@ impl Sink {
     /// resume by this count come into doubt.
     pub fn distrust_row_progress(&mut self) {
         self.miscounted = self.partly_applied();
-    }
-
-    async fn doubt_miscounted_tables(&self, events: &[Event]) -> Result<(), Error> {
-        const REASON: &str = "the filter was changed in the middle of a transaction";
-        // A server gets all rows of a table with a key again.
-        let counts_all_rows = matches!(self.backend, Backend::Sqlite(_));
-        for event in
-            events.iter().filter(|event| Some(position::record_of(event)) == self.miscounted)
-        {
-            let Event::Transaction(txn) = event else { continue };
-            for rows in txn.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id) {
-                let table = &rows[0].table;
-                if counts_all_rows || table.table.key_columns().is_none() {
-                    self.doubts.add(doubt_about(table, txn.commit_ts, DoubtCause::Other, REASON));
-                }
-            }
-            self.doubts.save().await?;
-        }
-        Ok(())
     }
 
     /// Announces dropped tables that a later event will recover. With
@@ -334,9 +304,10 @@ impl Sink {
     /// As [`Sink::submit`].
     pub async fn submit_through(
         &mut self,
-        events: Vec<Event>,
+        mut events: Vec<Event>,
         complete_through: CommitTs,
     ) -> Result<Ticket, Error> {
+        self.doubts.free_outdated_names(&mut events, &self.begun_jobs);
         let as_ddl =
             |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
@@ -365,33 +336,6 @@ impl Sink {
         .map(Ticket)?;
         self.unfinished_ddls.extend(ddls.into_iter().map(|ddl| (ticket, ddl)));
         Ok(ticket)
-    }
-
-    /// Adds the doubts that follow from the DDL alone, whatever the destination contains.
-    fn add_doubts_of(&self, ddl: &Ddl) {
-        if matches!(&self.backend, Backend::Files(sink) if sink.is_mysql_binlog()) {
-            for doubt in crate::mysql_binlog::doubts_about_replicas(ddl) {
-                self.doubts.add(doubt);
-            }
-        }
-        if matches!(self.backend, Backend::Files(_) | Backend::Topic(_)) {
-            return;
-        }
-        let kind = self.destination_kind();
-        if self.doubts.expects_repairs() {
-            for doubt in unknown_rows(ddl, kind) {
-                self.doubts.add(doubt);
-            }
-        }
-        for doubt in conversion_doubts(ddl, kind) {
-            self.doubts.add(doubt);
-        }
-        if let Some(UncheckedExchange { partitioned, query: None }) =
-            UncheckedExchange::of(ddl, kind)
-        {
-            self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
-        }
-        self.doubts.ddl_submitted(ddl);
     }
 
     /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them,

@@ -54,7 +54,10 @@ fn choose_advice(
         let remedy = if problem.starts_with(TableReport::NOT_COMPARED) {
             format!("To mend the table now, run {retry}")
         } else {
-            format!("{copy} tries again, without the limits of a repair")
+            format!(
+                "If a server has refused something, remove the cause first. {copy} tries again, \
+                 without the limits of a repair"
+            )
         };
         return advice(problem, remedy);
     }

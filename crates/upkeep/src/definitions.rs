@@ -7,7 +7,7 @@ use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, TableRef};
 use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
 use binlog_selection::Routes;
-use binlog_sink::Sink;
+use binlog_sink::{Sink, SinkOptions};
 use binlog_snapshot::{
     SnapshotReader, copy_statement, ddl_of, dead_foreign_key_note, next_auto_increment,
     remove_dead_foreign_keys, with_own_check_names,
@@ -123,8 +123,10 @@ pub(super) struct ObjectCreator {
 
 impl ObjectCreator {
     pub(super) async fn open(access: &Access, at: CommitTs) -> Result<Self, Failure> {
+        // An interrupted copy may have created the objects already.
+        let options = SinkOptions { repeats_through: at, ..access.sink_options() };
         Ok(ObjectCreator {
-            sink: Sink::open(&access.destination, access.sink_options()).await?,
+            sink: Sink::open(&access.destination, options).await?,
             session: access.session().await?,
             at,
         })

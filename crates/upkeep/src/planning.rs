@@ -126,7 +126,7 @@ fn names_a_table(doubt: &Doubt) -> bool {
 fn source_name(access: &Access, doubt: &Doubt) -> Option<QualifiedName> {
     let settings = &access.context.settings;
     let name = settings.routes.source(&QualifiedName::new(&doubt.database, &doubt.table));
-    let is_replicated = doubt.cause != DoubtCause::LeftBehind
+    let is_replicated = !matches!(doubt.cause, DoubtCause::LeftBehind | DoubtCause::Outdated)
         && settings.routes.target(&name).is_affected_by(doubt)
         && settings.table_filter.allows(&name.database, &name.table);
     is_replicated.then_some(name)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_cli::hostname;
 use binlog_cluster::{LeaseHolder, NameLease, NodeKind, NodeState, NodeStatus, RunningNode};
-use binlog_types::{ClockHandle, CommitTs, NodeId};
+use binlog_types::{ClockHandle, CommitTs, Doubt, DoubtCause, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use crate::Error;
@@ -94,12 +94,12 @@ pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     Ok(())
 }
 
-/// Warns if the settings lead back to a checkpoint that the last run has not kept up. That is right
-/// if they also lead to another destination, so the drainer goes on.
-pub(crate) async fn warn_of_older_checkpoint(
+/// Returns a doubt if the settings lead back to a checkpoint that the last run has not kept up. That
+/// is right if they also lead to other tables, so the drainer goes on.
+pub(crate) async fn doubt_older_checkpoint(
     context: &Context,
     checkpoint: CommitTs,
-) -> Result<(), Error> {
+) -> Result<Option<Doubt>, Error> {
     if let Some(entry) = own_entry(context).await?
         && let Some(last_place) = entry.label(CHECKPOINT_LABEL)
         && last_place != checkpoint_place(&context.settings)
@@ -113,8 +113,16 @@ pub(crate) async fn warn_of_older_checkpoint(
              they get the changes in between twice, and tables without a key get duplicate rows. \
              Compare them with the source"
         );
+        // The last run may have come further than its entry says. An earlier comparison would miss
+        // the duplicates that are still to come.
+        let now = context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?;
+        let reason = format!(
+            "a run with the checkpoint {last_place} may have applied the changes after commit_ts \
+             {checkpoint} already, so tables without a key may get duplicate rows"
+        );
+        return Ok(Some(Doubt::about_all(now.into(), DoubtCause::Gap, reason)));
     }
-    Ok(())
+    Ok(None)
 }
 
 async fn own_entry(context: &Context) -> Result<Option<NodeStatus>, Error> {

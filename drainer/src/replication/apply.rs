@@ -216,7 +216,12 @@ impl Applier {
         for batch in &mut batches {
             events.append(&mut batch.events);
             doubts.extend_from_slice(&batch.remarks.doubts);
-            let remarks = std::mem::take(&mut batch.remarks);
+            let mut remarks = std::mem::take(&mut batch.remarks);
+            let settings = &self.context.settings;
+            if matches!(settings.destination, Output::Database(_)) && settings.event_filter.sync_ddl
+            {
+                remarks.doubts.append(&mut remarks.replica_doubts);
+            }
             self.queue.sink.add_remarks(self.context.settings.routes.apply_to_remarks(remarks)?);
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }

@@ -65,6 +65,7 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         sink.repeat_after_checkpoint().await.map_err(Error::DestinationUnavailable)?;
     }
     context.consistent_from.get_or_init(|| sink.consistent_from());
+    context.begun_jobs.get_or_init(|| sink.begun_jobs().to_vec());
     let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) =
         (checkpoint, settings.initial_commit_ts)
@@ -91,7 +92,12 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         }
     }
     if let Some(checkpoint) = checkpoint {
-        registrar::warn_of_older_checkpoint(context, checkpoint.commit_ts).await?;
+        let doubt = registrar::doubt_older_checkpoint(context, checkpoint.commit_ts).await?;
+        if let Some(doubt) = doubt.filter(|_| is_database) {
+            // Save it before this run's entry in the registry replaces the evidence.
+            sink.doubts().add(doubt);
+            sink.doubts().save().await.map_err(Error::DestinationUnavailable)?;
+        }
         context.set_checkpoint(checkpoint.commit_ts);
     }
     context.take_ordered_skips().await?;

@@ -88,6 +88,7 @@ impl Settings {
             workers: self.workers,
             batch_rows: self.batch_rows,
             keep_transactions_whole: self.keeps_transactions_whole(),
+            repeats_through: CommitTs::ZERO,
             opened_at: CommitTs::ZERO,
             checkpoint_schema: self.checkpoint_schema.clone(),
             checkpoint_table: self.checkpoint_table.clone(),

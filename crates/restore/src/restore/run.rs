@@ -83,6 +83,7 @@ pub async fn restore(
     if resume_point.is_some_and(ResumePoint::numbers_selected_rows) {
         checked_range.number_selected_rows();
     }
+    checked_range.set_begun_jobs(resume_point.map(ResumePoint::begun_jobs).unwrap_or_default());
     // Do not check binlogs that are already restored. They may have been purged since.
     checked_range
         .check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps)

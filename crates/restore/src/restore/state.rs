@@ -110,7 +110,7 @@ impl RestoreState {
                 requested: row.identity,
             });
         }
-        let sink = open_sink(&self.destination, settings, range).await?;
+        let sink = open_sink(&self.destination, settings, range, CommitTs::ZERO).await?;
         let checkpoint = sink.checkpoint().await.map_err(Error::sink(after))?;
         let row =
             RestoreRow { through: through.max(last.through), after: Some(after), ..last.clone() };
@@ -200,7 +200,9 @@ impl ResumePoint {
         }
         let doubts = if settings.continue_last { SavedDoubts::Keep } else { SavedDoubts::Delete };
         state.restore_table.save_start(&mut self.row, doubts).await?;
-        open_sink(&state.destination, settings, range).await
+        let last_end = state.last_restore.as_ref().map(|last| last.through).unwrap_or_default();
+        let repeats_through = if self.restart { CommitTs::MAX } else { last_end };
+        open_sink(&state.destination, settings, range, repeats_through).await
     }
 
     /// Adds a gap to the row. Returns whether it is new.
@@ -216,6 +218,11 @@ impl ResumePoint {
     /// Whether the row progress counts only the rows of the selected tables.
     pub(crate) fn numbers_selected_rows(&self) -> bool {
         self.row.identity.starts_with(CAPTURE_MARK)
+    }
+
+    /// See [`Sink::begun_jobs`].
+    pub(crate) fn begun_jobs(&self) -> &[binlog_types::JobId] {
+        self.sink.as_ref().map(Sink::begun_jobs).unwrap_or_default()
     }
 
     pub(crate) fn is_first_event_restored(&self) -> bool {
@@ -241,6 +248,7 @@ async fn open_sink(
     destination: &Destination,
     settings: &RestoreSettings,
     range: &CheckedRange,
+    repeats_through: CommitTs,
 ) -> Result<Sink, Error> {
     let compares_bytes = settings.source_compares_bytes().await?;
     let options = SinkOptions {
@@ -250,6 +258,7 @@ async fn open_sink(
         batch_rows: settings.batch_rows,
         late_rows: settings.writes_net_changes(),
         checkpoint_schema: SCHEMA.to_owned(),
+        repeats_through,
         // Starts empty. `DatabaseWriter` adds the tables that the range recovers.
         recycle_bin: RecycleBin::Tables(BTreeSet::new()),
         ..SinkOptions::default()

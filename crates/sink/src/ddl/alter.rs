@@ -9,7 +9,7 @@ use binlog_database::names::{backtick, mysql_table};
 
 use super::auto_increment::AutoIncrementChange;
 use super::column_changes::ColumnChanges;
-use super::create::{describe_table, index_definition, table_options};
+use super::create::{describe_table, index_definition, report_relaxed_keys, table_options};
 use super::dialect::Dialect;
 use super::hidden_key;
 use super::index_diff::IndexDiff;
@@ -28,6 +28,7 @@ pub(super) fn alter_table(
     warnings: &mut WarnOnce,
 ) -> Vec<PlannedSql> {
     let label = describe_table(after);
+    report_relaxed_keys(dialect, after, warnings);
     let auto_increment =
         AutoIncrementChange { dialect, before: &before.table, after: &after.table, label: &label };
     let old = &auto_increment.stripped(&before.table);

@@ -7,7 +7,7 @@ use binlog_database::names::{backtick, mysql_table};
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
 use super::hidden_key;
-use super::innodb_limits::{Adjustments, RowLayout, prefix_lengths};
+use super::innodb_limits::{Adjustments, RowLayout, prefix_lengths, stays_unique};
 use super::partition::definition::partition_clause;
 use super::supported_parts::{supported_indexes, visible_columns};
 use crate::warn_once::WarnOnce;
@@ -28,6 +28,7 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     if table.table.partitioned && partitions.is_none() {
         warnings.report(format!("{label}: it is created without partitions"));
     }
+    report_relaxed_keys(dialect, table, warnings);
     let name = mysql_table(&table.schema, &table.table.name);
     let table = &*table.table;
     let mut lines = Vec::new();
@@ -66,6 +67,19 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     )
 }
 
+/// Names the unique indexes that become ordinary ones.
+pub(super) fn report_relaxed_keys(dialect: &Dialect, table: &TableRef, warnings: &mut WarnOnce) {
+    for index in &table.table.indexes {
+        if index.unique && !stays_unique(dialect, &table.table, index) {
+            warnings.report_omission(format!(
+                "{}: index `{}` is not unique in the destination, because it is too long",
+                describe_table(table),
+                index.name
+            ));
+        }
+    }
+}
+
 /// Writes `` UNIQUE KEY `u` (`a`,`b`(5)) ``.
 pub(super) fn index_definition(dialect: &Dialect, table: &Table, index: &Index) -> String {
     let parts: Vec<String> = index
@@ -81,7 +95,7 @@ pub(super) fn index_definition(dialect: &Dialect, table: &Table, index: &Index) 
     if index.primary {
         return format!("PRIMARY KEY ({parts})");
     }
-    let kind = if index.unique { "UNIQUE KEY" } else { "KEY" };
+    let kind = if stays_unique(dialect, table, index) { "UNIQUE KEY" } else { "KEY" };
     let comment = match index.comment.as_str() {
         "" => String::new(),
         text => format!(" COMMENT {}", literal::text(text)),

@@ -25,6 +25,9 @@ pub(crate) struct Dialect {
     /// Whether to create [zoned columns](super::zoned_columns) as plain ones. Set this only if the
     /// writer supplies their values.
     pub(crate) has_plain_zoned_columns: bool,
+    /// Whether a unique index that is too long for InnoDB may become an ordinary one. In MySQL's
+    /// binlog, the statements for that would change the GTIDs.
+    pub(crate) relaxes_long_keys: bool,
     /// See [`crate::SinkOptions::expects_repairs`].
     pub(crate) expects_repairs: bool,
     /// The GTID numbering to plan for. Only MySQL's binlog may use an older one.
@@ -40,6 +43,7 @@ impl Dialect {
             needs_hidden_keys: false,
             compares_bytes: false,
             has_plain_zoned_columns: false,
+            relaxes_long_keys: false,
             expects_repairs: false,
             numbering: Numbering::NEWEST,
         }

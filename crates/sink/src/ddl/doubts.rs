@@ -66,7 +66,7 @@ pub(crate) struct NewTable {
 impl NewTable {
     pub(crate) fn all_of(ddl: &Ddl, syntax: Syntax) -> Vec<Self> {
         // The table filter turns a rename from a name that it excludes into a creation.
-        let is_rename = matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES);
+        let is_rename = is_rename(ddl);
         let reason = if is_rename {
             "a RENAME has brought it from outside the filter, while the destination still has the \
              rows of an earlier table with its name"
@@ -106,8 +106,13 @@ impl NewTable {
     }
 }
 
+/// Whether the source has run a RENAME. If a table enters the filter, its change is a creation.
+pub(crate) fn is_rename(ddl: &Ddl) -> bool {
+    matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
+}
+
 /// Whether the DDL itself frees the name of `table`.
-fn is_renamed_away(ddl: &Ddl, table: &TableRef) -> bool {
+pub(crate) fn is_renamed_away(ddl: &Ddl, table: &TableRef) -> bool {
     ddl.changes.iter().any(|change| {
         let SchemaChange::RenameTable { before, .. } = change else { return false };
         TableName::of(before) == TableName::of(table)

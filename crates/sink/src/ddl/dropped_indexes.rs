@@ -36,6 +36,16 @@ pub(super) fn without_missing_index_drops<'a>(
     Some(Cow::Owned(out))
 }
 
+/// Whether the statement has nothing left to do if the object that it drops is missing.
+pub(crate) fn only_drops(text: &str) -> bool {
+    let tokens: Vec<Token<'_>> = tokens(text).collect();
+    let Some(mut clauses) = alter_table_clauses(&tokens) else {
+        return Verb::of(text) == Some(Verb::Drop);
+    };
+    clauses.retain(|clause| !Cursor::new(clause).is_at_any(&["algorithm", "lock"]));
+    matches!(clauses[..], [clause] if Cursor::new(clause).is_at("drop"))
+}
+
 /// Splits an ALTER TABLE into its clauses, each with its trailing comma. `None`: not an ALTER
 /// TABLE.
 fn alter_table_clauses<'t>(tokens: &'t [Token<'t>]) -> Option<Vec<&'t [Token<'t>]>> {
@@ -77,6 +87,14 @@ mod tests {
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
+
+    #[test]
+    fn a_statement_with_another_change_does_more_than_drop() {
+        assert!(only_drops("DROP TABLE a, b"));
+        assert!(only_drops("ALTER TABLE d.t DROP KEY k, LOCK = NONE"));
+        assert!(!only_drops("ALTER TABLE t DROP a, DROP b"));
+        assert!(!only_drops("ALTER TABLE t ADD `drop` INT"));
+    }
 
     #[test]
     fn missing_indexes_are_not_dropped_again() {

@@ -149,6 +149,26 @@ fn max_character_bytes(dialect: &Dialect, table: &Table, column: &Column) -> u64
     }
 }
 
+/// Whether the index is unique in the destination.
+///
+/// TiDB lets an index outgrow the limit when its table is converted to utf8mb4:
+/// <https://github.com/pingcap/tidb/issues/56930>. A unique prefix would let different rows replace
+/// each other. So the index becomes an ordinary one, unless the sink finds the rows by it.
+pub(super) fn stays_unique(dialect: &Dialect, table: &Table, index: &Index) -> bool {
+    if !index.unique || index.primary || !dialect.relaxes_long_keys {
+        return index.unique;
+    }
+    let bytes = |part: &IndexColumn| match table.columns.get(part.offset) {
+        Some(column) if column.ty.is_string() => {
+            value_length(column, part.prefix) * max_character_bytes(dialect, table, column)
+        }
+        Some(column) => RowLayout::default().row_bytes(dialect, table, column),
+        None => 0,
+    };
+    index.columns.iter().map(bytes).sum::<u64>() <= MAX_KEY_BYTES
+        || table.key_columns() == Some(index.columns.iter().map(|part| part.offset).collect())
+}
+
 /// Returns the prefix length of each index column, in characters or bytes. `None`: the whole
 /// column. If a non-unique index would be too long, it gets shorter prefixes than in the source.
 /// That only makes queries slower.
@@ -165,7 +185,7 @@ pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) ->
             KeyPart { can_have_prefix, unit, bytes: unit * value_length(column, prefix) }
         })
         .collect();
-    if index.unique
+    if stays_unique(dialect, table, index)
         || dialect.is_tidb()
         || parts.iter().map(|part| part.bytes).sum::<u64>() <= MAX_KEY_BYTES
     {
@@ -236,7 +256,7 @@ fn widened_columns(dialect: &Dialect, table: &Table) -> Vec<i64> {
 }
 
 /// The ids of the columns that get another type, so that the rows of a table fit.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct RowLayout {
     widened: HashSet<i64>,
     texts: HashSet<i64>,

@@ -44,6 +44,7 @@ pub(crate) mod zoned_columns;
 
 pub(crate) use column::stored_type;
 pub use column::tidb_column_definition;
+pub(crate) use dropped_indexes::only_drops;
 pub(crate) use planner::plan;
 pub(crate) use sql_modes::defined_columns;
 pub use sqlite::sqlite_rename;

@@ -14,13 +14,14 @@ use binlog_database::DbKind;
 use binlog_database::names::{backtick, sqlite_table_name};
 
 use super::dialect::Dialect;
+use super::doubts::is_rename;
 use super::recycle_bin::{self, BinContents};
 use super::rename::{self, Rename};
 use super::statement::{DdlStatement, PlannedSql};
 use super::{alter, create, defined_columns, partition, sqlite, unsupported_features};
 use crate::sql::names::{Syntax, TableName};
 use crate::warn_once::WarnOnce;
-use crate::{Error, ErrorLocation};
+use crate::{Error, ErrorLocation, saved_tables};
 
 /// Returns the statements for a DDL. `may_have_run`: an earlier run may have applied all or some of
 /// them.
@@ -53,7 +54,7 @@ fn plan_one(
         && !(ddl.job_type == job_type::CREATE_TABLE && ddl.query.is_empty())
         && needs_original_text(&ddl.changes)
         && !adds_computed_default(ddl)
-        && !(dialect.expects_repairs && creates_without_text(ddl))
+        && !(dialect.expects_repairs && is_rename(ddl))
     {
         planner.plan_original_text();
         let mut statements = std::mem::take(&mut planner.statements);
@@ -89,12 +90,6 @@ fn needs_original_text(changes: &[SchemaChange]) -> bool {
 /// Whether these are the changes of a RECOVER or FLASHBACK.
 fn recovers(changes: &[SchemaChange]) -> bool {
     changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)))
-}
-
-/// Whether the DDL creates a table, but has no CREATE statement. The table filter produces such a
-/// DDL when a table is renamed from an excluded name.
-pub(super) fn creates_without_text(ddl: &Ddl) -> bool {
-    matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
 }
 
 /// Whether the DDL gives existing rows the current time, or the result of an expression. Only the
@@ -250,6 +245,7 @@ impl Planner<'_> {
             SchemaChange::RenameTable { before, after } => {
                 self.rename_tables(vec![(before, after)])
             }
+            SchemaChange::DropTable(table) if is_rename(self.ddl) => self.move_outdated(table),
             SchemaChange::DropTable(table) => self.drop_table(table),
             SchemaChange::TruncateTable { before, after } if self.bin.keeps(before) => {
                 self.move_into_bin(before);
@@ -420,6 +416,18 @@ impl Planner<'_> {
             let name = if number == 0 { &rename.from } else { &rename.to };
             statement.required_table = Some(sqlite_table_name(&name.schema, &name.table));
         }
+    }
+
+    /// Frees the name of an outdated table. If that fails, the next DDL doubts the new table.
+    fn move_outdated(&mut self, table: &TableRef) {
+        let TableRef { schema, table: definition } = table;
+        let sql =
+            saved_tables::move_statement(&TableName::of(table), &self.ddl.schema, self.syntax());
+        self.statements.push(DdlStatement {
+            required_table: Some(sqlite_table_name(schema, &definition.name)),
+            skip_if_refused: true,
+            ..self.new_statement(schema, &definition.name, sql)
+        });
     }
 
     fn drop_table(&mut self, table: &TableRef) {

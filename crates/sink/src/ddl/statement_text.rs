@@ -18,8 +18,9 @@ use binlog_database::names::mysql_table;
 use binlog_types::Zone;
 
 use super::create::{create_table, describe_table};
+use super::doubts::is_rename;
 use super::dropped_indexes::without_missing_index_drops;
-use super::planner::{Planner, creates_without_text};
+use super::planner::Planner;
 use super::sql_modes;
 use super::statement::DdlStatement;
 use super::zoned_columns::{as_plain_columns, plain_warning};
@@ -71,7 +72,7 @@ impl Planner<'_> {
         // LIKE is at most the twelfth token: `CREATE GLOBAL TEMPORARY TABLE IF NOT EXISTS d.t
         // (LIKE`.
         let has_like = tokens(&self.ddl.query).take(12).any(|word| word.is_word("like"));
-        if !has_like && !creates_without_text(self.ddl) {
+        if !has_like && !is_rename(self.ddl) {
             return Vec::new();
         }
         let creation = |change: &SchemaChange| match change {

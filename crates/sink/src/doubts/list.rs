@@ -137,6 +137,16 @@ impl Entry {
             entry.doubt.after_job = None;
             return Some(vec![entry]);
         }
+        if self.doubt.cause == DoubtCause::Outdated {
+            let ends = ddl.changes.iter().any(|change| match change {
+                SchemaChange::DropDatabase { database, .. } => {
+                    database.name.is_same_name(&self.doubt.database)
+                }
+                // The name is replicated again.
+                change => change.tables().into_iter().any(|table| self.is_about(table)),
+            });
+            return ends.then(Vec::new);
+        }
         ddl.changes.iter().find_map(|change| match change {
             SchemaChange::DropPartitions { after: table, .. }
             | SchemaChange::ExchangePartition { partitioned: table, .. }
@@ -215,6 +225,15 @@ impl List {
 
     pub(super) fn has_standing(&self, database: &str, table: &str) -> bool {
         self.entries.iter().any(|entry| entry.is_standing && entry.has_name(database, table))
+    }
+
+    /// Whether an outdated table has had the name of `table` since before `commit_ts`.
+    pub(super) fn is_outdated(&self, table: &TableRef, commit_ts: CommitTs) -> bool {
+        self.entries.iter().any(|entry| {
+            entry.doubt.cause == DoubtCause::Outdated
+                && entry.doubt.since < commit_ts
+                && entry.is_about(table)
+        })
     }
 
     /// Whether the destination is known to have other values or rows in this table, so that it may

@@ -3,6 +3,7 @@
 //! [`Doubts`] is the handle that a sink, its connections and its caller share. `list` holds the
 //! doubts, and follows their tables through DDLs. `store` saves the list beside the checkpoint.
 //! `aside` stops the rows of a table whose change the destination refuses, if the `policy` allows.
+//! `taken_names` deals with a DDL whose new table, column or index the destination has already.
 //!
 //! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its
 //! cause.
@@ -12,6 +13,7 @@ mod list;
 mod names;
 mod policy;
 mod store;
+mod taken_names;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +24,7 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
 use binlog_database::Destination;
-use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause};
+use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, JobId};
 
 use self::list::List;
 use self::policy::Policy;
@@ -42,6 +44,11 @@ struct Shared {
     pending_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
     policy: Policy,
+    /// See [`SinkOptions::repeats_through`].
+    repeats_through: CommitTs,
+    /// The jobs whose result the backup, copy or restore before this run may have.
+    inherited_jobs: Mutex<Vec<JobId>>,
+    checkpoint_schema: String,
     /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such
     /// DELETE.
     suspects: Mutex<BTreeMap<(String, String), CommitTs>>,
@@ -66,7 +73,13 @@ impl Doubts {
     pub(crate) fn new(options: &SinkOptions, own_tables: Vec<String>) -> Self {
         let expects_repairs = options.expects_repairs;
         let policy = Policy::of(options, own_tables);
-        Doubts(Arc::new(Shared { expects_repairs, policy, ..Shared::default() }))
+        Doubts(Arc::new(Shared {
+            expects_repairs,
+            policy,
+            repeats_through: options.repeats_through,
+            checkpoint_schema: options.checkpoint_schema.clone(),
+            ..Shared::default()
+        }))
     }
 
     /// See [`crate::SinkOptions::expects_repairs`].

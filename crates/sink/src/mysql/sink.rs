@@ -9,7 +9,7 @@ use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, Transaction
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::ServerInstance;
 use binlog_database::{DbKind, MySqlDestination};
-use binlog_types::{CommitTs, RecordId, TableId};
+use binlog_types::{CommitTs, JobId, RecordId, TableId};
 
 use crate::ddl::doubts::UncheckedExchange;
 use crate::ddl::recycle_bin::BinContents;
@@ -75,6 +75,7 @@ impl MySqlSink {
         let mut server = Server::detect(main).await?;
         server.dialect.compares_bytes = options.source_compares_bytes;
         server.dialect.has_plain_zoned_columns = true;
+        server.dialect.relaxes_long_keys = !server.dialect.is_tidb();
         server.dialect.expects_repairs = options.expects_repairs;
         options.workers = free_connections::limit_workers(main, options.workers).await?;
         if let Some(marks) = options.loopback_marks {
@@ -151,6 +152,11 @@ impl MySqlSink {
 
     pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
         self.saved_state.as_ref()?.checkpoint
+    }
+
+    /// See [`Sink::begun_jobs`](crate::Sink::begun_jobs).
+    pub(crate) fn begun_jobs(&self) -> Vec<JobId> {
+        self.saved_state.iter().flat_map(|state| state.begun_jobs.keys().copied()).collect()
     }
 
     /// The row progress that earlier runs made beyond the checkpoint.
@@ -267,9 +273,8 @@ impl MySqlSink {
                 .read_tables(&mut self.main_connection, &self.pipeline, events)
                 .await?;
             let ticket = self.plan_and_submit(events)?;
-            if let Some(event @ Event::Ddl(ddl)) = events.last() {
-                let may_be_applied =
-                    self.earlier_intent(record_of(event)).is_some() || self.is_unsure(ddl);
+            if let Some(Event::Ddl(ddl)) = events.last() {
+                let may_be_applied = self.earlier_intent(ddl).is_some() || self.is_unsure(ddl);
                 self.destination_columns.apply_ddl(ddl, may_be_applied, ticket);
             }
             last_ticket = Some(ticket);
@@ -313,8 +318,8 @@ impl MySqlSink {
     }
 
     /// Returns how far an earlier run applied a DDL. `None`: no earlier run started it.
-    fn earlier_intent(&self, record: RecordId) -> Option<Intent> {
-        self.saved_state.as_ref().and_then(|state| state.earlier_intent(record))
+    fn earlier_intent(&self, ddl: &Ddl) -> Option<Intent> {
+        self.saved_state.as_ref().and_then(|state| state.earlier_intent(ddl))
     }
 
     /// Whether another drainer may have applied the DDL.
@@ -328,7 +333,8 @@ impl MySqlSink {
         record: RecordId,
         jobs: &mut Vec<PlannedJob>,
     ) -> Result<(), Error> {
-        let mut earlier_intent = self.earlier_intent(record);
+        let mut earlier_intent = self.earlier_intent(ddl);
+        let record = earlier_intent.map_or(record, |intent| intent.record);
         let unsure = self.is_unsure(ddl);
         if earlier_intent.is_some_and(|intent| intent.is_done) {
             return Ok(());
@@ -431,7 +437,8 @@ fn open_pipeline(
             mark,
             options.observer.clone(),
         )
-        .of_writer(saved_state.map(|state| Arc::clone(&state.writer)));
+        .of_writer(saved_state.map(|state| Arc::clone(&state.writer)))
+        .with_fence(saved_state.and_then(|state| state.fence_statements.get(id).cloned()));
         Connection { inner, doubts: doubts.clone() }
     });
     let order = if options.keep_transactions_whole {

@@ -11,7 +11,7 @@ use binlog_catalog::{Ddl, Event, SchemaChange, TableRef, Transaction};
 use binlog_database::DbKind;
 use binlog_database::literal::sqlite_text;
 use binlog_database::names::{double_quote, sqlite_table, sqlite_table_name};
-use binlog_types::{CommitTs, TableId};
+use binlog_types::{CommitTs, JobId, TableId};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
@@ -45,6 +45,8 @@ pub(crate) struct SqliteSink {
     /// See [`SinkOptions::guards_own_rows`].
     guards_own_rows: bool,
     differences: Differences,
+    /// Whether a new table had rows, and its doubt waits until the transaction frees the file.
+    has_found_rows: bool,
 }
 
 impl SqliteSink {
@@ -88,6 +90,7 @@ impl SqliteSink {
             late_rows: options.late_rows,
             guards_own_rows: options.guards_own_rows,
             differences: Differences::default(),
+            has_found_rows: false,
         })
     }
 
@@ -97,6 +100,11 @@ impl SqliteSink {
 
     pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
         self.saved_state.as_ref()?.checkpoint
+    }
+
+    /// See [`Sink::begun_jobs`](crate::Sink::begun_jobs).
+    pub(crate) fn begun_jobs(&self) -> &[JobId] {
+        self.saved_state.as_ref().map_or(&[], |state| &state.applied_jobs)
     }
 
     /// The progress of earlier runs and of this one.
@@ -112,8 +120,13 @@ impl SqliteSink {
     }
 
     pub(crate) async fn apply(&mut self, events: &[Event]) -> Result<(), Error> {
-        if !self.dialect.expects_repairs && !self.doubts.may_leave_out_rows() {
-            return self.commit_new_events(events).await;
+        if !self.commits_each_ddl() {
+            self.commit_new_events(events).await?;
+            return if std::mem::take(&mut self.has_found_rows) {
+                self.doubts.save().await
+            } else {
+                Ok(())
+            };
         }
         // Tables are set aside by name, so a rollback must not undo an earlier rename.
         let has_rows = |event: &Event| matches!(event, Event::Transaction(_));
@@ -130,10 +143,13 @@ impl SqliteSink {
         Ok(())
     }
 
+    fn commits_each_ddl(&self) -> bool {
+        self.dialect.expects_repairs || self.doubts.may_leave_out_rows()
+    }
+
     async fn commit_ddl_or_set_aside(&mut self, event: &Event, ddl: &Ddl) -> Result<(), Error> {
-        if self.saved_state.is_some() && RowProgress::after(event) > self.applied_progress() {
-            self.look_for_earlier_rows(ddl).await?;
-        }
+        self.look_for_earlier_rows(event, ddl).await?;
+        self.doubts.save().await?;
         if let Err(error) = self.commit_new_events(std::slice::from_ref(event)).await {
             self.doubts.set_aside_for_ddl(ddl, error).await?;
             return self.commit(&[], RowProgress::after(event)).await;
@@ -144,7 +160,13 @@ impl SqliteSink {
     }
 
     /// See [`NewTable`].
-    async fn look_for_earlier_rows(&mut self, ddl: &Ddl) -> Result<(), Error> {
+    async fn look_for_earlier_rows(&mut self, event: &Event, ddl: &Ddl) -> Result<(), Error> {
+        let is_new = RowProgress::after(event) > self.applied_progress()
+            && !self.begun_jobs().contains(&ddl.job_id)
+            && !self.doubts.may_be_inherited(ddl);
+        if self.saved_state.is_none() || !is_new {
+            return Ok(());
+        }
         for table in NewTable::all_of(ddl, Syntax::Sqlite) {
             let query = table.query.clone();
             match sqlx::raw_sql(AssertSqlSafe(query)).fetch_all(&mut self.connection).await {
@@ -154,12 +176,13 @@ impl SqliteSink {
                         self.save_earlier_rows(&table).await?;
                     }
                     self.doubts.add(table.doubt);
+                    self.has_found_rows = true;
                 }
                 Err(error) if is_refusal(&error) => {}
                 Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),
             }
         }
-        self.doubts.save().await
+        Ok(())
     }
 
     async fn save_earlier_rows(&mut self, table: &NewTable) -> Result<(), Error> {
@@ -234,8 +257,12 @@ impl SqliteSink {
         for event in events {
             match event {
                 Event::Transaction(txn) => transactions.push(txn),
+                Event::Ddl(ddl) if self.begun_jobs().contains(&ddl.job_id) => {}
                 Event::Ddl(ddl) => {
                     self.write_rows(std::mem::take(&mut transactions)).await?;
+                    if !self.commits_each_ddl() {
+                        self.look_for_earlier_rows(event, ddl).await?;
+                    }
                     self.apply_ddl(ddl).await?;
                 }
             }

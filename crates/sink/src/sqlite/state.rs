@@ -5,6 +5,7 @@
 //! - `part`: how many row changes of the next record are applied, if it arrives in chunks
 //! - `applied_ddl`: the DDLs applied after the checkpoint, so that older rows of their tables are
 //!   not applied again. Used only with [`SinkOptions::late_rows`](crate::SinkOptions::late_rows)
+//! - `applied_job_1`: the jobs of those DDLs that a later run may get at another position
 //!
 //! `progress` and `part` also record the checkpoint that was current when they were written. If the
 //! stored checkpoint is lower, somebody has rewound it on purpose. The sink then ignores the row,
@@ -14,13 +15,13 @@ use binlog_catalog::{Ddl, TableRef};
 use binlog_database::DbKind;
 use binlog_database::literal::sqlite_text;
 use binlog_database::names::sqlite_table;
-use binlog_types::{ClusterId, CommitTs, RecordId, StartTs};
+use binlog_types::{ClusterId, CommitTs, JobId, RecordId, StartTs};
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Row as _};
 
 use crate::checkpoint::{TsMap, checkpoint_json, parse_checkpoint};
 use crate::ddl::scope::{AppliedBefore, DdlScope};
-use crate::position::RowProgress;
+use crate::position::{RowProgress, may_move};
 use crate::{Checkpoint, Error};
 
 #[derive(Debug)]
@@ -34,6 +35,8 @@ pub(super) struct SavedState {
     late_rows: bool,
     /// The DDLs that an earlier run applied after the checkpoint. Empty without `late_rows`.
     applied_before: AppliedBefore,
+    /// The jobs that an earlier run applied after the checkpoint, if they [may move](may_move).
+    pub(super) applied_jobs: Vec<JobId>,
 }
 
 impl SavedState {
@@ -51,6 +54,7 @@ impl SavedState {
             applied_progress: RowProgress::default(),
             late_rows,
             applied_before: AppliedBefore::default(),
+            applied_jobs: Vec::new(),
         };
         let sink_error = Error::cannot("create the checkpoint tables");
         // Cluster IDs are TEXT, because SQLite has no unsigned 64-bit integers.
@@ -70,6 +74,11 @@ impl SavedState {
                  NOT NULL)",
                 state.quoted_table("part")
             ),
+            format!(
+                "CREATE TABLE IF NOT EXISTS {} (clusterID TEXT NOT NULL, job_id INTEGER NOT NULL, \
+                 commit_ts INTEGER NOT NULL)",
+                state.quoted_table("applied_job_1")
+            ),
         ] {
             sqlx::raw_sql(AssertSqlSafe(sql))
                 .execute(&mut *connection)
@@ -81,6 +90,7 @@ impl SavedState {
             .read_applied_progress(connection, "progress", &RowProgress::ALL_CHANGES.to_string())
             .await?;
         state.read_applied_progress(connection, "part", "sequence").await?;
+        state.read_applied_jobs(connection).await?;
         if late_rows {
             state.read_applied_ddls(connection).await?;
         }
@@ -190,12 +200,39 @@ impl SavedState {
         Ok(())
     }
 
+    async fn read_applied_jobs(&mut self, connection: &mut SqliteConnection) -> Result<(), Error> {
+        let sink_error = Error::cannot("read the applied DDLs");
+        let checkpoint = self.checkpoint_ts();
+        let rows =
+            format!("{} WHERE clusterID = '{}'", self.quoted_table("applied_job_1"), self.cluster);
+        // A checkpoint that was set back asks for all DDLs after it, as it does for the rows.
+        let applied = self.applied_progress.record.commit_ts.as_i64();
+        let sql = format!(
+            "DELETE FROM {rows} AND (commit_ts <= {checkpoint} OR commit_ts > {applied}); SELECT \
+             job_id FROM {rows}"
+        );
+        for row in
+            sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.map_err(&sink_error)?
+        {
+            self.applied_jobs.push(JobId(row.try_get(0).map_err(&sink_error)?));
+        }
+        Ok(())
+    }
+
     /// Records a DDL as applied. Call this in the DDL's transaction.
     pub(super) async fn save_applied_ddl(
         &self,
         connection: &mut SqliteConnection,
         ddl: &Ddl,
     ) -> Result<(), Error> {
+        if may_move(ddl) {
+            let table = self.quoted_table("applied_job_1");
+            let Ddl { job_id, commit_ts, .. } = ddl;
+            let sql =
+                format!("INSERT INTO {table} VALUES ('{}', {job_id}, {commit_ts})", self.cluster);
+            let result = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut *connection).await;
+            result.map_err(Error::cannot("save the applied DDL"))?;
+        }
         if !self.late_rows {
             return Ok(());
         }

@@ -2,7 +2,7 @@
 //! the text if the destination needs another form.
 
 use binlog_catalog::Ddl;
-use binlog_catalog::ddl::{Statement, Subject, rename_tables};
+use binlog_catalog::ddl::{Statement, StatementEffect, Subject, rename_tables};
 use binlog_catalog::internals::{Cursor, DdlKind, Object, SqlName as _, Verb};
 use binlog_catalog::sql::{Token, backtick, tokens};
 use binlog_database::{StatementOutcome, shorten_sql};
@@ -12,6 +12,7 @@ use super::TableMapper;
 use super::error::MapperError as Error;
 use super::spelling::respell;
 use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
+use crate::ddl::only_drops;
 use crate::ddl::refused_text::execute_fitted_ddl;
 
 impl TableMapper {
@@ -53,6 +54,16 @@ impl TableMapper {
         let commit_ts = ddl.commit_ts.raw();
         match outcome {
             StatementOutcome::Done => Ok(()),
+            StatementOutcome::AlreadyDone(why) if !unsure && !only_drops(statement.text) => {
+                tracing::warn!(
+                    commit_ts,
+                    statement = statement.text,
+                    why,
+                    "skipped a DDL that does not fit what the destination has"
+                );
+                self.doubt_skipped(&statement, ddl).await;
+                Ok(())
+            }
             StatementOutcome::AlreadyDone(why) => {
                 tracing::warn!(
                     commit_ts,
@@ -82,6 +93,24 @@ impl TableMapper {
                 statement: ddl.query.clone(),
                 why,
             }),
+        }
+    }
+
+    /// Doubts the tables of a DDL that the destination calls done, although no run has begun it.
+    async fn doubt_skipped(&mut self, statement: &Statement<'_>, ddl: &Ddl) {
+        let Subject::Tables(tables) = &statement.subject else { return };
+        let effects = statement.effects();
+        let renames = matches!(effects[..], [StatementEffect::Rename { .. }, ..]);
+        if !renames && self.doubts.may_be_inherited(ddl) {
+            return;
+        }
+        let creates = matches!(effects[..], [StatementEffect::CreateTable(_)]);
+        for (database, table) in tables {
+            let database = database.as_deref().unwrap_or_default();
+            // An empty table may be there before its CREATE.
+            if !creates || self.session.has_rows(database, table).await.unwrap_or(true) {
+                self.doubts.add_skipped_ddl_of((database, table), ddl.commit_ts);
+            }
         }
     }
 

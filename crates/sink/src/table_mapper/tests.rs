@@ -250,3 +250,22 @@ async fn names_in_another_case_mean_the_same_table() {
         assert_eq!(server.sql("SELECT COUNT(*), MAX(b) FROM shop.orders").unwrap(), "0\tNULL\n");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_text_is_done_only_if_an_earlier_run_may_have_run_it() {
+    let server = binlog_testkit::Mariadb::start().unwrap();
+    server.sql("CREATE DATABASE d; CREATE TABLE d.e (a INT); CREATE TABLE d.f SELECT 1 a").unwrap();
+    for (text, unsure, doubts) in [
+        ("RENAME TABLE e TO f", false, 2),
+        ("ALTER TABLE f ADD a INT", false, 1),
+        ("ALTER TABLE f ADD a INT", true, 0),
+        ("ALTER TABLE f DROP b", false, 0),
+        ("CREATE TABLE e (a INT)", false, 0),
+        ("CREATE TABLE f (a INT)", false, 1),
+    ] {
+        let mut mapper = mapper(&server).await;
+        mapper.run_ddl(&ddl(&format!("use `d`; {text};")), unsure).await.unwrap();
+        assert_eq!(mapper.doubts.list().len(), doubts, "{text}");
+    }
+}

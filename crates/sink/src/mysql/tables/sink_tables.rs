@@ -24,6 +24,8 @@ pub(crate) struct SinkTables {
     pub(crate) intent_table: String,
     /// Quoted name of the table that names the sink that may write.
     pub(crate) writer_table: String,
+    /// Quoted name of the table with the fence rows, in version 1.
+    pub(crate) fence_table: String,
     pub(crate) cluster: ClusterId,
     /// A comment in each row statement. If this run crashes, the next one finds its statements by
     /// the comment.
@@ -58,6 +60,7 @@ impl SinkTables {
             progress_table: mysql_table(schema, &format!("progress{suffix}")),
             intent_table: mysql_table(schema, &format!("ddl_intent{suffix}")),
             writer_table: mysql_table(schema, &format!("writer{suffix}")),
+            fence_table: mysql_table(schema, &format!("fence_1{suffix}")),
             cluster,
             run_comment: format!("/*tidb-binlog {cluster} {schema_word}{suffix}*/"),
             checkpoint_ts: AtomicU64::new(0),

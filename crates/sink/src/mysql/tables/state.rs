@@ -12,9 +12,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::Ddl;
 use binlog_database::names::backtick;
 use binlog_database::writer::Writer;
-use binlog_types::{CommitTs, RecordId, StartTs};
+use binlog_types::{CommitTs, JobId, RecordId, StartTs};
 use sqlx::Row as _;
 
 use crate::checkpoint::{TsMap, checkpoint_json};
@@ -22,14 +23,17 @@ use crate::ddl::scope::{AppliedBefore, DdlScope};
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::checkpoint::CheckpointTable;
 use crate::mysql::tables::checkpoint_copy::CheckpointCopy;
+use crate::mysql::tables::fence;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
-use crate::position::RowProgress;
+use crate::position::{RowProgress, may_move};
 use crate::{Checkpoint, Error, SinkOptions};
 
 #[derive(Debug)]
 pub(crate) struct SavedState {
     pub(crate) sink_tables: Arc<SinkTables>,
     pub(crate) writer: Arc<Writer>,
+    /// See [`fence::take_over`].
+    pub(crate) fence_statements: Vec<String>,
     pub(crate) checkpoint: Option<Checkpoint>,
     ts_map: TsMap,
     checkpoint_table: CheckpointTable,
@@ -41,6 +45,8 @@ pub(crate) struct SavedState {
     unordered_through: CommitTs,
     /// The DDLs that an earlier run started after the checkpoint.
     intents: HashMap<RecordId, Intent>,
+    /// Where the earlier run met each of their jobs.
+    pub(crate) begun_jobs: HashMap<JobId, RecordId>,
     pub(crate) applied_before: AppliedBefore,
     /// The DDLs that an earlier run finished after the checkpoint.
     pub(crate) done_ddls: AppliedBefore,
@@ -93,6 +99,8 @@ impl SavedState {
         let writer = writer.map_err(Error::cannot("end the sessions of an earlier run"))?;
         let killed = connection.kill_old_statements(&sink_tables.run_comment).await;
         killed.map_err(Error::cannot("end the statements of an earlier run"))?;
+        let fence_statements =
+            fence::take_over(connection, &sink_tables, &writer, options.workers).await?;
         checkpoint_table.pin_separate_server().await?;
         let (mut checkpoint, mut ts_map) = checkpoint_table.load(connection).await?;
         let unsure_through = checkpoint_table.unsure_through(checkpoint);
@@ -133,6 +141,7 @@ impl SavedState {
         let mut state = SavedState {
             sink_tables: Arc::new(sink_tables),
             writer,
+            fence_statements,
             checkpoint,
             ts_map,
             checkpoint_table,
@@ -140,6 +149,7 @@ impl SavedState {
             earlier_progress: RowProgress::default(),
             unordered_through: CommitTs::ZERO,
             intents: HashMap::new(),
+            begun_jobs: HashMap::new(),
             applied_before: AppliedBefore::default(),
             done_ddls: AppliedBefore::default(),
             unsure_through,
@@ -232,8 +242,10 @@ impl SavedState {
     }
 
     /// Returns how far an earlier run applied a DDL. `None`: no earlier run started it.
-    pub(crate) fn earlier_intent(&self, ddl: RecordId) -> Option<Intent> {
-        self.intents.get(&ddl).copied()
+    pub(crate) fn earlier_intent(&self, ddl: &Ddl) -> Option<Intent> {
+        let here = RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts };
+        let record = self.begun_jobs.get(&ddl.job_id).filter(|_| may_move(ddl)).unwrap_or(&here);
+        self.intents.get(record).copied()
     }
 
     /// Call this before a DDL saves an intent.
@@ -299,8 +311,8 @@ impl SavedState {
     async fn load_intents(&mut self, connection: &mut Connection) -> Result<(), Error> {
         let sink_error = Error::cannot("read the intents of DDLs");
         let sql = format!(
-            "select commit_ts, start_ts, step, cast(done as unsigned), checkpoint_ts, scope from \
-             {} where clusterID = {}",
+            "select commit_ts, start_ts, step, cast(done as unsigned), checkpoint_ts, scope, \
+             job_id from {} where clusterID = {}",
             self.sink_tables.intent_table, self.sink_tables.cluster
         );
         for row in connection.fetch(&sql).await.map_err(&sink_error)? {
@@ -319,6 +331,10 @@ impl SavedState {
                 self.done_ddls.add(&scope, record);
             }
             self.intents.insert(record, intent);
+            let job = JobId(row.try_get(6).map_err(&sink_error)?);
+            if job.0 > 0 && record.commit_ts.raw() > self.checkpoint_ts() {
+                self.begun_jobs.insert(job, record);
+            }
         }
         Ok(())
     }

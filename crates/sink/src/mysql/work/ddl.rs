@@ -13,8 +13,8 @@ use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 
 use super::ddl_history::MarkedDdl;
 use super::{ddl_result, earlier_rows};
-use crate::ddl::DdlStatement;
 use crate::ddl::doubts::UncheckedExchange;
+use crate::ddl::{DdlStatement, only_drops};
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::refusal::{is_refusal, refuses_recovery};
@@ -54,8 +54,8 @@ impl DdlRun {
             self.look_for_misplaced_rows(connection).await?;
         }
         if self.earlier_intent.is_none() {
-            if connection.doubts.expects_repairs()
-                && !self.unsure
+            if !self.unsure
+                && !connection.doubts.may_be_inherited(&self.ddl)
                 && let Some(tables) = sink_tables
             {
                 Box::pin(earlier_rows::protect(connection, &self.ddl, &tables.schema)).await?;
@@ -294,22 +294,20 @@ impl DdlRun {
             if is_name_taken && connection.doubts.may_pass(&self.ddl) {
                 return Err(with_statement(error));
             }
+            if code_in(&ALREADY_DONE) && !unsure && !only_drops(sql) {
+                tracing::warn!(
+                    location = %statement.location, statement = statement.sql, %error,
+                    "skipped a DDL that does not fit what the destination has"
+                );
+                connection.doubts.add_skipped_ddl(&self.ddl);
+                return Ok(false);
+            }
             let may_have_nothing_to_do = unsure || statement.required_table.is_some();
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
                 tracing::warn!(
                     location = %statement.location, statement = statement.sql, %error,
                     "skipped a DDL that is already done"
                 );
-                if code == Some(DUPLICATE_COLUMN) && !unsure && connection.doubts.expects_repairs()
-                {
-                    let reason = "a DDL was skipped, because the destination already has its new \
-                                  column, perhaps with other values";
-                    connection.doubts.add_at(
-                        &statement.location,
-                        DoubtCause::Differs,
-                        reason.into(),
-                    );
-                }
                 return Ok(false);
             }
             // Without its strict mode, TiDB converts values that MySQL refuses in any mode.
@@ -379,8 +377,6 @@ impl DdlRun {
 
 /// Error code: the name of a table is taken.
 const TABLE_EXISTS: u32 = 1050;
-/// Error code: the name of a column is taken.
-const DUPLICATE_COLUMN: u32 = 1060;
 /// Error code: a row has the unique value of another one.
 const DUPLICATE_ENTRY: u32 = 1062;
 /// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.

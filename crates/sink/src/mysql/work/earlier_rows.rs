@@ -24,7 +24,7 @@ pub(super) async fn protect(
         match connection.fetch(&table.query).await {
             Ok(rows) if rows.is_empty() => {}
             Ok(_) => {
-                if table.must_be_saved {
+                if table.must_be_saved && connection.doubts.expects_repairs() {
                     save(connection, &table, schema).await.map_err(|e| table.not_saved(e))?;
                 }
                 connection.doubts.add(table.doubt);

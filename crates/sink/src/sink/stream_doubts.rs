@@ -1,0 +1,90 @@
+//! Adds the doubts that follow from the stream, before the destination sees its events.
+
+use binlog_catalog::{Ddl, Event, Remarks, TableRef, doubt_about};
+use binlog_types::DoubtCause;
+
+use super::{Backend, Sink};
+use crate::ddl::conversion_doubts::conversion_doubts;
+use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
+use crate::{Error, position};
+
+impl Sink {
+    /// Adds the doubts and sequence values that records carry besides their events. Call this
+    /// before a checkpoint passes these records.
+    pub fn add_remarks(&mut self, remarks: Remarks) {
+        if self.starts_afresh {
+            self.doubts.inherit(remarks.jobs_across_start);
+        }
+        for doubt in remarks.doubts {
+            if self.doubts.is_kept_on_purpose(&doubt) {
+                continue;
+            }
+            if let Backend::Files(sink) = &mut self.backend {
+                sink.doubts.add(doubt.clone());
+            }
+            if doubt.cause == DoubtCause::MissingRows {
+                self.undecodable.push(doubt.clone());
+            }
+            self.doubts.add(doubt);
+        }
+        for TableRef { schema, table } in remarks.tables_with_ttl {
+            let text = format!(
+                "{schema}.{} has a TTL, and binlogs lack its deletes, so the destination keeps \
+                 expired rows. Pumps with -capture record them",
+                table.name
+            );
+            tracing::warn!("{text}");
+            self.doubts.add_omission(text);
+        }
+        for new in remarks.sequences {
+            self.sequences.retain(|old| old.sequence.table.id != new.sequence.table.id);
+            self.sequences.push(new);
+        }
+    }
+
+    pub(super) async fn doubt_miscounted_tables(&self, events: &[Event]) -> Result<(), Error> {
+        const REASON: &str = "the filter was changed in the middle of a transaction";
+        // A server gets all rows of a table with a key again.
+        let counts_all_rows = matches!(self.backend, Backend::Sqlite(_));
+        for event in
+            events.iter().filter(|event| Some(position::record_of(event)) == self.miscounted)
+        {
+            let Event::Transaction(txn) = event else { continue };
+            for rows in txn.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id) {
+                let table = &rows[0].table;
+                if counts_all_rows || table.table.key_columns().is_none() {
+                    self.doubts.add(doubt_about(table, txn.commit_ts, DoubtCause::Other, REASON));
+                }
+            }
+            self.doubts.save().await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the doubts that follow from the DDL alone, whatever the destination contains.
+    pub(super) fn add_doubts_of(&self, ddl: &Ddl) {
+        if matches!(&self.backend, Backend::Files(sink) if sink.is_mysql_binlog()) {
+            for doubt in crate::mysql_binlog::doubts_about_replicas(ddl) {
+                self.doubts.add(doubt);
+            }
+        }
+        if matches!(self.backend, Backend::Files(_) | Backend::Topic(_)) {
+            return;
+        }
+        let kind = self.destination_kind();
+        if self.doubts.expects_repairs() {
+            for doubt in unknown_rows(ddl, kind) {
+                self.doubts.add(doubt);
+            }
+        }
+        for doubt in conversion_doubts(ddl, kind) {
+            self.doubts.add(doubt);
+        }
+        if let Some(UncheckedExchange { partitioned, query: None }) =
+            UncheckedExchange::of(ddl, kind)
+        {
+            self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
+        }
+        self.doubts.ddl_submitted(ddl);
+    }
+}

@@ -1,0 +1,78 @@
+//! A DDL needs a name that is taken in the destination.
+
+use binlog_catalog::{ColumnType, Event, SchemaChange, TableRef, doubt_about};
+use binlog_database::Session;
+use binlog_sink::Sink;
+use binlog_testkit::Mariadb;
+use binlog_types::{CommitTs, DoubtCause};
+
+use crate::support::{Database, builder, created, ddl, in_db, insert, int, txn};
+
+fn table(id: i64, name: &str) -> TableRef {
+    in_db(builder(id, name).column("n", ColumnType::int()).index("n", &["n"]).build())
+}
+
+fn row(commit_ts: u64, table: &TableRef) -> Event {
+    txn(commit_ts, vec![insert(table, vec![int(commit_ts as i64)])])
+}
+
+fn doubts(sink: &Sink) -> Vec<String> {
+    sink.doubts().list().iter().map(|doubt| format!("{} {:?}", doubt.table, doubt.cause)).collect()
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_ddl_that_no_run_has_begun_is_not_done() {
+    let database = Database::Server(Box::new(Mariadb::start().unwrap()));
+    let narrow = |id, name| in_db(builder(id, name).column("n", ColumnType::int()).build());
+    let changes = [
+        SchemaChange::RenameTable { before: table(1, "next"), after: table(1, "hit") },
+        SchemaChange::AlterTable { before: narrow(3, "adds"), after: table(3, "adds") },
+        SchemaChange::AlterTable { before: table(4, "drops"), after: narrow(4, "drops") },
+    ];
+    let tables = [table(1, "next"), table(2, "hit"), table(3, "adds"), narrow(4, "drops")];
+    let mut events = vec![created(10, &tables.each_ref())];
+    events.extend((20..).zip(changes).map(|(commit_ts, change)| ddl(commit_ts, "", vec![change])));
+    database.open().await.apply(events).await.unwrap();
+    assert_eq!(doubts(&database.open().await), ["adds Differs", "hit Differs", "next Outdated"]);
+}
+
+/// Each run gets further before it is killed, and none saves a checkpoint.
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn an_outdated_table_makes_way_once() {
+    let rename = SchemaChange::RenameTable { before: table(2, "next"), after: table(2, "hit") };
+    let events = [
+        created(10, &[&table(1, "hit"), &table(2, "next")]),
+        row(20, &table(1, "hit")),
+        ddl(30, "", vec![rename]),
+        row(40, &table(2, "hit")),
+        ddl(60, "", vec![SchemaChange::CreateTable(table(3, "hit"))]),
+        row(70, &table(3, "hit")),
+    ];
+    for database in Database::all_if_long() {
+        for (count, expected) in [(2, 1), (4, 1), (6, 0), (6, 0)] {
+            let mut sink = database.open().await;
+            for since in [29, 49].map(CommitTs::new) {
+                sink.doubts().add(doubt_about(&table(1, "hit"), since, DoubtCause::Outdated, ""));
+            }
+            sink.apply(events[..count].to_vec()).await.unwrap();
+            assert_eq!(doubts(&sink), vec!["hit Outdated"; expected], "{}", database.name());
+        }
+        assert_eq!(database.rows("d", "hit").await, ["70"]);
+
+        let mut session = Session::open(&database.destination()).await.unwrap();
+        let mut saved = Vec::new();
+        for name in session.table_names("tidb_binlog").await.unwrap() {
+            if name.starts_with("replaced_") {
+                let sql =
+                    format!("SELECT n FROM {}", session.quoted_table_name("tidb_binlog", &name));
+                saved.extend(
+                    session.fetch_texts(&sql).await.unwrap().into_iter().flatten().flatten(),
+                );
+            }
+        }
+        saved.sort();
+        assert_eq!(saved, ["20", "40"]);
+    }
+}
