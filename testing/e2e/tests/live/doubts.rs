@@ -1,6 +1,8 @@
 //! Changes of the source that no binlog carries, and recipes of the recovery guide that could harm
 //! it.
 
+pub(crate) mod overtaken;
+
 use anyhow::{Context as _, ensure};
 use binlog_testkit::TidbCluster;
 

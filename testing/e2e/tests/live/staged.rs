@@ -9,11 +9,13 @@
 //! | `-- check-down: SQL => value` | the destination must give this value, by default 1 |
 //! | `-- check: SQL => value` | the same for the source |
 //! | `-- route: a -> b`, `-- route: a.t -> b.u` | a route of the drainer; before `-- copy` |
+//! | `-- drainer-flags: …`, `-- syncer: TOML` | flags, and a line of `[syncer]`; before routes |
 //! | `-- differs: db.t \| text \| …` | `binlogctl compare` must end with 3, and print each text |
 //! | `-- copy-table: db.t,…` | `binlogctl copy-table` must succeed |
 //! | `-- compare` | `binlogctl compare` and the test must both find all tables equal |
 //!
 //! Each file ends with `-- compare`. `-- down mysql: …` limits a step to that destination.
+//! `BINLOG_STAGED=a,b` runs only the files whose names have one of these texts.
 
 use std::collections::HashMap;
 
@@ -40,8 +42,13 @@ const ROW_QUERIES: &str = "
 
 pub(crate) fn all_files(site: &mut Site) -> Result<()> {
     let mut failures = Vec::new();
+    let wanted = std::env::var("BINLOG_STAGED").unwrap_or_default();
     for entry in std::fs::read_dir(testdata_dir().join("staged"))? {
         let path = entry?.path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if !wanted.split(',').any(|text| name.contains(text)) {
+            continue;
+        }
         let text = std::fs::read_to_string(&path)?;
         for target in Target::ALL {
             eprintln!("{} into {target:?}", path.display());
@@ -68,6 +75,7 @@ struct Stage<'a> {
     destination: SqlClient,
     replica: Replica,
     is_replicating: bool,
+    flags: String,
     routes: HashMap<String, String>,
     changed_globals: Vec<ChangedGlobal>,
     source: Sessions,
@@ -85,6 +93,7 @@ impl<'a> Stage<'a> {
             destination,
             replica: Replica::new(&program("drainer"), &pd_url, &source.url(), Some(destination))?,
             is_replicating: false,
+            flags: "-copy".to_owned(),
             routes: HashMap::new(),
             changed_globals: Vec::new(),
             source: Sessions::new(source),
@@ -119,7 +128,15 @@ impl<'a> Stage<'a> {
             "source" | "symptom" | "needs" | "kind" | "expect" => Ok(()),
             "copy" => {
                 self.is_replicating = true;
-                self.replica.start(&["-copy"])
+                self.replica.start(&Vec::from_iter(self.flags.split(' ')))
+            }
+            "drainer-flags" => {
+                self.flags += &format!(" {value}");
+                Ok(())
+            }
+            "syncer" => {
+                self.replica.syncer += &format!("{value}\n");
+                Ok(())
             }
             "interrupted-copy" => self.interrupt_copy(value),
             "down" => {

@@ -123,6 +123,9 @@ async fn a_known_drainer_starts_anew_if_its_settings_ask_for_it() {
 
     drainer = setup.start_drainer(&server, "", &from_now);
     drainer.wait_for_output("a newer checkpoint in another place", LIMIT).unwrap();
+    drainer.wait_for_output("replicating", LIMIT).unwrap();
+    let doubts = server.sql("SELECT doubts FROM tidb_binlog.checkpoint_doubts").unwrap();
+    assert!(doubts.contains("the checkpoint second.checkpoint"), "{doubts}");
 }
 
 /// Without `-initial-commit-ts`, a drainer that has no checkpoint starts at the present.

@@ -82,3 +82,21 @@ fn sqlite_saves_the_rows_first() -> Result<()> {
     assert_eq!(sqlite(&file, &format!("SELECT v FROM `{saved}` ORDER BY id"))?, "111\n222\n");
     Ok(())
 }
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_table_that_has_left_the_filter_is_named_until_it_makes_way() -> Result<()> {
+    let source = StandIn::start()?;
+    source.sql(&format!("CREATE DATABASE d; {TAKE_NAME}; INSERT INTO d.t VALUES (2, 2)"))?;
+    let mut replica = source.replica(None)?;
+    replica.syncer += "ignore-table = [{ db-name = 'd', tbl-name = 'attic' }]";
+    replica.start(&["-copy"])?;
+    source.sql("RENAME TABLE d.t TO d.attic")?;
+    catch_up(&source, &replica)?;
+    replica.start(&[])?;
+    replica.wait_for_status(|status| status["TablesInDoubt"][0]["cause"] == "outdated")?;
+    source.sql(TAKE_NAME)?;
+    replica.wait_for_repairs(source.last_commit())?;
+    assert_eq!(sqlite(&replica.file(), "SELECT v FROM `d.t`")?, "1\n");
+    Ok(())
+}

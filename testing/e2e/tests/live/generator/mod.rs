@@ -3,6 +3,7 @@
 //! [upkeep's](crate::upkeep_oracle). docs/design/tests.md describes all three.
 
 pub(crate) mod batch;
+mod moves;
 mod script;
 pub(crate) mod shrink;
 mod spelling;
@@ -119,6 +120,7 @@ pub(crate) fn seeds_repeat_and_differ() -> Result<()> {
         "MODIFY",
         "-- route",
         "-- ignore",
+        ".attic_1 TO ",
         "-- meanwhile",
         "-- repeat",
         "ADD PRIMARY KEY",

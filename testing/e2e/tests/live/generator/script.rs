@@ -4,6 +4,7 @@
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::moves;
 use super::spelling::{column_of, in_any_case};
 use super::table::{Column, Name, Table, WRITERS, pick, quoted};
 use super::types::TYPES;
@@ -50,6 +51,9 @@ pub(crate) fn scenario_text(seed: u64, mode: Mode) -> String {
     };
     script.set_up(seed);
     (0..ROUNDS).for_each(|_| script.round());
+    if seed % 2 == 1 {
+        script.lines.extend(moves::lines(&mut script.random, &script.databases[0]));
+    }
     script.finish()
 }
 
