@@ -80,10 +80,13 @@ pub fn table_comment(schema: &str, table: &str) -> Query<String> {
 
 /// Whether the storage engine of a table has transactions.
 pub fn has_transactions(schema: &str, table: &str) -> Query<bool> {
-    let engine = property("engine", schema, table);
-    let sql =
-        format!("SELECT transactions FROM information_schema.engines WHERE engine IN ({engine})");
-    Query::new(sql, |rows| first_column(rows) == ["YES"])
+    // MySQL 8.4.2 may ignore `WHERE engine IN (SELECT …)` here, and return all engines.
+    let engine = property("MAX(engine)", schema, table);
+    let sql = format!("SELECT engine, transactions, ({engine}) FROM information_schema.engines");
+    Query::new(sql, |rows| {
+        let own = rows.iter().find(|row| row.text(0).eq_ignore_ascii_case(&row.text(2)));
+        own.is_some_and(|row| row.text(1) == "YES")
+    })
 }
 
 fn property(column: &str, schema: &str, table: &str) -> String {
@@ -169,4 +172,18 @@ pub fn triggers(schema: &str, table: &str) -> Query<Vec<String>> {
 pub fn create_table(schema: &str, table: &str) -> Query<Option<String>> {
     let sql = format!("SHOW CREATE TABLE {}", mysql_table(schema, table));
     Query::new(sql, |rows| rows.first()?.nullable(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_own_engine_tells_whether_a_table_has_transactions() {
+        for (own, expected) in [("InnoDB", true), ("MyISAM", false), ("", false)] {
+            let rows = [["MyISAM", "NO", own], ["InnoDB", "YES", own]];
+            let rows = rows.map(|row| row.map(|text| Some(text.to_owned())).to_vec());
+            assert_eq!(has_transactions("d", "t").parse(rows.to_vec()), expected, "{own}");
+        }
+    }
 }
