@@ -58,6 +58,11 @@ pub fn advice(error: &sqlx::Error) -> &'static str {
     ""
 }
 
+/// Error code: Group Replication has rolled a transaction back. Either it is too large, or the
+/// server has left its group:
+/// <https://dev.mysql.com/doc/refman/8.0/en/group-replication-limitations.html>.
+pub const REFUSED_BY_GROUP: u32 = 3100;
+
 /// The setting of the server that a transaction has exceeded. The codes are in
 /// <https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html> and
 /// <https://docs.pingcap.com/tidb/stable/error-codes/>.
@@ -66,10 +71,14 @@ pub fn exceeded_transaction_limit(error: &sqlx::Error) -> Option<&'static str> {
     match server_code(error)? {
         1197 => Some("max_binlog_cache_size"),
         1206 => Some("innodb_buffer_pool_size"),
+        REFUSED_BY_GROUP | 3231 => Some("group_replication_transaction_size_limit"),
         8004 => Some("performance.txn-total-size-limit"),
         8175 => Some("tidb_mem_quota_query"),
         8176 => Some("tidb_server_memory_limit"),
         1105 if message.contains("Out Of Memory Quota") => Some("tidb_mem_quota_query"),
+        // Before these two had codes: <https://github.com/pingcap/tidb/issues/42044>.
+        1105 if message.contains("tidb_mem_quota_query") => Some("tidb_mem_quota_query"),
+        1105 if message.contains("tidb_server_memory_limit") => Some("tidb_server_memory_limit"),
         1105 if message.contains("exceeds the transaction limitation") => {
             Some("performance.stmt-count-limit")
         }
@@ -99,7 +108,7 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
         1021 | 1114 => ErrorClass::Retry,
         3..=29 | 1004..=1006 | 1026 | 1030 if is_about_full_disk(message) => ErrorClass::Retry,
         // The table definition changed during the statement. A cluster rolled the transaction back.
-        1412 | 1615 | 3100 | 3101 => ErrorClass::Retry,
+        1412 | 1615 | REFUSED_BY_GROUP | 3101 => ErrorClass::Retry,
         // TiDB's code for all errors without their own code. Most often PD or TiKV is unavailable.
         1105 => ErrorClass::Retry,
         // TiDB: timeout, schema changed, quota exceeded, region error, write conflict.

@@ -251,3 +251,31 @@ async fn a_wider_filter_gets_the_rows_after_the_checkpoint() {
     sink.apply(vec![txn(20, step(1))]).await.unwrap();
     assert_eq!(state(&server), "1/1");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a server: ./dev test --all"]
+async fn the_limits_of_tidb_7_and_of_a_group_are_named_but_a_failover_is_none() {
+    let server = Mariadb::start().unwrap();
+    let events = || parts(20, &vec![insert(&table("log"), vec![int(1)]); 20], &[10]);
+    drop(start(*server).await);
+    let of_group = "group_replication_transaction_size_limit";
+    for (code, text, setting) in [
+        (1105, "increase the tidb_mem_quota_query limit and try again", "tidb_mem_quota_query"),
+        (1105, "increase the tidb_server_memory_limit and try again", "tidb_server_memory_limit"),
+        (3231, "The size of writeset data exceeds a limit", of_group),
+        (3100, "Error on observer while running replication hook", of_group),
+    ] {
+        let trigger = format!(
+            "CREATE OR REPLACE TRIGGER d.refusal BEFORE INSERT ON d.log FOR EACH ROW
+             SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = {code}, MESSAGE_TEXT = '{text}'"
+        );
+        server.sql(&trigger).unwrap();
+        let error = open(*server, true).await.apply(events()).await.unwrap_err();
+        assert!(error.to_string().contains(&format!("Raise {setting}")), "{error}");
+        assert!(!error.may_have_lost_rows() && !error.is_retryable());
+    }
+    let mut sink = open(*server, true).await;
+    server.sql("SET GLOBAL read_only = 1").unwrap();
+    let error = sink.apply(events()).await.unwrap_err();
+    assert!(error.may_have_lost_rows() && error.to_string().contains("observer"), "{error}");
+}

@@ -4,6 +4,7 @@
 //! transaction: it gets [`Error::Interrupted`], and reads from the checkpoint again.
 
 use binlog_database::connection::Retries;
+use binlog_database::error_class::{REFUSED_BY_GROUP, server_code};
 use binlog_types::{Doubt, DoubtCause};
 
 use super::progress_transaction::ProgressTransaction;
@@ -33,8 +34,11 @@ impl LargeStep {
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {
         let Err(error) = self.try_run(connection, sink_tables).await else { return Ok(()) };
+        let mut error = error.into_error();
+        if !has_left_group(connection, &error).await {
+            error = error.with_exceeded_limit();
+        }
         connection.rollback().await;
-        let error = error.into_error().with_exceeded_limit();
         let why = error.to_string();
         if !error.is_retryable() {
             Box::pin(connection.doubts.set_aside_for_rows(error)).await?;
@@ -80,6 +84,13 @@ impl LargeStep {
         }
         Ok(())
     }
+}
+
+/// A failover gives the same error as too large a transaction, but the server then takes no writes.
+async fn has_left_group(connection: &mut Connection, error: &Error) -> bool {
+    const IF_READ_ONLY: &str = "SELECT 1 FROM DUAL WHERE @@global.read_only";
+    error.statement_error().and_then(server_code) == Some(REFUSED_BY_GROUP)
+        && !connection.fetch_once(IF_READ_ONLY).await.is_ok_and(|rows| rows.is_empty())
 }
 
 impl LargeTransaction {
