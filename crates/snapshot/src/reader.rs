@@ -4,6 +4,8 @@
 
 mod rows;
 mod schema;
+#[cfg(test)]
+mod tests;
 
 use binlog_catalog::{Row, TableRef};
 use binlog_database::error_class::server_code;
@@ -23,6 +25,9 @@ use crate::text_rows::TextRows;
 const MAX_TIMEOUT_SECONDS: u32 = 31_536_000;
 /// TiDB's error for a snapshot before its first GC. It has no code of its own.
 const NO_SAFE_POINT: &str = "can not get 'tikv_gc_safe_point'";
+/// ProxySQL answers a bare `SELECT CONNECTION_ID()` itself, with a number of its own: see
+/// <https://github.com/sysown/proxysql/blob/v2.7.1/lib/MySQL_Session.cpp>.
+pub(crate) const SESSION_ID: &str = "SELECT CAST(CONNECTION_ID() AS UNSIGNED)";
 
 /// A connection that reads one snapshot of a server. Choose the snapshot with
 /// [`SnapshotReader::read_at`] or [`SnapshotReader::read_now`]. If the connection is lost, all
@@ -137,12 +142,11 @@ impl SnapshotReader {
 
     /// Sets the snapshot again if a proxy has moved the session, because that may have been after it.
     async fn set_snapshot(&mut self, position: CommitTs) -> Result<(), Error> {
-        const ID: &str = "SELECT CONNECTION_ID()";
         let set = format!("SET SESSION tidb_snapshot = '{position}'");
         self.run(&set).await?;
-        let row = self.query(ID.to_owned(), None).collect().await?.pop();
+        let row = self.query(SESSION_ID.to_owned(), None).collect().await?.pop();
         let id = row.ok_or(sqlx::Error::RowNotFound).and_then(|row| row.try_get_unchecked(0));
-        let id = id.map_err(with_statement(ID))?;
+        let id = id.map_err(with_statement(SESSION_ID))?;
         if id != self.connection_id {
             self.run(&set).await?;
             self.connection_id = id;
@@ -377,107 +381,4 @@ fn with_statement(sql: &str) -> impl Fn(sqlx::Error) -> Error {
 
 fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {
     rows.into_iter().next()?.into_iter().next()?
-}
-
-#[cfg(test)]
-mod tests {
-    use binlog_catalog::Value;
-    use binlog_testkit::{Balancer, BalancerFault, Mariadb, SqlServer};
-
-    use super::*;
-
-    #[tokio::test]
-    #[ignore = "needs a server: ./dev test --all"]
-    async fn a_snapshot_stays_the_same_and_cannot_be_changed() {
-        for server in SqlServer::both().unwrap() {
-            server
-                .sql(
-                    "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, f FLOAT, e \
-                     ENUM('it''s', 'B'), g INT AS (id + 1), n DECIMAL(9,3), at TIMESTAMP(3) NULL); \
-                     INSERT INTO d.t (id, f, e, n, at) VALUES (1, 16777217, 'it''s', 1.5, \
-                     '2026-01-02 03:04:05.678'), (2, 0.1, 'b', NULL, NULL)",
-                )
-                .unwrap();
-            // root may do everything.
-            let destination = MySqlDestination {
-                host: "127.0.0.1".into(),
-                port: server.port(),
-                user: "root".into(),
-                ..MySqlDestination::default()
-            };
-            let mut reader = SnapshotReader::connect(&destination).await.unwrap();
-            assert!(!reader.read_at(CommitTs::new(1)).await.unwrap());
-            reader.read_now().await.unwrap();
-            server.sql("DELETE FROM d.t WHERE id = 1; UPDATE d.t SET n = 7").unwrap();
-            let table = reader.describe("d", "t").await.unwrap().unwrap();
-            let mut rows = reader.rows(&table);
-            let first = rows.next().await.unwrap().unwrap();
-            let second = rows.next().await.unwrap().unwrap();
-            assert_eq!(rows.next().await.unwrap(), None);
-            drop(rows);
-            let texts = |row: &Row| -> Vec<String> {
-                let values = row.iter().zip(&table.table.columns);
-                let text = |(value, column): (&Option<Value>, _)| match value {
-                    Some(value) => {
-                        value.to_text(column).map(|text| String::from_utf8(text).unwrap())
-                    }
-                    None => Some("generated".to_owned()),
-                };
-                values.map(|value| text(value).unwrap_or("NULL".to_owned())).collect()
-            };
-            assert_eq!(
-                texts(&first),
-                ["1", "16777216", "it's", "generated", "1.500", "2026-01-02 03:04:05.678"]
-            );
-            assert_eq!(texts(&second), ["2", "0.1", "B", "generated", "NULL", "NULL"]);
-            assert_eq!(reader.count_equal(&table, &[&first, &second]).await.unwrap(), 2);
-            assert_eq!(reader.count_copies(&table, &[&second]).await.unwrap(), [1]);
-            // DROP TABLE ends the snapshot, although it is refused.
-            for statement in
-                ["DELETE FROM d.t", "DROP TABLE d.t", "INSERT INTO d.t (id) VALUES (3)"]
-            {
-                let refused = reader.run(statement).await.unwrap_err().to_string();
-                assert!(refused.contains("READ ONLY"), "{refused}");
-            }
-            reader.close().await;
-        }
-    }
-
-    async fn reader_at(port: u16) -> SnapshotReader {
-        let server = MySqlDestination {
-            host: "127.0.0.1".into(),
-            port,
-            user: "root".into(),
-            read_timeout: Some(std::time::Duration::from_secs(1)),
-            ..MySqlDestination::default()
-        };
-        SnapshotReader::connect(&server).await.unwrap()
-    }
-
-    #[tokio::test]
-    #[ignore = "needs a server: ./dev test --all"]
-    async fn a_silent_connection_fails_and_a_long_query_does_not() {
-        // The watchdog must get past the second server, which does not know the session.
-        let servers = [Mariadb::start().unwrap(), Mariadb::start().unwrap()];
-        let balancer = Balancer::before(&[*servers[0], *servers[1]]).unwrap();
-        let mut slow = reader_at(balancer.client.port()).await;
-        let mut silent = reader_at(balancer.client.port()).await;
-        balancer.plan(BalancerFault::Silence, "SELECT 42");
-        let (slept, lost) =
-            tokio::join!(slow.fetch_number("SELECT SLEEP(8)"), silent.fetch_number("SELECT 42"));
-        assert_eq!(slept.unwrap(), 0);
-        assert!(lost.unwrap_err().to_string().contains("is silent"));
-    }
-
-    #[tokio::test]
-    #[ignore = "needs a server: ./dev test --all"]
-    async fn no_row_comes_from_another_session_than_that_of_the_snapshot() {
-        let server = Mariadb::start().unwrap();
-        let mut reader = reader_at(server.port()).await;
-        reader.position = Some(CommitTs::new(1));
-        assert_eq!(reader.fetch_number("SELECT 7").await.unwrap(), 7);
-        reader.connection = reader_at(server.port()).await.connection;
-        let error = reader.stream("SELECT 7".to_owned()).next().await.unwrap_err();
-        assert!(error.to_string().contains("snapshot is lost"), "{error}");
-    }
 }

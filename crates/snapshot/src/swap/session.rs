@@ -129,7 +129,7 @@ impl SwapSession {
         self.reset().await?;
         let id = match self.kind() {
             DbKind::Sqlite | DbKind::TiDb => None,
-            _ => self.rows("SELECT CONNECTION_ID()").await?.concat().pop(),
+            _ => self.rows(crate::reader::SESSION_ID).await?.concat().pop(),
         };
         for statement in setup {
             Box::pin(self.sql.execute(statement)).await?;
