@@ -36,13 +36,14 @@ impl SqlServer {
         Ok([Mariadb::start()?, Mysql::start()?])
     }
 
-    /// For slow tests: starts a MariaDB, and with `./dev test --long` also a MySQL.
+    /// For slow tests: starts a MariaDB, and with `./dev test --long` or `--mysql` also a MySQL.
     ///
     /// # Errors
     /// When a server does not start.
     pub fn both_if_long() -> anyhow::Result<Vec<SqlServer>> {
         let mut servers = vec![Mariadb::start()?];
-        if std::env::var_os("BINLOG_TEST_LONG").is_some() {
+        if ["BINLOG_TEST_LONG", "BINLOG_MYSQL"].iter().any(|name| std::env::var_os(name).is_some())
+        {
             servers.push(Mysql::start()?);
         }
         Ok(servers)

@@ -14,18 +14,21 @@ use crate::servers::cache;
 pub enum ServerKind {
     /// MariaDB, from the system's packages.
     Mariadb,
-    /// MySQL, as `./dev setup test` installs it.
+    /// MySQL, as `./dev setup test` installs it. `BINLOG_MYSQL` names another one in the cache,
+    /// such as `mysql-8.4`.
     Mysql,
     /// MySQL 8.0, which the drainer's MySQL port must answer like.
     Mysql80,
 }
 
 impl ServerKind {
-    fn name(self) -> &'static str {
+    fn name(self) -> String {
         match self {
-            ServerKind::Mariadb => "mariadb",
-            ServerKind::Mysql => "mysql",
-            ServerKind::Mysql80 => "mysql-8.0",
+            ServerKind::Mariadb => "mariadb".to_owned(),
+            ServerKind::Mysql => {
+                std::env::var("BINLOG_MYSQL").unwrap_or_else(|_| "mysql".to_owned())
+            }
+            ServerKind::Mysql80 => "mysql-8.0".to_owned(),
         }
     }
 
