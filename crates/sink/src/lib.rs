@@ -64,6 +64,7 @@ pub use binlog_formats::files::UploadOptions;
 pub use binlog_database::{Destination, MySqlDestination};
 pub use checkpoint::checkpoint_of_row;
 pub use ddl::partition::definition::partition_clause_with;
+pub use ddl::partition::misplaced_row_queries;
 pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::refused_text::execute_fitted_ddl;
 pub use ddl::scope::DdlScope;

@@ -293,6 +293,24 @@ pub(super) fn exchanged_condition(
     partitions.partition_condition(&partitioned.table, index, syntax)
 }
 
+/// Writes a query for each partition of a table in TiDB. It returns a row if the partition has one
+/// that belongs elsewhere. Leaves out the partitions whose rows SQL cannot select.
+pub fn misplaced_row_queries(TableRef { schema, table }: &TableRef) -> Vec<String> {
+    let Some(partitions) = PartitionInfo::of(table).filter(|_| table.partitioned) else {
+        return Vec::new();
+    };
+    let name = mysql_table(schema, &table.name);
+    let query = |(index, definition): (usize, &PartitionDefinition)| {
+        let belongs = partitions.partition_condition(table, index, Syntax::MySql)?;
+        let partition = backtick(&definition.name.original);
+        // With a plain NOT, TiDB would prune the partition, and read nothing.
+        Some(format!(
+            "SELECT 1 FROM {name} PARTITION ({partition}) WHERE IF({belongs}, 0, 1) LIMIT 1"
+        ))
+    };
+    partitions.definitions().iter().enumerate().filter_map(query).collect()
+}
+
 /// The name after EXCHANGE PARTITION.
 fn exchanged_partition(query: &str) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(query).collect();

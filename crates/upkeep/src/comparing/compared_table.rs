@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use binlog_catalog::internals::QualifiedName;
+use binlog_sink::misplaced_row_queries;
 use binlog_snapshot::{Comparison, Side, TablePair};
 use binlog_source::{Failure, expect_no_ddl};
 use binlog_types::CommitTs;
@@ -92,15 +93,45 @@ impl<'a> ComparedTable<'a> {
     }
 
     pub(super) async fn plan(&self) -> Result<Comparison, Interruption> {
-        let mut lane = self.lane().await?;
-        let deadline = lane.deadline();
         let target = &self.table.target;
         let is_misplaced =
-            self.access.doubts.may_have_misplaced_rows(&target.schema, &target.table.name);
+            self.access.doubts.may_have_misplaced_rows(&target.schema, &target.table.name)
+                || Box::pin(self.finds_misplaced_rows()).await?;
+        let mut lane = self.lane().await?;
+        let deadline = lane.deadline();
         let plan = Box::pin(Comparison::plan(&self.table, &mut lane.sides.replica, is_misplaced));
         let comparison = deadline.limit(plan).await?;
         lane.give_back().await?;
         Ok(comparison)
+    }
+
+    /// Searches the source, because an exchange before the drainer began has left no doubt. That
+    /// takes too long for a lane. A comparison that resumes has searched already.
+    async fn finds_misplaced_rows(&self) -> Result<bool, Failure> {
+        let queries = misplaced_row_queries(&self.table.source);
+        let resumes = self.access.context.tables.with(self.name, |state| state.progress.is_some());
+        if queries.is_empty() || resumes == Some(true) {
+            return Ok(false);
+        }
+        let versions = position::reach(self.access, self.defined_at).await?;
+        let mut reader = self.access.reader_at(versions.at()).await?;
+        reader.set_if_known("tidb_distsql_scan_concurrency = 1").await?;
+        let mut may_have_some = false;
+        for query in queries {
+            may_have_some = match reader.fetch(&query).await.map_err(Failure::from) {
+                // Sums are right either way.
+                Err(Failure::Permanent(why)) => {
+                    tracing::warn!(table = %self.name, why, "cannot search for misplaced rows");
+                    true
+                }
+                rows => !rows?.is_empty(),
+            };
+            if may_have_some {
+                break;
+            }
+        }
+        reader.close().await;
+        Ok(may_have_some)
     }
 
     /// Call this after a read, too: MySQL's snapshots do not hide a later DDL.

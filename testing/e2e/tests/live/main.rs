@@ -276,6 +276,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 upkeep::set_aside::refused_tables,
             ),
             live.trial(mode, "upkeep_repairs_rows", Needs::default(), upkeep::repair::rows_in_tidb),
+            live.trial(
+                mode,
+                "upkeep_keeps_misplaced_rows",
+                Needs::default(),
+                upkeep::repair::misplaced_rows,
+            ),
             live.trial(mode, "upkeep_along_any_key", Needs::default(), upkeep::ranges::any_key),
             live.trial(mode, "upkeep_compares", Needs::default(), upkeep::compare::by_type),
             live.trial(mode, "upkeep_swaps_in_tidb", Needs::default(), upkeep::swap::in_tidb),
