@@ -54,7 +54,7 @@ pub use pace::Pace;
 pub use ranges::{Bound, Side};
 pub use reader::{SnapshotReader, SnapshotRows, TableSize};
 pub use repair::{Repair, RepairError, RepairedRows, SavedRows};
-pub use schema_check::check_schema;
+pub use schema_check::{check_schema, shows_column};
 pub use source_table::SourceTable;
 pub use swap::{
     Blueprint, Keep, SourceDefinitions, Swap, SwapError, SwapOutcome, SwapPlanner, SwapReport,

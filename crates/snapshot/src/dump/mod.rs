@@ -27,6 +27,7 @@ use tokio::time::Instant;
 use self::table_files::TableFiles;
 use crate::error::Error;
 use crate::reader::SnapshotReader;
+use crate::schema_check::NewestDdls;
 use crate::source_table::SourceTable;
 
 pub use self::directory::BackupDirectory;
@@ -54,6 +55,8 @@ impl Dump<'_> {
         mut tables: Vec<SourceTable>,
     ) -> Result<Vec<BackedUpTable>, Error> {
         let position = reader.position();
+        let newest_ddls = Box::pin(NewestDdls::of(&mut reader, &tables)).await;
+        Box::pin(newest_ddls.check(&mut reader)).await?;
         // Include empty databases, because a later binlog may create a table in one.
         let mut databases = reader.database_names().await?;
         databases.retain(|database| self.selected.needs_database(database));
@@ -82,6 +85,8 @@ impl Dump<'_> {
                     if !reader.read_at(position).await? {
                         return Err(Error::SnapshotCollected { time: local_time(position.ts()) });
                     }
+                    // A balancer may have led to another server, with another cache.
+                    Box::pin(newest_ddls.check(&mut reader)).await?;
                     readers.push(reader);
                 }
             }

@@ -35,6 +35,9 @@ use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::server::{parse, quoted, text_rows};
 
+const STALE_SCHEMA: &str = "this TiDB server reads their old versions with an older schema, or \
+    hides a table from the account (try another server, or restart this one)";
+
 /// Takes an old row. The table has the id from before the DDL, and only the columns of the row.
 pub type OldRowVisitor<'a> = &'a mut (dyn FnMut(&TableRef, Row) -> Result<(), Error> + Send);
 
@@ -65,13 +68,20 @@ impl OldRows {
         let wants_backup = run.settings.restart && run.context.full_backup.is_some();
         if run.server.is_source && !wants_backup {
             let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
-            if let Some(moment) = Box::pin(snapshot::find(run, &mut reader, &tables)).await? {
+            let moment = Box::pin(snapshot::find(run, &mut reader, &tables)).await?;
+            if let Some(moment) = moment
+                && Box::pin(snapshot::has_right_schema(&mut reader, &tables)).await?
+            {
                 let time = local_time(moment.ts());
                 run.report.say(format!("the old rows come from TiKV's versions of {time}"));
                 let source = Box::pin(TikvSource::open(run, &tables, reader, moment)).await?;
                 return Ok(OldRows::Tikv(Box::new(source)));
             }
             why = "TiKV no longer has their old versions, or the account may not read them";
+            if moment.is_some() {
+                why = STALE_SCHEMA;
+                run.report.warn(format!("NOTE: the old rows do not come from TiKV: {why}"));
+            }
         }
         let backup = run.context.full_backup.as_ref();
         let mut saved = SavedSource::default();

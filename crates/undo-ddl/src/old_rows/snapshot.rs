@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use binlog_accidents::damage::partitions_of;
 use binlog_accidents::narrows;
-use binlog_catalog::Column;
 use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{Column, TableRef};
 use binlog_database::definitions;
-use binlog_snapshot::{SnapshotReader, read_before_drops};
+use binlog_snapshot::{SnapshotReader, read_before_drops, shows_column};
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, JobId, Ts};
@@ -64,6 +64,24 @@ pub(super) async fn find(
     }
     let is_intact = look(reader, table, earlier).await? == Snapshot::Intact;
     Ok(is_intact.then_some(CommitTs::new(earlier)))
+}
+
+/// Whether the snapshot has the tables as the binlogs describe them before the DDL. TiDB may take
+/// an older schema from its cache. [`binlog_snapshot::check_schema`] cannot tell while a job runs.
+pub(super) async fn has_right_schema(
+    reader: &mut SnapshotReader,
+    tables: &[&TableUndo],
+) -> Result<bool, Error> {
+    for table in tables.iter().filter(|table| table.has_side_table()) {
+        let TableRef { schema, table: before } = &table.before;
+        let id = reader.read(definitions::table_id(schema, &before.name)).await?;
+        let Some(shown) = reader.describe(schema, &before.name).await? else { return Ok(false) };
+        let has_columns = table.saved_columns().iter().all(|old| shows_column(&shown.table, old));
+        if id != Some(before.id) || !has_columns {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Returns the last commit_ts before the job went on from the step that followed `moment`. Each
