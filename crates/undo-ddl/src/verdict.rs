@@ -16,6 +16,9 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     if table.lineage.is_adopted && table.has_side_table() && !table.is_blocked {
         compare_definitions(run, table).await?;
     }
+    if matches!(table.damage, Damage::Dropped) && !table.is_blocked {
+        name_omissions(run, table).await?;
+    }
     name_narrowed_columns(table);
     let name = table.name();
     for problem in &table.problems {
@@ -64,6 +67,17 @@ async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result
                 table.problems.push(format!("its definition differs. It had {}", part.text));
             }
         }
+    }
+    Ok(())
+}
+
+/// A definition that comes from the binlogs may lack parts. An earlier run may have used it.
+async fn name_omissions(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    for omission in described::describe(&table.before, 0).omissions {
+        let live = run.server.show_create(&table.lineage.table).await?;
+        table.problems.extend(omission.missing_in(&live).map(|part| {
+            format!("it returns without {part}, whose kind reparo does not know. Add that by hand")
+        }));
     }
     Ok(())
 }

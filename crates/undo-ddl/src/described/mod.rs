@@ -18,7 +18,29 @@ pub(crate) struct Described {
     /// Empty: the JSON does not describe this view or sequence.
     pub(crate) statement: String,
     /// What the statement leaves out.
-    pub(crate) omissions: Vec<String>,
+    pub(crate) omissions: Vec<Omission>,
+}
+
+/// A part of a table whose kind this version does not know.
+#[derive(Debug)]
+pub(crate) enum Omission {
+    Index(String),
+    Partitions,
+}
+
+impl Omission {
+    /// Names the part, unless the output of SHOW CREATE TABLE has it.
+    pub(crate) fn missing_in(&self, shown: &str) -> Option<String> {
+        match self {
+            Omission::Index(name) => {
+                let has = |word: &str| shown.contains(&format!("{word} {}", backtick(name)));
+                (!has("KEY") && !has("INDEX")).then(|| format!("the index {name}"))
+            }
+            Omission::Partitions => {
+                (!shown.contains("PARTITION BY")).then(|| "its partitions".to_owned())
+            }
+        }
+    }
 }
 
 /// `next_id` is the table's counter, or 0.
@@ -60,7 +82,7 @@ fn create_table(named: &TableRef, json: &Json, next_id: u64) -> Described {
             (None, Some(line)) => lines.push(line),
             // TiDB has never enforced it.
             (None, None) if part.kind == PartKind::ForeignKey => {}
-            (None, None) => omissions.push(format!("the index {}", part.name)),
+            (None, None) => omissions.push(Omission::Index(part.name.clone())),
         }
     }
     let kind = if table.temporary { "GLOBAL TEMPORARY TABLE" } else { "TABLE" };
@@ -71,7 +93,7 @@ fn create_table(named: &TableRef, json: &Json, next_id: u64) -> Described {
         comment_and_placement(&json["partition"]["definitions"][at])
     }) {
         Some(clause) => statement += &format!("\n{}", clause.trim_start()),
-        None if table.partitioned => omissions.push("its partitions".to_owned()),
+        None if table.partitioned => omissions.push(Omission::Partitions),
         None => {}
     }
     Described { statement, omissions }

@@ -3,7 +3,6 @@
 
 use std::collections::HashMap;
 
-use binlog_accidents::damage::Damage;
 use binlog_catalog::internals::StoredRows;
 use binlog_catalog::{ChangeKind, Column, Row};
 use binlog_cli::Progress;
@@ -117,11 +116,6 @@ impl SavedSource {
             let saved = self.tables.get(&table.before.table.id);
             let described = describe(&table.before, saved.map_or(0, |saved| saved.next_id));
             table.entry.definition = described.statement;
-            if matches!(table.damage, Damage::Dropped) {
-                let problem =
-                    |part| format!("it returns without {part}, whose kind reparo does not know");
-                table.problems.extend(described.omissions.iter().map(problem));
-            }
             let mut moment = run.ddl.commit_ts;
             if let Some(saved) = saved {
                 table.leave_narrow(|old| !saved.has(old));
