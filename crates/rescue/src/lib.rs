@@ -23,6 +23,7 @@ mod reading;
 mod request;
 mod samples;
 mod settings;
+mod source_errors;
 mod ttl;
 mod verdict;
 mod write;

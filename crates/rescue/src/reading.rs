@@ -15,6 +15,7 @@ use binlog_undo_ddl::{CopiedTable, parts};
 
 use crate::cluster::{Cluster, filter_of};
 use crate::plans::Plans;
+use crate::source_errors::explained;
 
 /// A reader must begin before a DDL's job to know the table before it. It takes the first of these
 /// that the source allows.
@@ -221,8 +222,8 @@ async fn open(
             let settings = cluster.range(Range { after, through }, tables.clone());
             match Box::pin(CheckedRange::open(&settings)).await {
                 Ok(source) => return Ok(Opened { source, tables, lacks_relatives }),
-                Err(error) if lacks_history(&error) => last_error = Some(error),
-                Err(error) => return Err(error.into()),
+                Err(error) if lacks_history(&error) => last_error = Some(explained(error)),
+                Err(error) => return Err(explained(error)),
             }
         }
     }

@@ -6,10 +6,11 @@ use binlog_catalog::TableFilter;
 use binlog_catalog::internals::QualifiedName;
 use binlog_pull::EventBatch;
 use binlog_range::{
-    Bounds, CheckedRange, RangeFeed, RangeReader, RangeSettings, RequiredNames, Selection, Source,
+    Bounds, CheckedRange, Error as RangeError, RangeFeed, RangeReader, RangeSettings,
+    RequiredNames, Selection, Source,
 };
 use binlog_task::Error;
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, SchemaVersion, SourceGap};
 
 /// Returns the settings that read the tables `names` without gaps. Without `through`, the range
 /// ends at the newest binlog.
@@ -40,6 +41,18 @@ fn exactly(name: &str) -> String {
     format!("~^{escaped}$")
 }
 
+/// Like [`CheckedRange::open`], but accepts the gaps that pumps have recorded. No other pump or
+/// later run can fill those.
+async fn open_with_recorded_gaps(settings: &RangeSettings) -> Result<CheckedRange, RangeError> {
+    let opened = Box::pin(CheckedRange::open(settings)).await;
+    if !matches!(opened, Err(RangeError::Gap(_))) {
+        return opened;
+    }
+    let mut checked = Box::pin(CheckedRange::open_unchecked(settings)).await?;
+    let errors = Box::pin(checked.accept_gaps(settings.bounds.after)).await?;
+    errors.into_iter().find(|error| !matches!(error, RangeError::Gap(_))).map_or(Ok(checked), Err)
+}
+
 /// The directory of a pump that ends inside a range.
 pub(super) struct StoppedPump {
     pub(super) end: CommitTs,
@@ -54,8 +67,8 @@ impl StoppedPump {
         if !matches!(&settings.source, Source::Pumps { stores, .. } if !stores.is_empty()) {
             return Ok(None);
         }
-        let opened = Box::pin(CheckedRange::open(settings)).await;
-        let Err(binlog_range::Error::EndsAboveWatermark { watermark, .. }) = opened else {
+        let opened = Box::pin(open_with_recorded_gaps(settings)).await;
+        let Err(RangeError::EndsAboveWatermark { watermark, .. }) = opened else {
             return Ok(None);
         };
         // This fails if the late pump is a running one.
@@ -83,6 +96,19 @@ impl Binlogs {
             _ => Box::pin(CheckedRange::open(settings)).await?,
         };
         Self::from_range(checked, &settings.tables).await
+    }
+
+    /// Like [`Binlogs::open`], but reads across recorded gaps, and returns the first one.
+    pub(super) async fn across_gaps(
+        settings: &RangeSettings,
+    ) -> Result<(Self, Option<SourceGap>), Error> {
+        match Box::pin(Self::open(settings)).await {
+            Err(Error::Range(RangeError::Gap(gap))) => {
+                let checked = Box::pin(open_with_recorded_gaps(settings)).await?;
+                Ok((Self::from_range(checked, &settings.tables).await?, Some(gap)))
+            }
+            opened => Ok((opened?, None)),
+        }
     }
 
     pub(super) async fn from_range(

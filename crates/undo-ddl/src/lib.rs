@@ -36,6 +36,7 @@ mod zone;
 
 use binlog_database::Destination;
 use binlog_task::advice::loss::ttl_warning;
+use binlog_task::advice::missing_binlogs::without_allow_gaps;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::request::undo_options::UndoOptions;
@@ -71,7 +72,9 @@ pub async fn undo_ddl(
     tokio::select! {
         biased;
         () = context.stopped() => Err(DdlUndoError::Signal.into()),
-        report = Box::pin(check_and_undo(settings, options, None, context, log)) => report,
+        report = Box::pin(check_and_undo(settings, options, None, context, log)) => {
+            report.map_err(explained)
+        }
     }
 }
 
@@ -87,6 +90,7 @@ pub async fn undo_ddl_in_rescue(
 ) -> Result<DdlUndoReport, Error> {
     Box::pin(check_and_undo(settings, options, Some(step), context, &mut ActionLog::new(None)))
         .await
+        .map_err(explained)
 }
 
 /// Gives `each` the rows that the step of a rescue would copy into side tables. Changes nothing.
@@ -167,5 +171,10 @@ async fn check_and_undo(
 }
 
 fn incomplete(error: Error) -> DdlUndoError {
-    DdlUndoError::Incomplete { why: format!("{:#}", anyhow::Error::from(error)) }
+    DdlUndoError::Incomplete { why: format!("{:#}", anyhow::Error::from(explained(error))) }
+}
+
+fn explained(error: Error) -> Error {
+    let Error::Range(cause) = &error else { return error };
+    without_allow_gaps(cause).map_or(error, Error::Config)
 }

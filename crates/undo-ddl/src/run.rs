@@ -258,7 +258,16 @@ impl<'a> Run<'a> {
         if let Some(end) = Box::pin(self.early_end(&range)).await? {
             range.bounds.through = Some(end);
         }
-        let mut binlogs = Box::pin(Binlogs::open(&range)).await?;
+        let (mut binlogs, gap) = Box::pin(Binlogs::across_gaps(&range)).await?;
+        if let Some(gap) = gap {
+            self.warn_once(format!(
+                "ASSUMED: the missing binlogs have no DDL on these tables, and no change of a row \
+                 with the key of an old one: {gap}"
+            ));
+            for table in tables.iter_mut() {
+                table.lineage.lose_track("binlogs are missing, in which keys may have changed");
+            }
+        }
         while let Some(batch) = binlogs.next().await? {
             for event in &batch.events {
                 if let Event::Ddl(ddl) = event {
@@ -296,11 +305,15 @@ impl<'a> Run<'a> {
                      and no row has got the key of an old one"
                 );
             }
-            if !self.report.warnings.contains(&warning) {
-                self.report.warn(warning);
-            }
+            self.warn_once(warning);
         }
         Ok(self.binlogs_end)
+    }
+
+    fn warn_once(&mut self, warning: String) {
+        if !self.report.warnings.contains(&warning) {
+            self.report.warn(warning);
+        }
     }
 
     /// Alters the live table. Returns the server's message if it refuses.

@@ -36,7 +36,13 @@ pub(super) async fn find(source: &RangeSettings, id: TransactionId) -> Result<Fo
     {
         return Ok(found);
     }
-    let job = search(source, at.prev(), at, is_named).await?.map(|found| found.ddl.job_id);
+    let named = match search(source, at.prev(), at, is_named).await {
+        Err(Error::Range(binlog_range::Error::Gap(later))) if later.gap.range.after.ts() >= at => {
+            search(&lenient, at.prev(), at, is_named).await?
+        }
+        result => result?,
+    };
+    let job = named.map(|found| found.ddl.job_id);
     let is_wanted = |ddl: &Ddl| is_named(ddl) || Some(ddl.job_id) == job;
     let found = search(&lenient, before(LONG_JOB_MILLIS), at, is_wanted).await?;
     found.ok_or_else(|| DdlUndoError::NoSuchDdl { id: id.to_string() }.into())

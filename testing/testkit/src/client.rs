@@ -79,6 +79,16 @@ impl Client {
         binlog.commit_ts as u64
     }
 
+    /// Makes a gap: writes a commit without its prewrite.
+    ///
+    /// # Panics
+    /// When the pump refuses it.
+    pub async fn lose_a_prewrite(&mut self, commit_ts: i64) {
+        let tp = BinlogType::Commit as i32;
+        let binlog = Binlog { tp, start_ts: commit_ts - 1, commit_ts, ..Binlog::default() };
+        self.send(&binlog).await.expect("a commit");
+    }
+
     /// Adds objects to the schema history, which is then complete up to version `complete`.
     ///
     /// # Panics

@@ -27,6 +27,7 @@ use crate::cluster::Cluster;
 use crate::plans::Plans;
 use crate::plans::turn::Turn;
 use crate::request::Request;
+use crate::source_errors::is_gap;
 use crate::verdict::saved_rows::SavedRows;
 use crate::verdict::tally::{Tally, why_left};
 use crate::verdict::{Questions, Subject, Verdict, orphans};
@@ -204,9 +205,11 @@ impl Writer<'_> {
         let request = self.request;
         let has_ddls = !ddls.all.is_empty();
         let has_only_ddls = has_ddls && request.plans.iter().all(|one| one.transactions.is_empty());
+        let lacks_binlogs =
+            |error: &anyhow::Error| reading::end_of_source(error).is_some() || is_gap(error);
         let mut rows = match self.write_rows().await {
-            // The undo of a DDL can do without the newest binlogs, and says what it assumes.
-            Err(error) if has_only_ddls && reading::end_of_source(&error).is_some() => None,
+            // The undo of a DDL can do without later binlogs, and says what it assumes.
+            Err(error) if has_only_ddls && lacks_binlogs(&error) => None,
             rows => Some(rows?),
         };
         ddls.move_rows(self.cluster, self.context, false).await?;

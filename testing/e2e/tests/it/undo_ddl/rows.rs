@@ -225,3 +225,37 @@ async fn without_a_source_of_the_old_rows_nothing_changes() {
     reparo(&without_backup).ends(1, "Nothing was changed").has("Add -full-backup");
     assert_eq!(shop.sql("SHOW DATABASES; SHOW TABLES"), before);
 }
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn after_a_gap_rows_return_and_the_values_of_a_column_wait() {
+    let mut shop = Shop::open().await;
+    shop.create_with_backup("t", PLAIN, "(1,10),(2,20)").await;
+    shop.create_with_backup("c", PLAIN, "(1,10)").await;
+    let truncated = shop.truncate("t").await;
+    let dropped = shop.drop_column("c", "v").await;
+    shop.make_gap().await;
+    shop.rename("t", "u").await;
+
+    shop.undo(truncated, &[]).ends(0, "2 rows came back, 0 are left").has("ASSUMED: the missing");
+    assert_eq!(shop.sql("SELECT * FROM u ORDER BY id"), "1 10,2 20");
+    shop.undo(dropped, &[]).ends(1, "0 rows came back, 1 are left").has("keys may have changed");
+    let values = format!("SELECT v FROM c; SELECT v FROM _reparo_{dropped}_c");
+    assert_eq!(shop.sql(&values), "NULL,10");
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn each_run_names_a_part_of_an_unknown_kind_until_it_is_back() {
+    let mut shop = Shop::open().await;
+    shop.partition_kind = 99;
+    shop.partitions = vec![(7, "p")];
+    shop.create_with_backup("t", PLAIN, "(1,10)").await;
+    shop.partitions = vec![(7, "p")];
+    let ddl = shop.ddl(job_type::DROP_TABLE, "t", "DROP TABLE t", |_| {}).await;
+    for _ in 0..2 {
+        shop.undo(ddl, &[]).ends(1, "0 are left").has("it returns without its partitions");
+    }
+    shop.sql("ALTER TABLE t PARTITION BY HASH (id)");
+    shop.undo(ddl, &[]).ends(0, "0 are left");
+}

@@ -7,8 +7,9 @@ use std::process::Command;
 use binlog_catalog::encode::{delete_row, insert_row, update_row};
 use binlog_catalog::meta::{job_type, table_json};
 use binlog_catalog::{ColumnType, Database, Row, Table, TableBuilder, Value};
+use binlog_cluster::{EmbeddedCluster, NodeKind};
 use binlog_e2e::{Source, program};
-use binlog_testkit::{Mariadb, Process, SqlServer};
+use binlog_testkit::{Client, Mariadb, Process, SqlServer};
 use binlog_types::{SchemaVersion, TableId};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
@@ -21,6 +22,8 @@ pub(super) struct Shop {
     tables: BTreeMap<String, Table>,
     /// The ids and names of the partitions of the table in the next DDL.
     pub(super) partitions: Vec<(i64, &'static str)>,
+    /// TiDB's number for the kind of these partitions.
+    pub(super) partition_kind: u8,
     last_id: i64,
     _pumps: Vec<Process>,
     folder: TempDir,
@@ -56,6 +59,7 @@ impl Shop {
             source: Source::connect(&folder.path().join("cluster"), 0).await.unwrap(),
             tables: BTreeMap::new(),
             partitions: Vec::new(),
+            partition_kind: 1,
             last_id: 1000,
             _pumps: pumps,
             folder,
@@ -160,8 +164,9 @@ impl Shop {
         let partition = |(id, name)| json!({"id": id, "name": {"O": name, "L": name}});
         let definitions: Vec<Json> = self.partitions.drain(..).map(partition).collect();
         if !definitions.is_empty() {
+            let kind = self.partition_kind;
             json["partition"] =
-                json!({"type": 1, "enable": true, "expr": "`id`", "definitions": definitions});
+                json!({"type": kind, "enable": true, "expr": "`id`", "definitions": definitions});
         }
         table.json = json.to_string().into();
         let commit_ts = self.send(kind, Some((id, &table)), sql).await;
@@ -209,6 +214,14 @@ impl Shop {
             mutations.push(mutation.unwrap());
         }
         self.source.commit_untracked(&table, mutations).await.unwrap();
+    }
+
+    pub(super) async fn make_gap(&self) {
+        let cluster = EmbeddedCluster::open(&self.folder.path().join("cluster")).unwrap();
+        let pumps = cluster.registry().list_readable(NodeKind::Pump).await.unwrap();
+        let mut client = Client::connect(&pumps[0].host).await;
+        let now = client.timestamps(2).await;
+        client.lose_a_prewrite(now).await;
     }
 
     /// Returns the arguments of an undo. The last one names the backup.

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use binlog_e2e::Shell;
+use binlog_e2e::{Shell, printed_command};
+use binlog_testkit::Client;
 
 use super::kinds::{MANY_TYPES, without_old_versions};
 use super::late;
@@ -14,7 +15,8 @@ use crate::undo::TYPES;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 5] = [
+pub(crate) const TESTS: [(&str, Test); 6] = [
+    ("saved_copies_before_a_gap", before_a_gap),
     ("saved_copies_of_a_paused_pump", without_a_running_pump),
     ("saved_copies_of_each_kind", each_kind),
     ("saved_copies_have_late_commits", late_commits),
@@ -226,6 +228,31 @@ fn without_a_running_pump(site: &mut Site) -> Result<()> {
         undo(site, &ddl?, &[&store], "9 rows came back, 0 are left", "the saved copy of")?;
     }
     expect_contents(&site.source.client(), &before)
+}
+
+/// A capture takes no binlogs, so it gets no gap here.
+fn before_a_gap(site: &mut Site) -> Result<()> {
+    Shop::open(site, &fill("a", 9))?;
+    site.begin_saving(ROOM)?;
+    let shop = Shop(site);
+    let rescue =
+        format!("reparo rescue -live {} -start {}", site.source.client().url(), site.source.now()?);
+    shop.sql("DROP TABLE a; DO SLEEP(1)")?;
+    wait_until_saved(site, 1)?;
+    let has_gap = site.mode == Mode::Binlogs;
+    if has_gap {
+        let host = format!("127.0.0.1:{}", site.pumps[0].port());
+        let now = site.source.now()?.as_i64();
+        let losing = async { Client::connect(&host).await.lose_a_prewrite(now).await };
+        tokio::runtime::Runtime::new()?.block_on(losing);
+    }
+    let shell = Shell::new()?;
+    let list = shell.run(&rescue, 0)?;
+    let command = printed_command(&list, "reparo rescue", "-incident")?;
+    let verdict =
+        without_old_versions(shop, || shell.run(&format!("{command} -except others -yes"), 0))?;
+    ensure!(verdict.contains("ASSUMED: the missing binlogs") == has_gap, verdict);
+    shop.expect("SELECT COUNT(*) FROM a", "9")
 }
 
 fn little_room(site: &mut Site) -> Result<()> {

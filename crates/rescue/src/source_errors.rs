@@ -1,0 +1,19 @@
+//! The errors of a source that lacks binlogs.
+
+use binlog_range::Error as RangeError;
+use binlog_task::advice::missing_binlogs::without_allow_gaps;
+use binlog_types::SourceGap;
+
+/// Gives `error` advice that works for a rescue.
+pub(crate) fn explained(error: RangeError) -> anyhow::Error {
+    match (without_allow_gaps(&error), error) {
+        (Some(text), RangeError::Gap(gap)) => anyhow::Error::msg(gap).context(text),
+        (Some(text), _) => anyhow::Error::msg(text),
+        (None, error) => error.into(),
+    }
+}
+
+/// Whether an [`explained`] error is about a gap that a pump has recorded.
+pub(crate) fn is_gap(error: &anyhow::Error) -> bool {
+    error.is::<SourceGap>()
+}
