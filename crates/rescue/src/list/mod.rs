@@ -2,7 +2,7 @@
 //!
 //! `incidents` finds what stands out, and `matching` applies `-where`. `groups` has all other
 //! transactions, and those of `-find`. `earlier_drops` looks beyond the last day. `deadline` says
-//! how much time is left for an `entry`.
+//! how much time is left for an `entry`. `opening` decides what is read.
 
 mod deadline;
 mod earlier_drops;
@@ -10,6 +10,7 @@ mod entry;
 mod groups;
 mod incidents;
 mod matching;
+mod opening;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,10 +20,9 @@ use binlog_accidents::Undone;
 use binlog_accidents::incidents::{Finder, Incident, MAX_PAUSE_MILLIS, RESCUE_PREFIX, RescueState};
 use binlog_catalog::internals::DDL_UNDO_FINISHED;
 use binlog_groups::GroupId;
-use binlog_inspect::incidents::SEARCH_MILLIS;
 use binlog_inspect::{Authorship, who_ran, without_secrets};
+use binlog_range::Source;
 use binlog_range::saved::SavedCopies;
-use binlog_range::{CheckedRange, RangeSettings, Source};
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;
@@ -35,7 +35,7 @@ use self::entry::Entry;
 pub(crate) use self::entry::warning_of_choice;
 use self::groups::GroupReader;
 use self::incidents::IncidentSearch;
-use crate::cluster::{Cluster, all_tables};
+use crate::cluster::Cluster;
 use crate::plans::Plans;
 
 /// The text shows so many entries of one transaction, and so many others.
@@ -78,7 +78,7 @@ impl Listing {
         context: &Context,
     ) -> Result<Self> {
         cluster.choose_source().await?;
-        let mut source = Box::pin(open_range(cluster)).await?;
+        let mut source = Box::pin(opening::open_range(cluster)).await?;
         let settings = &cluster.settings;
         let is_own =
             is_source(&mut cluster.session, source.feed.cluster(), &settings.range.cluster.tls)
@@ -124,6 +124,12 @@ impl Listing {
         let reader = GroupReader { source: &source, settings: &cluster.settings, context };
         for id in ids.iter().filter_map(|id| GroupId::parse(id)) {
             incidents.extend(Box::pin(reader.find(&id)).await?.map(Incident::of_run));
+        }
+        if !opening::only_databases(cluster).is_empty() {
+            listing.notes.push(opening::NOTE_ON_DATABASES.to_owned());
+            for incident in incidents.iter_mut().filter(|one| ids.contains(&one.id())) {
+                Box::pin(opening::add_other_tables(cluster, incident, context)).await?;
+            }
         }
         let standing_out = incidents.len();
         if ids.is_empty() && cluster.settings.condition.is_none() {
@@ -411,23 +417,6 @@ fn history_line(state: &RescueState) -> String {
         "a rescue of it {}",
         if *state == RescueState::Reverted { "was taken back" } else { "has run" }
     )
-}
-
-/// Opens the range with all tables, because a cascade may leave the selected ones.
-async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
-    let asked = &cluster.settings.range;
-    let now = cluster.now().await?;
-    let through = asked.bounds.through.map_or(now, |stop| stop.min(now));
-    let after = match asked.bounds.after {
-        CommitTs::ZERO => through.ts().minus_millis(SEARCH_MILLIS).into(),
-        after => after,
-    };
-
-    let settings = RangeSettings {
-        required_names: asked.required_names.clone(),
-        ..cluster.range(Range { after, through }, all_tables()?)
-    };
-    Ok(CheckedRange::open_with_gaps(&settings).await?)
 }
 
 impl fmt::Display for Listing {
