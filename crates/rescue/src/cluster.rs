@@ -45,6 +45,7 @@ impl Cluster {
     /// # Errors
     /// If the server is no TiDB, or hides PD from the account.
     pub async fn connect(mut settings: RescueSettings) -> Result<Self> {
+        settings.unquote_answers();
         let live = &settings.live;
         if let Destination::Sqlite(path) = live {
             ensure!(
@@ -104,7 +105,7 @@ impl Cluster {
         match Box::pin(RangeFeed::open(range)).await {
             Ok(_) => {}
             Err(binlog_range::Error::NoPump) => range.source = Source::Tikv,
-            Err(error) => bail!(error),
+            Err(error) => bail!(crate::source_errors::explained(error)),
         }
         Ok(())
     }

@@ -82,3 +82,12 @@ pub struct RescueSettings {
     /// The same without the flags that select rows, and without answers.
     pub bare_command: String,
 }
+
+impl RescueSettings {
+    /// A name with a comma comes in backticks, as a whole or by its parts.
+    pub(crate) fn unquote_answers(&mut self) {
+        for name in self.counters.iter_mut().chain(&mut self.keep_newer).chain(&mut self.new_ids) {
+            *name = binlog_cli::split_name(name, '.').join(".");
+        }
+    }
+}

@@ -13,6 +13,7 @@ use std::fmt;
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_cli::shell_word;
+use binlog_database::names::backtick;
 use binlog_targets::Remarks;
 use binlog_undo::UndoReport;
 use serde_json::{Value, json};
@@ -56,8 +57,12 @@ pub(crate) struct Questions {
     pub(crate) new_ids: BTreeSet<String>,
 }
 
+/// Backticks keep a name whole that the flag would split or trim.
 fn list_of(names: &BTreeSet<String>) -> String {
-    shell_word(&Vec::from_iter(names.iter().cloned()).join(","))
+    let quoted = names.iter().map(|name| {
+        if name.contains([',', '`']) || name.trim() != name { backtick(name) } else { name.clone() }
+    });
+    shell_word(&Vec::from_iter(quoted).join(","))
 }
 
 /// Whether `DB.TABLE.COLUMN` is named like `num_stars` or `comment_count`.

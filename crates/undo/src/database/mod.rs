@@ -50,6 +50,11 @@ use super::planning::schedule::Stage;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
 
+/// The binlogs of an undo do not tell which of its deletes and inserts were one update.
+const WAYS_PAST_A_WRITE: &str = "in a table without a key, one later write can hold back all rows \
+    of -of-undo. -with-dependents takes that write back, too. For a rescue, the -revert command in \
+    its verdict keeps the write, and takes the other rows back";
+
 /// What the database knows of the same undo.
 #[derive(Debug, Default)]
 pub(super) struct EarlierRun {
@@ -253,6 +258,7 @@ impl UndoInDatabase {
         let runs = self.past_runs();
         note_saved_rows(&mut self.table.session, &runs, &mut report).await;
         if report.overwrites || report.resists_overwrite {
+            report.notes.extend(self.taken_back.is_some().then(|| WAYS_PAST_A_WRITE.to_owned()));
             return UndoError::UnresolvedConflicts { report: report.to_string() }.into();
         }
         UndoError::Conflicts { report: report.to_string() }.into()

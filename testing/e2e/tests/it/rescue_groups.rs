@@ -1,5 +1,7 @@
 //! A user finds one click of an application, and takes all of it back.
 
+mod advice;
+
 use anyhow::{Context as _, Result};
 use binlog_e2e::{Shell, StandIn, printed_command, program};
 use binlog_testkit::console::{Browser, Console};

@@ -6,6 +6,7 @@ mod application;
 mod case;
 mod cases;
 mod clean_ups;
+mod dead_ends;
 mod findings;
 mod ledger;
 mod repeats;
@@ -39,7 +40,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 71] = [
+pub(crate) const TESTS: [(&str, Test); 75] = [
     ("rescue_plans_the_blocked_rows_of_ddls", several::blocked_old_rows),
     ("rescue_finds_the_whole_accident", whole_actions::all),
     ("rescue_of_three_incidents_as_one", several::three_as_one),
@@ -110,6 +111,10 @@ pub(crate) const TESTS: [(&str, Test); 71] = [
     ("rescue_keeps_waiting_rows_in_their_place", findings::placed_side_table),
     ("rescue_of_a_cancelled_ttl_job", findings::cancelled_ttl_job),
     ("rescue_of_a_ttl_without_a_history", findings::ttl_without_a_history),
+    ("rescue_gives_new_ids_despite_a_comma", dead_ends::comma),
+    ("rescue_of_a_keyless_update_is_reverted", dead_ends::keyless_revert),
+    ("rescue_lists_one_database_from_tikv", dead_ends::one_database_from_tikv),
+    ("a_stale_schema_gives_no_old_rows", dead_ends::stale_old_rows),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
 

@@ -1,0 +1,68 @@
+//! Names, sources and servers that make the usual way fail.
+
+use anyhow::{Result, ensure};
+use binlog_e2e::printed_command;
+use binlog_testkit::TidbPart;
+
+use super::case::Case;
+use crate::site::Site;
+
+pub(super) fn comma(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE `a,b` (id INT PRIMARY KEY AUTO_INCREMENT, n INT);
+        INSERT `a,b` $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "TRUNCATE `a,b`; INSERT `a,b` VALUES (1, 0)")?;
+    let command = case.newest("")? + " -yes";
+    let verdict = case.user.run(&command)?.text;
+    let answer = printed_command(&verdict, "reparo rescue", "-new-ids")?;
+    case.run(&format!("{answer} -yes"), 0, "The incident is undone")?;
+    case.expect("SELECT COUNT(*), SUM(n) FROM `a,b`", "101 5050")
+}
+
+pub(super) fn keyless_revert(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (n INT); INSERT t $ROWS i FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET n = -n")?;
+    let command = case.newest("")? + " -yes";
+    let verdict = case.user.run(&command)?.text;
+    case.sql("UPDATE t SET n = 500 WHERE n = 5")?;
+    case.run(printed_command(&verdict, "reparo undo", "-of-undo")?, 1, "the -revert command")?;
+    case.user.run(&format!("{} -yes", printed_command(&verdict, "reparo rescue", "-revert")?))?;
+    case.expect("SELECT COUNT(*), SUM(n < 0), MAX(n) FROM t", "100 99 500")
+}
+
+pub(super) fn one_database_from_tikv(site: &mut Site) -> Result<()> {
+    let tables = "
+        CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n;
+        CREATE DATABASE far; CREATE TABLE far.u LIKE t; INSERT far.u SELECT * FROM t";
+    let mut case = Case::new(site, tables, "BEGIN; DELETE FROM t; DELETE FROM far.u; COMMIT")?;
+    let source = format!("-from tikv://{}", site.source.pd_address());
+    let part = case.newest(&format!("{source} -table shop.t"))? + " -yes";
+    ensure!(!case.user.transcript.contains("far.u"), case.user.transcript);
+    case.run(&part, 0, "The selected part of the incident is undone: 100 rows")?;
+    let whole = case.newest(&source)? + " -yes";
+    case.run(&whole, 0, "The incident is undone: 100 rows")
+}
+
+/// After a restart, TiDB has only the newest schema, and that of the early snapshot.
+pub(super) fn stale_old_rows(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, "CREATE TABLE t (id INT PRIMARY KEY, price INT)", "DO 0")?;
+    let early = site.source.now()?;
+    case.sql("ALTER TABLE t MODIFY price DECIMAL(12, 2); INSERT t VALUES (1, 1.49)")?;
+    let wanted = site.source.now()?;
+    case.sql("DROP TABLE t")?;
+    let undo = case.undo_command(site)?;
+    site.source.kill9(TidbPart::Tidb);
+    site.source.start(TidbPart::Tidb)?;
+    case.client.at(early).sql("SELECT * FROM shop.t")?;
+    let is_stale = case.client.at(wanted).sql("SELECT price FROM shop.t")?.trim() != "1.49";
+    eprintln!("this TiDB takes a stale schema: {is_stale}");
+    let text = if is_stale { "with an older schema" } else { "" };
+
+    let backup = format!("reparo backup -live {} -db shop", case.client.url());
+    case.run(&format!("{backup} -stop {wanted} -out stale"), i32::from(is_stale), text)?;
+    case.run(&format!("{undo} -with-ddl"), 0, text)?;
+    case.expect("SELECT price FROM t", "1.49")?;
+    case.run(&format!("{backup} -out present"), 0, "")?;
+    ensure!(!case.user.transcript.contains("cannot check the schema"), case.user.transcript);
+    Ok(())
+}
