@@ -43,7 +43,9 @@ fn exactly(name: &str) -> String {
 
 /// Like [`CheckedRange::open`], but accepts the gaps that pumps have recorded. No other pump or
 /// later run can fill those.
-async fn open_with_recorded_gaps(settings: &RangeSettings) -> Result<CheckedRange, RangeError> {
+pub(super) async fn open_with_recorded_gaps(
+    settings: &RangeSettings,
+) -> Result<CheckedRange, RangeError> {
     let opened = Box::pin(CheckedRange::open(settings)).await;
     if !matches!(opened, Err(RangeError::Gap(_))) {
         return opened;

@@ -16,7 +16,7 @@ use binlog_types::{CommitTs, Range, SchemaVersion, TableId, Ts};
 
 use super::job_steps::{Effect, JobSteps, changes_of};
 use super::replay::{Replay, new_image, old_image};
-use crate::binlogs::{Binlogs, range_of};
+use crate::binlogs::{Binlogs, open_with_recorded_gaps, range_of};
 use crate::run::{Run, TableUndo};
 use crate::search::LONG_JOB_MILLIS;
 
@@ -246,7 +246,8 @@ pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Re
     // From TiKV, only a range with the DDL has the old ids.
     let with_ddl = Range { after: range.after.ts().prev().into(), ..range };
     let settings = settings_of(run, &[table], with_ddl)?;
-    let checked = Box::pin(CheckedRange::open(&settings)).await?;
+    // The report already says what it assumes of a gap.
+    let checked = Box::pin(open_with_recorded_gaps(&settings)).await?;
     if let RangeFeed::Pumps(pumps) = &checked.feed
         && checked.feed.is_captured()
     {

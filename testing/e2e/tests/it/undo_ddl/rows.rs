@@ -254,7 +254,7 @@ async fn each_run_names_a_part_of_an_unknown_kind_until_it_is_back() {
     shop.partitions = vec![(7, "p")];
     let ddl = shop.ddl(job_type::DROP_TABLE, "t", "DROP TABLE t", |_| {}).await;
     for _ in 0..2 {
-        shop.undo(ddl, &[]).ends(1, "0 are left").has("it returns without its partitions");
+        shop.undo(ddl, &[]).ends(1, "is not undone").has("it returns without its partitions");
     }
     shop.sql("ALTER TABLE t PARTITION BY HASH (id)");
     shop.undo(ddl, &[]).ends(0, "0 are left");
