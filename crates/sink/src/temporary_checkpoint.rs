@@ -55,7 +55,7 @@ impl TemporaryCheckpoint {
         let (schema, checkpoint) = self.place(session.is_sqlite());
         let mut tables = vec![format!("{checkpoint}_doubts")];
         if session.is_sqlite() {
-            tables.extend(["progress", "part"].map(str::to_owned));
+            tables.extend(["progress", "part", "applied_job_1"].map(str::to_owned));
         } else {
             let history = format!("{checkpoint}_history");
             // Slot -1 has the ID with which the names of the other tables end.
@@ -63,7 +63,9 @@ impl TemporaryCheckpoint {
                 .select_column(session, "checkPoint", "WHERE slot = -1")
                 .await?;
             for id in ids {
-                tables.extend(["progress", "ddl_intent", "writer"].map(|of| format!("{of}_{id}")));
+                tables.extend(
+                    ["progress", "ddl_intent", "writer", "fence_1"].map(|of| format!("{of}_{id}")),
+                );
             }
             tables.push(history);
         }

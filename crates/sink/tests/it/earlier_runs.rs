@@ -3,7 +3,7 @@
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ColumnType, Ddl, Event, Remarks, SchemaChange, TableBuilder};
 use binlog_database::Session;
-use binlog_sink::{Checkpoint, Sink, SinkOptions};
+use binlog_sink::{Checkpoint, Sink, SinkOptions, TemporaryCheckpoint};
 use binlog_testkit::Mariadb;
 use binlog_types::{ClusterId, CommitTs, JobId};
 
@@ -101,4 +101,21 @@ async fn an_open_session_of_an_earlier_run_commits_no_rows_in_a_cluster() {
         assert_eq!(server.sql("SELECT id FROM d.t").unwrap(), "-128\n1\n");
     }
     assert_eq!(server.sql("SELECT worker FROM tidb_binlog.fence_1").unwrap(), "0\n");
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_temporary_checkpoint_leaves_no_table() {
+    let cluster = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
+    let checkpoint = TemporaryCheckpoint { schema: "own".into(), name: "copy".into() };
+    for database in [Database::Server(Box::new(cluster)), Database::file()] {
+        let destination = database.destination();
+        let options = checkpoint.options(&destination, options());
+        let schema = options.checkpoint_schema.clone();
+        Sink::open(&destination, options).await.unwrap().close().await.unwrap();
+        let mut session = Session::open(&destination).await.unwrap();
+        assert!(checkpoint.exists(&mut session).await.unwrap());
+        checkpoint.remove(&mut session).await.unwrap();
+        assert_eq!(session.table_names(&schema).await.unwrap(), [""; 0]);
+    }
 }
