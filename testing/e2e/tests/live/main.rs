@@ -116,6 +116,12 @@ fn main() -> anyhow::Result<ExitCode> {
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
         }
+        if mode == Mode::Binlogs {
+            trials.extend(
+                doubts::overtaken::TESTS
+                    .map(|(name, test)| live.trial(mode, name, FOREIGN_KEYS, test)),
+            );
+        }
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         for (name, test) in console::tests(mode) {
             trials.push(live.trial(mode, name, FOREIGN_KEYS, test));

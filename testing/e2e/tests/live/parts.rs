@@ -111,12 +111,6 @@ pub(crate) fn trials(live: &Live, mode: Mode) -> Result<Vec<Trial>> {
             in_new_site(programs, mode, |site| conversions::into_all_types(site, old))
         }));
     }
-    if mode == Mode::Binlogs {
-        trials.extend(
-            crate::doubts::overtaken::TESTS
-                .map(|(name, test)| live.trial(mode, name, FOREIGN_KEYS, test)),
-        );
-    }
     Ok(trials)
 }
 
