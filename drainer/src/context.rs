@@ -52,8 +52,8 @@ pub(crate) struct Context {
     pub(crate) discovery_requests: mpsc::Sender<ReplySender>,
     /// When the list of pumps expires. Until then, no pump outside the list can have binlogs.
     pub(crate) members_valid_until: watch::Sender<Instant>,
-    /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators
-    /// added at run time.
+    /// The commit_ts values to skip: the values in `ignore-txn-commit-ts`, and the values that
+    /// operators added at run time.
     pub(crate) skipped_commits: SkippedCommits,
     /// The sink's tables in doubt, once it is open.
     pub(crate) doubts: OnceLock<Doubts>,

@@ -9,7 +9,7 @@ use std::hint::black_box;
 /// jemalloc has a separate arena for allocations of at least this size.
 const OVERSIZE_BYTES: usize = 8 << 20;
 
-/// Makes jemalloc keep freed pages for a few seconds, except those of very large allocations.
+/// Makes jemalloc keep freed pages for a few seconds, except the pages of very large allocations.
 pub(crate) fn keep_freed_pages() {
     // If the separate arena exists before the threads, it still frees a large request at once.
     drop(black_box(Vec::<u8>::with_capacity(OVERSIZE_BYTES)));

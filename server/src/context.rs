@@ -219,7 +219,7 @@ pub(crate) struct SavingState {
 /// Counts for the status line in the log.
 #[derive(Debug, Default)]
 pub(crate) struct CallCounts {
-    /// Calls of `WriteBinlog`, including those that failed.
+    /// Calls of `WriteBinlog`, including the calls that failed.
     pub(crate) writes: AtomicU64,
     /// Open streams of `PullBinlogs` and `Store/Scan`.
     pub(crate) pullers: Arc<AtomicU64>,

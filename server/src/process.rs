@@ -61,7 +61,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
 }
 
 /// Logs why the pump ends, and returns its exit code: 1 if the pump cannot be created, 2 if it
-/// cannot start. Texts and exit codes are those of TiDB Binlog's Go version.
+/// cannot start. Texts and exit codes are the same as in TiDB Binlog's Go version.
 fn log_failure(error: &Error) -> ExitCode {
     let reason = error.to_string();
     if error.is_start_failure() {

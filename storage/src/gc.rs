@@ -2,9 +2,9 @@
 //!
 //! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or
 //! below the safe point fail, so no reader sees a partly deleted range. Then GC deletes files of
-//! the column family `log`, but not those that also hold newer records. When such a file reaches
-//! the age [`crate::Tuning::rewrite_after`], GC rewrites it without the expired records. GC also
-//! drops the tombstones of prewrites and commits.
+//! the column family `log`, but not the files that also hold newer records. When such a file
+//! reaches the age [`crate::Tuning::rewrite_after`], GC rewrites it without the expired records. GC
+//! also drops the tombstones of prewrites and commits.
 //!
 //! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of
 //! them are still needed. Unresolved prewrites are never deleted, however old they are.

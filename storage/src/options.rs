@@ -68,9 +68,10 @@ pub struct Tuning {
     /// The size limit of a batch. Prewrites larger than half this size are written one fragment at
     /// a time. Default: 8 MiB.
     pub batch_bytes: usize,
-    /// The maximum number of tracked transactions: those above the watermark, plus those that
-    /// became gaps. Each takes about 250 bytes of memory. At the limit the store refuses prewrites,
-    /// usually with [`Error::WatermarkStuck`](crate::Error::WatermarkStuck). Default: 8 million.
+    /// The maximum number of tracked transactions: the transactions above the watermark, plus the
+    /// transactions that became gaps. Each takes about 250 bytes of memory. At the limit the store
+    /// refuses prewrites, usually with [`Error::WatermarkStuck`](crate::Error::WatermarkStuck).
+    /// Default: 8 million.
     pub max_tracked_transactions: usize,
     /// The longest time between two flushes of captured records. After a crash, the pump captures
     /// the unflushed records again. Default: 5 minutes.

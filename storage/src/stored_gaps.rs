@@ -37,8 +37,8 @@ impl StoredGaps {
         })
     }
 
-    /// The gaps to report to readers. Gaps at or below the safe point are omitted, except those in
-    /// `purged_unread`.
+    /// The gaps to report to readers. Gaps at or below the safe point are omitted, except the gaps
+    /// in `purged_unread`.
     pub(crate) fn gaps(&self, safe_point: CommitTs) -> Vec<Gap> {
         let purged_unread = self.purged_unread.iter().map(|range| (range, GapReason::Purged));
         let of_other_pump = self.of_other_pump.iter().map(|range| (range, GapReason::OtherPump));

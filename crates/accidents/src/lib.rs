@@ -3,7 +3,7 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! An accident is a DDL that deletes data, or a transaction that deletes or updates far more rows
-//! than is *usual* for its table. The usual size is that of the table's fifth largest delete or
+//! than is *usual* for its table. The usual size is the size of the table's fifth largest delete or
 //! update, so a recurring batch job does not count.
 //!
 //! The [`Detector`] keeps a `ranking` for each table. `statements` recognises the DDLs, `sample`

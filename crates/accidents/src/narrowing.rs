@@ -98,7 +98,7 @@ impl Numbers {
     }
 }
 
-/// The values of a string type, or those of another type as strings.
+/// The values of a string type, or the values of another type as strings.
 struct Texts {
     characters: i64,
     bytes: i64,
@@ -109,7 +109,7 @@ struct Texts {
     only_length: Option<i64>,
 }
 
-/// Each one has the characters of those before it.
+/// Each alphabet has the characters of the alphabets before it.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Alphabet {
     Ascii,

@@ -11,7 +11,7 @@ use crate::sample::Sample;
 pub const MIN_ROWS: u64 = 50;
 /// An accident has at least this many times the usual rows.
 pub const MIN_FACTOR: u64 = 5;
-/// The usual size for a table is that of its n-th largest transaction, with this n.
+/// The usual size for a table is the size of its n-th largest transaction, with this n.
 pub const USUAL_RANK: usize = 5;
 
 /// The deletes or the updates of one transaction in one table.

@@ -25,7 +25,7 @@ const BATCH_BYTES: usize = 256 << 10;
 pub(crate) struct Received {
     pub(crate) event: Event,
     pub(crate) offset: i64,
-    /// The index of the message among those with the same commit_ts.
+    /// The index of the message among the messages with the same commit_ts.
     pub(crate) number: u64,
     /// The bookmark after the message. `None` if more chunks follow.
     pub(crate) end: Option<Bookmark>,

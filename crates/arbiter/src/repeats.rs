@@ -1,4 +1,4 @@
-//! Tells new messages from those that are applied already.
+//! Tells new messages from the messages that are applied already.
 //!
 //! After a crash, a drainer sends everything after its checkpoint again, byte for byte. So a
 //! message below the highest commit_ts is a repeat. At the highest commit_ts, the bytes decide,

@@ -107,7 +107,7 @@ impl Manifest {
         lacking
     }
 
-    /// Adds gaps, and forgets those before the range.
+    /// Adds gaps, and forgets the gaps before the range.
     pub(crate) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
         self.gaps.extend(gaps);
         self.gaps.retain(|gap| gap.range.through > self.range.after);

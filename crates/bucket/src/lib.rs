@@ -3,8 +3,9 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! `client.rs` builds the S3 client from the URL, the environment and the credentials. The reader,
-//! the writer and the lock send their requests through `object.rs`, and `request.rs` runs those on
-//! a runtime of this crate. If the URL names a key file, `cipher.rs` encrypts the content.
+//! the writer and the lock send their requests through `object.rs`, and `request.rs` runs the
+//! requests on a runtime of this crate. If the URL names a key file, `cipher.rs` encrypts the
+//! content.
 //!
 //! - [`BucketUrl`] names a prefix, and says how to reach it.
 //! - [`Bucket`] lists, reads and creates the objects under a prefix. An object never changes.
@@ -12,8 +13,8 @@
 //! - [`WriterLock`] keeps a second writer away from a prefix.
 //! - [`Location`] is a file or a directory that may be local or in a bucket.
 //!
-//! All calls block, like those of `std::fs`. Each call retries failed requests for a few seconds.
-//! After that, the caller decides: see [`Error::is_transient`].
+//! All calls block, like the calls of `std::fs`. Each call retries failed requests for a few
+//! seconds. After that, the caller decides: see [`Error::is_transient`].
 
 mod bucket;
 mod bucket_url;

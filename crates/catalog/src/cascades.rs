@@ -124,8 +124,8 @@ pub fn reachable_cascades<'a>(
     walk(cascades, is_changed, |cascade| &cascade.parent, |cascade| &cascade.child)
 }
 
-/// Returns the tables that one statement can change together with those with `is_changed`: their
-/// ancestors, where a cascade may have begun, and the descendants of both.
+/// Returns the tables that one statement can change together with the tables that pass
+/// `is_changed`: their ancestors, where a cascade may have begun, and the descendants of both.
 pub fn related_tables<'a>(
     cascades: impl Iterator<Item = &'a Cascade> + Clone,
     is_changed: impl Fn(&QualifiedName) -> bool,

@@ -190,8 +190,8 @@ impl<'a> Cursor<'a> {
         Some((Some(first), self.take_name()?))
     }
 
-    /// Takes `[[DATABASE.]TABLE.]COLUMN`, and returns the column. No string can stand in its place, so
-    /// double quotes are those of `ANSI_QUOTES`.
+    /// Takes `[[DATABASE.]TABLE.]COLUMN`, and returns the column. No string can stand in its place,
+    /// so double quotes enclose a name, as with `ANSI_QUOTES`.
     pub fn take_column(&mut self) -> Option<String> {
         loop {
             let token = self.peek()?;

@@ -1,4 +1,4 @@
-//! The name of a table, with that of its database.
+//! The name of a table, with the name of its database.
 
 use std::fmt;
 
@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::sql_name::SqlName as _;
 use crate::{FilterLists, TableRef};
 
-/// The name of a table, with that of its database. The drainer's journal and table states store it
-/// with these field names.
+/// The name of a table, with the name of its database. The drainer's journal and table states store
+/// it with these field names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct QualifiedName {
     /// The database.

@@ -14,7 +14,7 @@ pub struct NetRow {
     pub before: Option<Row>,
     /// The row after its last change. In a keyless table: the row whose copies are counted.
     pub after: Option<Row>,
-    /// The copies that the changes added, minus those that they removed.
+    /// The copies that the changes added, minus the copies that they removed.
     pub added_copies: i64,
 }
 

@@ -18,8 +18,8 @@ pub struct TableVersion {
     pub table: TableRef,
     /// The indexes of the key's columns. `None`: the table is keyless.
     pub key: Option<Vec<usize>>,
-    /// The indexes of the columns that identify a row: those of the key, or else all columns that
-    /// are not generated.
+    /// The indexes of the columns that identify a row: the columns of the key, or else all columns
+    /// that are not generated.
     identity_columns: Vec<usize>,
 }
 

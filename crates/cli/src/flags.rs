@@ -36,7 +36,7 @@ impl FlagKind {
     }
 }
 
-/// Splits the value of a list at its commas, except for those in backticks.
+/// Splits the value of a list at its commas, except for commas in backticks.
 pub fn split_list(text: &str) -> Vec<String> {
     let items = crate::names::split_outside_backticks(text, ',').into_iter().map(str::trim);
     items.filter(|item| !item.is_empty()).map(str::to_owned).collect()

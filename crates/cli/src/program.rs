@@ -22,8 +22,8 @@ pub struct Program {
     /// The prefix of environment variables, such as `PUMP_`. Empty: the program does not read the
     /// environment.
     pub env_prefix: &'static str,
-    /// The settings that [`settings!`](crate::settings) has declared. The program uses only those
-    /// whose group is in `groups`.
+    /// The settings that [`settings!`](crate::settings) has declared. The program uses only the
+    /// settings whose group is in `groups`.
     pub settings: fn() -> &'static [Flag],
     /// The groups of settings, in the order of the help.
     pub groups: &'static [Group],

@@ -1,7 +1,7 @@
 //! Reports memory and thread statistics under Go's metric names, so that the original's dashboards
 //! keep working.
 //!
-//! Metrics with no equivalent in Rust, such as those of the garbage collector, are always 0.
+//! Metrics with no equivalent in Rust, such as the garbage collector's metrics, are always 0.
 
 use std::fs;
 use std::sync::Arc;

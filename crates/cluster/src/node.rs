@@ -184,7 +184,7 @@ impl NodeStatus {
         self.label.as_ref()?.pointer("/labels/owner")?.as_str()
     }
 
-    /// Marks the entry as that of a pump that captures from TiKV. Call this after
+    /// Marks the entry as belonging to a pump that captures from TiKV. Call this after
     /// [`NodeStatus::owned_by`].
     #[must_use]
     pub fn capturing(mut self) -> Self {
@@ -206,8 +206,8 @@ impl NodeStatus {
         self.label.as_ref()?.pointer("/labels/tables")?.as_str()
     }
 
-    /// Marks the entry as that of a pump that serves only readers which can join the parts of a
-    /// transaction.
+    /// Marks the entry as belonging to a pump that serves only readers which can join the parts of
+    /// a transaction.
     #[must_use]
     pub fn sharing(mut self) -> Self {
         self.label.get_or_insert_default()["labels"]["shared"] = "true".into();

@@ -14,8 +14,8 @@ use crate::{EmbeddedCluster, Error, PdClient};
 
 /// A client of the oracle. Cheap to clone. Concurrent calls share a request.
 ///
-/// Timestamps are monotonic: a call returns a timestamp above all those that were handed out before
-/// the call began.
+/// Timestamps are monotonic: a call returns a timestamp above all timestamps that were handed out
+/// before the call began.
 #[derive(Clone, Debug)]
 pub struct Oracle {
     batcher: Batcher,

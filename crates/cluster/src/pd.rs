@@ -175,7 +175,7 @@ impl PdClient {
         Ok(answer.region_metas.into_iter().map(|region| (region, leaders.next())).collect())
     }
 
-    /// All stores that belong to the cluster, including those of TiFlash.
+    /// All stores that belong to the cluster, including TiFlash stores.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.

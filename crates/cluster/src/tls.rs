@@ -21,8 +21,8 @@ fn read_files(config: &TlsConfig) -> Result<ClientTlsConfig, Error> {
     let read = |path: &str| {
         std::fs::read(path).map_err(|e| Error::Tls { path: path.to_owned(), why: e.to_string() })
     };
-    // Some servers speak HTTP/2 without announcing it in the handshake, for example those of the Go
-    // version of TiDB Binlog.
+    // Some servers speak HTTP/2 without announcing it in the handshake, for example the servers of
+    // the Go version of TiDB Binlog.
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(read(&config.ssl_ca)?))
         .assume_http2(true);

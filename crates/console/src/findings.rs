@@ -268,8 +268,8 @@ fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
 /// Links to the rows and to the undo of a whole transaction. `scope` is the current page's.
 pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope) -> Markup {
     let rows = Scope::of_transaction(transaction.commit_ts, transaction.start_ts);
-    // With a filter, the page does not know all tables of the transaction, such as those of its
-    // cascades.
+    // With a filter, the page does not know all tables of the transaction, such as the tables that
+    // its cascades changed.
     let undo = if scope.table.trim().is_empty() {
         rows.with_tables(&transaction.tables)
     } else {

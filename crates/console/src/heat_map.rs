@@ -13,7 +13,8 @@ const TABLES_PER_PAGE: usize = 20;
 /// The least colour strength of a cell with rows, in percent. One row must be visible.
 const MIN_STRENGTH: f64 = 22.0;
 
-/// Draws the tables from `scope.offset` on. Those with a peak come first, and then the busiest.
+/// Draws the tables from `scope.offset` on. The tables with a peak come first, and then the
+/// busiest.
 pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
     let mut tables = activity.busiest_tables();
     tables.sort_by_cached_key(|(name, _)| {

@@ -62,7 +62,7 @@ pub(crate) fn links(console: &Console, incident: &Incident, scope: &Scope, range
     let tables = Vec::from_iter(incident.tables().iter().map(ToString::to_string));
     let period = Scope::default().within(incident.range()).with_tables(&tables);
     let rows = Scope::of_transactions(records);
-    // With a filter, the page does not know all tables, such as those of cascades.
+    // With a filter, the page does not know all tables, such as the tables that cascades changed.
     let undo = if scope.table.trim().is_empty() { rows.with_tables(&tables) } else { rows.clone() };
     html! {
         @if records.len() == 1 {

@@ -11,7 +11,7 @@ pub(crate) const MIN_ROWS: u64 = 20;
 /// A peak has at least this many times the usual rows.
 const MIN_FACTOR: u64 = 5;
 
-/// A kind of change. Those that are most often a mistake come first.
+/// A kind of change. The kinds that are most often a mistake come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Delete,

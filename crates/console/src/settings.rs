@@ -38,7 +38,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("old-collations", "works only for a restore"),
 ];
 
-/// The flags of the console: its own, and those of `reparo window`.
+/// The flags of the console: its own, and the flags of `reparo window`.
 pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     let window = Command::Window.program();
     let refused: Vec<_> = window.refused_flags().filter(|(name, _)| *name != "live").collect();

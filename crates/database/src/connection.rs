@@ -351,8 +351,9 @@ impl Connection {
         }
     }
 
-    /// Kills the statements that begin with `comment`, such as those of an earlier run, which could
-    /// take effect after new ones. An account needs no privilege to kill its own sessions.
+    /// Kills the statements that begin with `comment`, such as the statements of an earlier run,
+    /// which could take effect after new ones. An account needs no privilege to kill its own
+    /// sessions.
     pub async fn kill_old_statements(&mut self, comment: &str) -> sqlx::Result<()> {
         let mut retries = Retries::default();
         loop {

@@ -30,7 +30,7 @@ pub struct MySqlDestination {
     pub ssl_mode: Option<SslMode>,
     /// The options of the URL that has named this server, with their `?`.
     pub url_options: String,
-    /// SQL modes to set besides those that the sink always sets.
+    /// SQL modes to set besides the modes that the sink always sets.
     pub extra_sql_modes: Vec<String>,
     /// Names and values of session variables to set. If the server refuses one, the connection
     /// fails.

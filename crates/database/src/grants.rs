@@ -12,7 +12,7 @@ use crate::literal;
 use crate::names::{backtick, mysql_table};
 use crate::session::Session;
 
-/// The privileges of an account, and those that it was found to lack.
+/// The privileges of an account, and the privileges that it was found to lack.
 #[derive(Debug)]
 pub struct Grants {
     account: String,
@@ -40,7 +40,7 @@ impl Grant {
     }
 }
 
-/// Converts the wildcards and escapes of LIKE to those of a [`NamePattern`].
+/// Converts the wildcards and escapes of LIKE to the syntax of a [`NamePattern`].
 fn like_to_glob(like: &str) -> String {
     let mut glob = String::new();
     let mut characters = like.chars();

@@ -87,7 +87,7 @@ pub fn push_text(out: &mut String, text: &str) {
             0x1a => "\\Z",
             _ => continue,
         };
-        // `position` is that of an ASCII byte, so both cuts are at character boundaries.
+        // `position` points to an ASCII byte, so both cuts are at character boundaries.
         out.push_str(text.get(copied..position).unwrap_or_default());
         out.push_str(escaped);
         copied = position + 1;

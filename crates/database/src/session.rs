@@ -24,8 +24,8 @@ use crate::{DbKind, Destination, VERSION, describe, literal};
 /// Error codes for a syntax error, an unknown statement or an unknown option.
 const UNSUPPORTED_STATEMENT: [u32; 4] = [1064, 1235, 1289, 1478];
 
-/// A connection with the same session settings as those of a sink (UTC, utf8mb4, no foreign key
-/// checks). If a statement fails, the error contains it.
+/// A connection with the same session settings as a sink's connections (UTC, utf8mb4, no foreign
+/// key checks). If a statement fails, the error contains it.
 #[derive(Debug)]
 pub struct Session {
     backend: Backend,
@@ -352,8 +352,8 @@ impl Session {
         Ok(describe::table_definition(table, columns, indexes))
     }
 
-    /// Returns the databases with this table, except those of the server and of TiDB Binlog. Not
-    /// for SQLite.
+    /// Returns the databases with this table, except the databases of the server and of TiDB
+    /// Binlog. Not for SQLite.
     pub async fn databases_with_table(&mut self, table: &str) -> Result<Vec<String>, Error> {
         let sql = format!(
             "SELECT table_schema FROM information_schema.tables WHERE table_name = {} AND \

@@ -26,7 +26,7 @@ pub enum Kind {
 pub struct Part {
     /// What it defines.
     pub kind: Kind,
-    /// Its name. That of the primary key is `PRIMARY`.
+    /// Its name. The primary key is named `PRIMARY`.
     pub name: String,
     /// Its whole definition.
     pub text: String,

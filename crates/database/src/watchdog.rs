@@ -32,7 +32,8 @@ impl Watchdog<'_> {
     /// Waits for the `answer` to `statement`, as long as the server is running it.
     ///
     /// # Errors
-    /// Those of `answer`, and an I/O error if the connection is dead. Do not use it again then.
+    /// The errors of `answer`, and an I/O error if the connection is dead. Do not use it again
+    /// then.
     pub async fn wait<T>(
         self,
         statement: &str,

@@ -1,7 +1,7 @@
 //! Cuts a timeline into the groups of a list. Each transaction is in exactly one.
 //!
-//! A group has transactions that follow each other among those of their shape. So its first one and
-//! its length are enough to find it again, whatever range the list had.
+//! A group has transactions that follow each other among the transactions of their shape. So its
+//! first one and its length are enough to find it again, whatever range the list had.
 
 use std::cmp::Reverse;
 

@@ -16,7 +16,7 @@ pub(crate) struct CountedBlock<'a> {
     pub(crate) entry: &'a BlockEntry,
     pub(crate) counts: &'a BlockCounts,
     /// Whether the block has a transaction of an undo. The reader must see it, because counts
-    /// cannot tell its rows from those of a mistake.
+    /// cannot tell its rows from the rows of a mistake.
     pub(crate) has_undo: bool,
     /// For each table in the file: whether it is a system table.
     pub(crate) is_system: &'a [bool],

@@ -75,7 +75,8 @@ impl Indexer {
             files.recover()?;
             files.remove_files(|range| range.through > watermark)?;
         }
-        // They are replaced from the newest back, so those that remain come first.
+        // Outdated files are replaced from the newest back, so the remaining outdated files come
+        // first.
         let mut outdated = directory.ranges();
         let is_outdated =
             |range: &Range| directory.open(*range).is_ok_and(|file| file.is_outdated());

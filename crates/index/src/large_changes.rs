@@ -48,7 +48,7 @@ impl Largest {
 struct Bounds {
     /// The blocks with the highest lower bounds.
     lower: Largest,
-    /// The blocks with the highest upper bounds, among those whose size is not exact.
+    /// The blocks with the highest upper bounds, among the blocks whose size is not exact.
     upper: Largest,
     /// Whether some change of the table may be large enough for an accident.
     has_large_change: bool,

@@ -1,5 +1,5 @@
-//! Asks the summaries of days first, then those of hours, and the other files only where no summary
-//! is enough.
+//! Asks the summaries of days first, then the summaries of hours, and the other files only where no
+//! summary is enough.
 //!
 //! Each layer *delegates* the parts that it can neither skip nor count to the next one. It takes
 //! its files in *windows*, so that the scan advances long before it has seen them all.
@@ -12,7 +12,7 @@ use binlog_types::{CommitTs, Range};
 use crate::plan::{Pause, Plan, Search, Step};
 use crate::source::{FileId, Level, overview};
 
-/// The plan of one level, with those of the finer levels.
+/// The plan of one level, with the plans of the finer levels.
 #[derive(Debug)]
 pub(crate) struct LayeredPlan {
     search: Search,
@@ -81,7 +81,8 @@ impl LayeredPlan {
         if remaining.after >= self.window_end {
             self.begin_window(remaining.after);
             if self.rehearsal.is_some() {
-                // The rehearsal drops its counts, so those of the last window must leave first.
+                // The rehearsal drops its counts, so the counts of the last window must leave
+                // first.
                 return Err(Pause);
             }
         }

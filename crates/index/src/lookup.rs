@@ -17,7 +17,7 @@ const THROUGH: &str = "\0through";
 const START_TS: &str = "\0start_ts";
 const TABLE_ID: &str = "\0table_id";
 
-/// Records that a reader needs, among those of its selected tables.
+/// Records that a reader needs, among the records of its selected tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
     /// The transactions that have committed in a range.

@@ -110,7 +110,7 @@ impl Plan {
         }
     }
 
-    /// Goes on with later files. Their blocks must beat those that the scan has read so far.
+    /// Goes on with later files. Their blocks must beat the blocks that the scan has read so far.
     pub(crate) fn set_files(&mut self, files: Vec<FileId>) {
         if self.search.selection.counting.is_some() {
             let is_new = |file: &FileId| file.range.after >= self.ranked_through;

@@ -40,8 +40,8 @@ impl RecordSource for Store {
     }
 }
 
-/// Reads the records of a range in order, without those that the index excludes. Like a [`Scan`],
-/// it sees the store as it was at the start.
+/// Reads the records of a range in order, without the records that the index excludes. Like a
+/// [`Scan`], it sees the store as it was at the start.
 ///
 /// The index can only rule records out. So a scan may return records that are not selected, and
 /// returns all records of unindexed ranges.

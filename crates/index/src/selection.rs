@@ -129,7 +129,7 @@ pub(crate) enum SelectedRows {
     None,
     /// No rows, but the table has a selected name at another time.
     UnderOtherName,
-    /// The rows whose keys have these hashes, and those of the wanted transactions.
+    /// The rows whose keys have these hashes, and the rows of the wanted transactions.
     Keys(Vec<u64>),
     All,
 }

@@ -9,7 +9,7 @@
 //! - [`window()`]: what can be restored.
 //!
 //! `change_output` writes the changes of a look or a diff. [`OwnUndos`] tells the transactions of
-//! undos from those of the application.
+//! undos from the transactions of the application.
 
 mod activity;
 mod change_output;

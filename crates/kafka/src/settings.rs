@@ -13,7 +13,7 @@ pub struct ClientSettings {
     pub client_id: String,
     /// TLS is on if this names a CA certificate.
     pub tls: TlsConfig,
-    /// All other settings, SASL among them. They override those above.
+    /// All other settings, SASL among them. They override the fields above.
     pub properties: Properties,
 }
 

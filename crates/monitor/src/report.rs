@@ -88,7 +88,7 @@ pub struct StoreReport {
     pub unresolved: usize,
     /// The age of the oldest unresolved prewrite.
     pub oldest_unresolved: Option<Duration>,
-    /// The gaps of the history, without those before its start.
+    /// The gaps of the history, without the gaps before its start.
     pub gaps: GapList,
     /// The end of the newest gap. Binlogs that GC has deleted before a drainer read them count,
     /// too. 0: there is none.

@@ -80,7 +80,7 @@ fn state_text(client: &ClientReport) -> String {
 
 /// Answers SHOW REPLICAS, or SHOW SLAVE HOSTS. Unlike MySQL, also lists the clients that follow
 /// without having registered, such as Debezium. Only SHOW REPLICAS has further columns, because
-/// older tools count those of SHOW SLAVE HOSTS.
+/// older tools count the columns of SHOW SLAVE HOSTS.
 pub(super) fn replicas(server: &Server, has_old_names: bool) -> Relation {
     let name = |new, old| if has_old_names { old } else { new };
     let unsigned = |length| number(tp::LONG, length).with(flag::UNSIGNED);

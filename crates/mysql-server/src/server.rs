@@ -99,7 +99,7 @@ impl Server {
     }
 
     /// As [`Server::latest`]. But clients need definitions to read a halted binlog, even after GC
-    /// has passed its end. They then get those of the present, and no rows.
+    /// has passed its end. They then get the present definitions, and no rows.
     pub(super) async fn latest_with_definitions(&self) -> Result<Arc<Moment>, Failure> {
         let latest = self.latest().await?;
         match self.hold_gc(&latest).await {

@@ -21,7 +21,7 @@ pub(super) const BUFFER_BYTES: usize = 256 << 10;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_MESSAGE_BYTES: usize = 4096;
 
-/// The first byte of a command. `dump` has those that ask for the binlog.
+/// The first byte of a command. `dump` has the commands that ask for the binlog.
 pub(super) mod command {
     pub(crate) const QUIT: u8 = 0x01;
     pub(crate) const INIT_DB: u8 = 0x02;

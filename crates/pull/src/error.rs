@@ -4,8 +4,8 @@ use binlog_proto::store::error_detail::Kind;
 use binlog_types::{ClusterId, CommitTs, Gap, JobId, NodeId, SchemaVersion, StartTs};
 use tonic::{Code, Status};
 
-/// An error of reading from pumps. The streams retry those for which [`Error::is_retryable`] holds.
-/// All others end the stream.
+/// An error of reading from pumps. The streams retry the errors for which [`Error::is_retryable`]
+/// holds. All others end the stream.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

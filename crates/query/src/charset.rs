@@ -109,8 +109,8 @@ impl Charset {
     pub fn encode(self, text: &str) -> Option<Cow<'_, [u8]>> {
         match self.mapping() {
             Mapping::Same => Some(text.as_bytes().into()),
-            // Our tables are those of browsers. MySQL's GBK lacks the euro sign, and its GB18030 is
-            // the edition of 2005.
+            // We use the same encoding tables as browsers. MySQL's GBK lacks the euro sign, and its
+            // GB18030 is the edition of 2005.
             Mapping::Table(_) if self == Self::GBK && text.contains('€') => None,
             Mapping::Table(_) if self == Self::GB18030 && text.contains(has_moved_in_gb18030) => {
                 None
@@ -143,7 +143,7 @@ impl Charset {
             }
             _ => str::from_utf8(bytes).ok()?.into(),
         };
-        // A decoder takes more than its character set has. That of GBK takes all of GB18030.
+        // A decoder takes more than its character set has. The decoder of GBK takes all of GB18030.
         (self.encode(&text)? == bytes).then_some(text)
     }
 

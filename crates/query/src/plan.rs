@@ -16,7 +16,7 @@ pub(crate) type TableId = usize;
 /// The parts of a statement, which refer to each other by their positions here.
 #[derive(Default)]
 pub(crate) struct Plan {
-    /// A table comes after those from which it is derived.
+    /// A table comes after the tables from which it is derived.
     pub(crate) tables: Vec<Table>,
     /// The table of each cursor. A cursor of aggregates has none.
     pub(crate) cursors: Vec<Option<TableId>>,

@@ -1,7 +1,7 @@
 //! Turns the start and the end that the user gave into a range.
 //!
-//! A range is always `(after, through]`. An inclusive start, such as that of `-start-tso`, becomes
-//! the TSO before it. Notes tell the user how each bound was understood.
+//! A range is always `(after, through]`. An inclusive start, such as the value of `-start-tso`,
+//! becomes the TSO before it. Notes tell the user how each bound was understood.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ pub struct BoundsSettings {
     pub start_datetime: String,
     /// Start at this TSO, inclusive.
     pub start_tso: i64,
-    /// Start after this TSO, for example that of a backup.
+    /// Start after this TSO, for example the TSO of a backup.
     pub after_tso: i64,
     /// Start after this full backup: its directory or its metadata file.
     pub full_backup: PathBuf,

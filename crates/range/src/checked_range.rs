@@ -72,10 +72,10 @@ impl CheckedRange {
     }
 
     /// Reads from TiKV, whatever the source, the rows under some ids of tables or partitions. The
-    /// schema stays that of the range's start, so the rows of removed data are there, too.
+    /// schema stays as it was at the range's start, so the rows of removed data are there, too.
     ///
     /// # Errors
-    /// As [`CheckedRange::open`], and if PD is not that of `cluster`.
+    /// As [`CheckedRange::open`], and if PD does not belong to `cluster`.
     #[doc(hidden)]
     pub async fn open_tikv_ids(
         settings: &RangeSettings,

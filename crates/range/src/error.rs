@@ -1,6 +1,6 @@
 //! Errors of reading a range.
 //!
-//! The messages name the flags of `reparo`. Where those of `tools` differ, they name both.
+//! The messages name the flags of `reparo`. Where the flags of `tools` differ, they name both.
 
 use std::path::PathBuf;
 

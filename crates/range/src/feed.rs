@@ -48,7 +48,7 @@ pub enum RangeFeed {
 
 impl RangeFeed {
     /// Opens the source that the settings name. If its pumps capture only some tables, its end and
-    /// its gaps are those of the tables that the settings name, or else of all captured ones.
+    /// its gaps refer to the tables that the settings name, or else to all captured ones.
     ///
     /// # Errors
     /// When a pump, store or file cannot be read, because binlogs of the range would then be

@@ -122,7 +122,7 @@ pub(crate) fn find_unknown_start(
     })
 }
 
-/// Warns a user who only looks at binlogs that the output lacks those of `gap`.
+/// Warns a user who only looks at binlogs that the output lacks the binlogs of `gap`.
 pub(crate) fn warn_of(gap: &SourceGap) {
     tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
     if gap.gap.reason == GapReason::Other(BEFORE_THE_PUMPS.to_owned()) {

@@ -84,8 +84,8 @@ pub struct FileDecoding {
     /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert
     /// them.
     pub time_zone: Option<TimeZone>,
-    /// Derive table definitions from the texts of the DDLs. Then all events have definitions, as
-    /// those from pumps.
+    /// Derive table definitions from the texts of the DDLs. Then all events have definitions, like
+    /// events from pumps.
     pub derives_definitions: bool,
 }
 
@@ -128,8 +128,8 @@ impl Source {
         matches!(self, Source::Pumps { stores, .. } if !stores.is_empty())
     }
 
-    /// Whether the source is a directory of binlog files. Those of the original contain neither the
-    /// keys of tables nor the start_ts.
+    /// Whether the source is a directory of binlog files. The files of the original contain neither
+    /// the keys of tables nor the start_ts.
     pub fn is_files(&self) -> bool {
         matches!(self, Source::Files { .. })
     }

@@ -110,7 +110,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A timestamp above all commits so far. Without a TiDB, that of the newest binlog.
+    /// A timestamp above all commits so far. Without a TiDB, the commit_ts of the newest binlog.
     pub(crate) async fn now(&self) -> Result<CommitTs> {
         let Destination::MySql(server) = &self.settings.live else {
             return Ok(Box::pin(RangeFeed::open(&self.settings.range)).await?.newest_commit_ts());

@@ -1,5 +1,5 @@
-//! Adds lost indexes and constraints, and compares the tables with those before
-//! the incident.
+//! Adds lost indexes and constraints, and compares the tables with their definitions before the
+//! incident.
 
 use std::collections::BTreeSet;
 

@@ -160,8 +160,9 @@ fn tables_of(all: &[Plan], positions: &[usize]) -> Names {
     positions.iter().flat_map(|at| &all[*at].tables).map(QualifiedName::folded).collect()
 }
 
-/// The plans whose mistakes or writes may lie between those of the own ones. All others have ended
-/// before, or have other databases. The name of a table does not tell, because it may have changed.
+/// The plans whose mistakes or writes may lie between the mistakes and writes of the own plans. All
+/// others have ended before, or have other databases. The name of a table does not tell, because it
+/// may have changed.
 fn related_plans(all: &[Plan], own: &[usize], facts: &Facts) -> Vec<usize> {
     let mut related = own.to_vec();
     loop {

@@ -41,7 +41,7 @@ impl Samples {
         }
     }
 
-    /// Gives each run the sample of its first transaction. Reads those that it lacks.
+    /// Gives each run the sample of its first transaction. Reads the samples that it lacks.
     pub(crate) async fn fill(
         &mut self,
         runs: Vec<&mut Run>,

@@ -20,7 +20,7 @@ pub(crate) const OTHER_GROUPS: &str = "others";
 pub struct GroupAnswers {
     /// The ids of the groups that are mistakes.
     pub also: BTreeSet<String>,
-    /// The ids of those to keep.
+    /// The ids of the groups to keep.
     pub except: BTreeSet<String>,
     /// The end of the binlogs from which the groups were made.
     pub as_of: Option<CommitTs>,

@@ -209,8 +209,8 @@ fn compare_counts(
     Ok(found)
 }
 
-/// Waits for the jobs that began between the DDL and [`stop`]. Returns those that may have deleted
-/// rows. Without a history, one job stands for that whole time.
+/// Waits for the jobs that began between the DDL and [`stop`]. Returns the jobs that may have
+/// deleted rows. Without a history, one job stands for that whole time.
 async fn ended_jobs(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<Vec<Job>> {
     let start = harmful.ddl.commit_ts.ts().physical() / 1000;
     let marks = UNDO.quoted(&cluster.session);

@@ -95,7 +95,7 @@ async fn last_moment(
     Ok(Ts::new(last))
 }
 
-/// That of the lost column which the job has taken furthest.
+/// The presence of the lost column which the job has taken furthest.
 async fn presence(tikv: &Tikv, loss: &Loss, at: Ts) -> Result<Presence, Error> {
     let DamagedTable { before, damage } = &loss.tables[0];
     let key = table_key(loss.database, before.table.id);

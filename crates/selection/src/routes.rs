@@ -260,7 +260,7 @@ fn with_own_collation(statement: &str, table: &Table) -> Option<String> {
 }
 
 /// Maps a name, or returns it unchanged if it has no route. A table's route takes precedence over
-/// that of its database.
+/// the route of its database.
 fn look_up(map: &BTreeMap<QualifiedName, QualifiedName>, name: &QualifiedName) -> QualifiedName {
     let of_database = || {
         Some(QualifiedName::new(

@@ -280,7 +280,7 @@ impl Error {
     }
 
     /// The change that the destination refuses for good, because of its table's definition or rows.
-    /// `None` for all other errors, such as those of the whole server.
+    /// `None` for all other errors, such as errors of the whole server.
     pub fn refused_at(&self) -> Option<&ErrorLocation> {
         match self {
             Error::Statement { statement, .. } if statement == BEGIN || statement == COMMIT => None,

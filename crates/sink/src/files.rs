@@ -28,8 +28,8 @@ const NO_CHECKPOINT: Checkpoint =
 pub struct FileDestination {
     /// The directory. It must exist, and the caller must keep other writers away from it.
     pub dir: PathBuf,
-    /// Moves the files to a bucket. Then `dir` has only those that are not uploaded yet, and need
-    /// not exist.
+    /// Moves the files to a bucket. Then `dir` has only the files that are not uploaded yet, and
+    /// need not exist.
     pub upload: Option<UploadOptions>,
     /// The file for the checkpoint.
     pub savepoint: PathBuf,

@@ -155,8 +155,8 @@ impl<P: Position, T> SinkQueue<P, T> {
         Ok(())
     }
 
-    /// Waits until at most `max_unfinished` submissions remain. Returns the `kept` values of those
-    /// that became durable.
+    /// Waits until at most `max_unfinished` submissions remain. Returns the `kept` values of the
+    /// submissions that became durable.
     pub async fn wait_until(&mut self, max_unfinished: usize) -> Result<Vec<T>, Error> {
         let mut finished = Vec::new();
         while self.unfinished() > max_unfinished {

@@ -1,4 +1,4 @@
-//! Tells the errors of one table from those of the server or the account.
+//! Tells the errors of one table from the errors of the server or the account.
 //!
 //! A *refusal* is an error that the table's definition or rows have caused, so that a copy of the
 //! table may cure it. An unknown error is none: a stop loses nothing, and a copy is expensive. The

@@ -9,7 +9,7 @@
 //! **Invariant:** of two jobs with overlapping claims, the later one starts after the earlier one
 //! has finished.
 //!
-//! **Invariant:** a ticket is done once all its jobs and those of all earlier tickets have
+//! **Invariant:** a ticket is done once all its jobs and the jobs of all earlier tickets have
 //! finished.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};

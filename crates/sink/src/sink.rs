@@ -142,7 +142,7 @@ impl Sink {
         Ok(opened)
     }
 
-    /// Opens a sink that writes to Kafka. Of the options, it uses only those for the checkpoint.
+    /// Opens a sink that writes to Kafka. It uses only the options for the checkpoint.
     ///
     /// # Errors
     /// If the topic cannot be reached, or the checkpoint cannot be read.
@@ -181,8 +181,8 @@ impl Sink {
         (progress.record, progress.applied_changes)
     }
 
-    /// The DDL jobs that earlier runs have begun after the checkpoint. Those that took effect early
-    /// must again come before their rows. The sink applies each once, at whatever position.
+    /// The DDL jobs that earlier runs have begun after the checkpoint. The jobs that took effect
+    /// early must again come before their rows. The sink applies each once, at whatever position.
     pub fn begun_jobs(&self) -> &[JobId] {
         &self.begun_jobs
     }

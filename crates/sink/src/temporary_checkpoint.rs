@@ -44,7 +44,8 @@ impl TemporaryCheckpoint {
         session.has_table(&schema, table).await
     }
 
-    /// Drops the tables. Those that lead to others go last, so that a second call finds the rest.
+    /// Drops the tables. The tables that lead to others go last, so that a second call finds the
+    /// rest.
     ///
     /// # Errors
     /// If the destination cannot be written.

@@ -187,7 +187,7 @@ impl SnapshotReader {
     }
 
     /// Makes TiDB ask one region after the other, and each of them once. Otherwise, it would read
-    /// the rows of a LIMIT from many regions at once, and return those that come first.
+    /// the rows of a LIMIT from many regions at once, and return the rows that come first.
     pub(crate) async fn prepare_for_pages(&mut self) -> Result<(), Error> {
         if self.is_tidb() && !self.is_prepared_for_pages {
             self.set_if_known("tidb_distsql_scan_concurrency = 1").await?;

@@ -35,7 +35,7 @@ struct LastDdl {
 }
 
 impl NewestDdls {
-    /// Finds those of `tables` that DDLs have changed last. Only warns if it cannot.
+    /// Finds which of `tables` DDLs have changed last. Only warns if it cannot.
     pub(crate) async fn of(reader: &mut SnapshotReader, tables: &[SourceTable]) -> Self {
         if !reader.is_tidb() {
             return Self::default();

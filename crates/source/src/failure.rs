@@ -29,7 +29,7 @@ impl Failure {
         }
     }
 
-    /// The table's definition is no longer that of the snapshot.
+    /// The table's definition is no longer the same as in the snapshot.
     pub fn changed_by_ddl() -> Self {
         Failure::Outdated("a DDL has changed the table meanwhile".to_owned())
     }

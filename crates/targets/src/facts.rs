@@ -39,7 +39,7 @@ pub struct Facts {
 
 impl Facts {
     /// A settled plan that an own one has shared rows with. Without its mistakes, the targets are
-    /// no longer those of the earlier runs.
+    /// no longer the same as in the earlier runs.
     pub fn lost_plan(&self) -> Option<&str> {
         let mut shared = self.own.iter().flat_map(|own| &self.plans[*own].shared);
         shared.find(|id| self.plans.iter().all(|plan| plan.id != **id)).map(String::as_str)
@@ -53,7 +53,7 @@ impl Facts {
         touching.flatten().chain(tables.clone()).collect()
     }
 
-    /// The ids of the own plans, and of those among `plans` that count.
+    /// The ids of the own plans, and of the plans among `plans` that count.
     pub fn shared_ids(&self, plans: &PlanSet) -> BTreeSet<String> {
         let counted = plans.iter().filter(|plan| self.counts(**plan));
         counted.chain(&self.own).map(|plan| self.plans[*plan].id.clone()).collect()

@@ -53,7 +53,7 @@ pub struct DdlMistake {
     pub commit_ts: CommitTs,
     /// Its job in TiDB.
     pub job: JobId,
-    /// Those of its tables that the user has selected.
+    /// Its tables that the user has selected.
     pub tables: BTreeSet<QualifiedName>,
 }
 
@@ -68,7 +68,7 @@ pub struct Part {
     pub references: Vec<Reference>,
 }
 
-/// Columns of a child that refer to those of a parent.
+/// Columns of a child that refer to columns of a parent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names say it")]
 pub struct Reference {

@@ -37,7 +37,7 @@ pub struct Target {
     pub old_rows: Vec<OldRow>,
     /// The positions of the columns whose conflicts an answer has resolved.
     pub answered: Vec<usize>,
-    /// Those of them that are counters.
+    /// The columns of `answered` that are counters.
     pub counters: Vec<usize>,
     /// A kept change has happened to write the target.
     pub is_reset_by_others: bool,

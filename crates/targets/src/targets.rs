@@ -12,7 +12,7 @@ use crate::target::Target;
 use crate::together::Decisions;
 use crate::{alone, labels, together};
 
-/// The rows of the own plans, and those of other plans that have only waited for them.
+/// The rows of the own plans, and the rows of other plans that have only waited for them.
 #[derive(Debug)]
 pub struct Targets {
     /// What holds for whole tables.
@@ -46,7 +46,7 @@ impl Targets {
     /// Calls `each` for every row, by table and key. This can be repeated.
     ///
     /// # Errors
-    /// Those of `each`, and if temporary files cannot be read.
+    /// The errors of `each`, and if temporary files cannot be read.
     pub fn for_each(
         &mut self,
         mut each: impl FnMut(Target) -> Result<(), Error>,

@@ -149,8 +149,8 @@ pub fn output_zone() -> TimeZone {
     OUTPUT_ZONE.get().cloned().unwrap_or(TimeZone::UTC)
 }
 
-/// Formats a timestamp for people: `2026-11-22T13:57:55.000+01:00`. The time zone is that of
-/// [`set_output_zone`], or else UTC. Output for programs uses [`utc`].
+/// Formats a timestamp for people: `2026-11-22T13:57:55.000+01:00`. The time zone comes from
+/// [`set_output_zone`], or else is UTC. Output for programs uses [`utc`].
 pub fn local_time(ts: Ts) -> String {
     time_in_zone(ts, OUTPUT_ZONE.get().unwrap_or(&TimeZone::UTC))
 }

@@ -206,7 +206,7 @@ impl Range {
         self.after.max(other.after) < self.through.min(other.through)
     }
 
-    /// Sorts the ranges, and merges those that overlap or are adjacent.
+    /// Sorts the ranges, and merges the ranges that overlap or are adjacent.
     pub fn join(ranges: &mut Vec<Range>) {
         ranges.sort_by_key(|range| range.after);
         ranges.dedup_by(|next, last| {

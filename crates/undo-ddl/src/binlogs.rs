@@ -42,7 +42,7 @@ fn exactly(name: &str) -> String {
 }
 
 /// Like [`CheckedRange::open`], but accepts the gaps that pumps have recorded. No other pump or
-/// later run can fill those.
+/// later run can fill these gaps.
 pub(super) async fn open_with_recorded_gaps(
     settings: &RangeSettings,
 ) -> Result<CheckedRange, RangeError> {
@@ -87,7 +87,7 @@ pub(super) struct Binlogs {
     reader: Option<RangeReader>,
     pub(super) checked: CheckedRange,
     tables: TableFilter,
-    /// The schema with which to begin, if it is not that of the range's start.
+    /// The schema with which to begin, if it is not the schema at the range's start.
     schema: Option<SchemaVersion>,
 }
 

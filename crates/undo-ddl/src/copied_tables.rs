@@ -105,7 +105,7 @@ impl CopiedTable {
         let pairs = NEW_IDS.select(session, "ddl_ts, table_name, old_id, new_id", "").await;
         for [ddl, name, old, new] in text_rows(pairs.map_err(failed)?)? {
             let ddl = CommitTs::new(parse(&ddl)?);
-            // The pair has the table's later name, and that of a side table may be cut.
+            // The pair has the table's later name, and the name of a side table may be cut.
             let likeness = |copy: &&mut CopiedTable| {
                 let table = split_name(&copy.side.table).unwrap_or_default().1;
                 let own = full_name(&copy.side.database, table);

@@ -1,4 +1,4 @@
-//! The SQL that compares rows of the side table, `s`, with those of the live table, `l`. The server
+//! The SQL that compares rows of the side table, `s`, with rows of the live table, `l`. The server
 //! does this, so keys are equal when the database takes them for equal.
 
 use binlog_catalog::{Column, ColumnType, Table, flag, tp};
@@ -17,7 +17,7 @@ pub(super) struct ColumnPair {
 }
 
 impl ColumnPair {
-    /// Pairs the saved columns. Leaves out those that a later DDL has dropped.
+    /// Pairs the saved columns. Leaves out the columns that a later DDL has dropped.
     pub(super) async fn all(
         server: &mut Server,
         table: &TableUndo,
@@ -152,7 +152,7 @@ impl Join {
         format!("SELECT {hint} {columns} FROM {tables} WHERE {} AND ({condition})", among(rows))
     }
 
-    /// Returns those of `rows` that have a live row for which `condition` holds, and locks both.
+    /// Returns the `rows` that have a live row for which `condition` holds, and locks both.
     pub(super) async fn find(
         &self,
         server: &mut Server,

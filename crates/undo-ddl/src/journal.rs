@@ -17,7 +17,7 @@ use binlog_types::{CommitTs, TableId};
 use super::server::{Server, failed, parse, text_rows, unreadable};
 use super::side_table::SideTable;
 
-/// The suffix is the version of this format, and of that of the side tables.
+/// The suffix is the version of this format, and of the side tables' format.
 pub(super) const JOURNAL: OwnTable = OwnTable::new(
     SCHEMA,
     "undo_ddl_1",

@@ -97,7 +97,7 @@ pub async fn undo_ddl_in_rescue(
 /// Returns false if some are missing, because only the undo itself can restore them.
 ///
 /// # Errors
-/// Those of `each`, and those of a dry run.
+/// The errors of `each`, and the errors of a dry run.
 pub async fn read_old_rows(
     settings: &UndoSettings,
     options: UndoOptions,

@@ -11,7 +11,7 @@ use binlog_types::{ClusterId, CommitTs, Ts};
 use super::binlogs::Binlogs;
 
 /// How long before `-txn` the first search begins, and the last one. A job may wait for a
-/// transaction, and TiDB limits those to an hour.
+/// transaction, and TiDB limits a transaction to an hour.
 const USUAL_JOB_MILLIS: u64 = 60_000;
 pub(super) const LONG_JOB_MILLIS: u64 = 3_700_000;
 

@@ -19,7 +19,7 @@ pub(super) const ROW: &str = "_reparo_row";
 /// The column with the [`RowState`].
 pub(super) const STATE: &str = "_reparo_state";
 /// The column that lists the old ids of the dropped columns that have newer values in this row.
-/// With a minus sign, it lists those that are back while the row waits for another column.
+/// With a minus sign, it lists the columns that are back while the row waits for another column.
 pub(super) const WRITTEN: &str = "_reparo_written";
 /// The condition for the rows that may still return.
 pub(super) const MAY_RETURN: &str = "_reparo_state NOT IN ('deleted', 'reused', 'ambiguous')";

@@ -69,7 +69,8 @@ pub(super) async fn show_plan(
     Ok(())
 }
 
-/// Has a line for the missing columns, and one for those that are narrowed, or are there again.
+/// Has a line for the missing columns, and one for the columns that are narrowed, or are there
+/// again.
 pub(super) fn column_plan(table: &TableUndo) -> Vec<String> {
     let exists =
         |old: &Column| table.lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());

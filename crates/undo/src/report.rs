@@ -118,7 +118,7 @@ pub struct UndoReport {
     pub(super) overwrites: bool,
     /// The rows that `-overwrite` resets although they have later changes.
     pub(super) overwritten_rows: u64,
-    /// Those of `unchanged_rows` that have later changes.
+    /// The rows of `unchanged_rows` that have later changes.
     pub(super) rows_reset_by_others: u64,
     /// `-overwrite` would leave some conflicts: it frees no unique value, and finds no moved row.
     pub(super) resists_overwrite: bool,
@@ -281,7 +281,7 @@ impl UndoReport {
         self.unchanged_rows += rows;
     }
 
-    /// An earlier run has left so many rows. Those that this run has not seen count as left.
+    /// An earlier run has left so many rows. The rows that this run has not seen count as left.
     pub(super) fn add_rest_of_unseen_run(&mut self, rows: u64) {
         if let unseen @ 1.. = rows.saturating_sub(self.changed_rows() + self.left_rows()) {
             let reason = "an earlier run has left them, perhaps in a table without a key, and the \

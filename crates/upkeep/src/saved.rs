@@ -30,7 +30,7 @@ pub(super) fn filling_time(keep: Duration) -> Duration {
     keep.min(MAX_FILLING_TIME)
 }
 
-/// Returns false for all names but those of saved tables.
+/// Returns false for all names but the names of saved tables.
 fn has_expired(name: &str, now: CommitTs, keep: Duration) -> bool {
     let parts: Vec<&str> = name.splitn(3, '_').collect();
     let [prefix, created_at, _] = parts[..] else { return false };

@@ -293,8 +293,8 @@ impl Applier {
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 
-    /// Submits the events that the relay log has held back, such as those of a large transaction.
-    /// Does not move the position.
+    /// Submits the events that the relay log has held back, such as the events of a large
+    /// transaction. Does not move the position.
     async fn submit_from_log(&mut self, mut reader: Blocking<relay::Reader>) -> Result<(), Error> {
         loop {
             let events = reader.run(|reader| Ok(reader.next_events()?)).await?;

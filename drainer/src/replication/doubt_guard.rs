@@ -8,8 +8,9 @@ use binlog_types::{Doubt, DoubtCause};
 
 use crate::settings::mysql_binlog::BinlogSettings;
 
-/// Marks a saved doubt that the checkpoint had already passed, such as that of a short import. The
-/// next start would not meet it again in the stream. Files get no other doubt with this cause.
+/// Marks a saved doubt that the checkpoint had already passed, such as a doubt about a short
+/// import. The next start would not meet it again in the stream. Files get no other doubt with this
+/// cause.
 const NOTICED_LATE: DoubtCause = DoubtCause::Other;
 
 /// Returns the first doubt before which the stream must stop. `found` has the doubts that came with

@@ -2,7 +2,8 @@
 //!
 //! The printed command reads the same configuration file and the same environment. These may have
 //! settings that contradict its flags or change its meaning: with `dest-type = "mysql"`, an undo
-//! would change a database instead of writing a script. So it sets those back, as in `-dest-type=`.
+//! would change a database instead of writing a script. So it sets these settings back, as in
+//! `-dest-type=`.
 
 use std::ffi::OsString;
 use std::path::Path;

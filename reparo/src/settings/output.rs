@@ -109,8 +109,8 @@ impl Output {
         if has_text(&flags.into) { output.with_database(flags.into.trim()) } else { Ok(output) }
     }
 
-    /// Applies `-into`. Its user, host and port override those of `[dest-db]`, whose password and
-    /// certificates stay.
+    /// Applies `-into`. Its user, host and port override the values of `[dest-db]`, whose password
+    /// and certificates stay.
     fn with_database(self, url: &str) -> Result<Self, Error> {
         // With its slashes, `sqlite://a.db` would name a file in the root directory.
         let file = url.strip_prefix("sqlite://").or_else(|| url.strip_prefix("sqlite:"));

@@ -59,7 +59,7 @@ impl RegistryCopy {
         })
     }
 
-    /// Lists the nodes of a kind, including those that the registry has lost.
+    /// Lists the nodes of a kind, including the nodes that the registry has lost.
     pub(crate) async fn nodes(&self, kind: NodeKind) -> Result<Listing, Error> {
         let mut known = self.entries.borrow().clone();
         let listing = self.registry.listing_with(kind, known.nodes(kind)).await?;
@@ -77,8 +77,8 @@ impl RegistryCopy {
         Ok(listing)
     }
 
-    /// Lists all drainers, including those that the registry has lost. An unreadable entry is an
-    /// error.
+    /// Lists all drainers, including the drainers that the registry has lost. An unreadable entry
+    /// is an error.
     pub(crate) async fn drainers(&self) -> Result<Vec<NodeStatus>, Error> {
         self.nodes(NodeKind::Drainer).await?.into_all()
     }

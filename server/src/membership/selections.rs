@@ -1,4 +1,4 @@
-//! Compares this pump's tables with those of the other pumps in the registry.
+//! Compares this pump's tables with the tables of the other pumps in the registry.
 //!
 //! Readers of earlier releases take each record from the pump that sends it first, so they must not
 //! read pumps with different tables together. A pump with [`Feature::SharedCluster`] refuses them.

@@ -118,7 +118,8 @@ impl Series {
     }
 }
 
-/// The flags with which reparo reads what the pumps have. The TLS files are those on this machine.
+/// The flags with which reparo reads what the pumps have. The TLS files have their paths on this
+/// machine.
 fn source_flags(context: &Context, accident: &Accident) -> String {
     let settings = &context.settings;
     let cluster_dir = settings.cluster_dir.clone().unwrap_or_default();

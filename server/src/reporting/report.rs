@@ -36,7 +36,7 @@ fn read_store(history: &History) -> Result<StoreReport, String> {
     let pump = store.node_id();
     let gaps = snapshot.gaps();
     let newest_gap_end = gaps.iter().map(|gap| gap.range.through).max().unwrap_or_default();
-    // Omit gaps at or below the safe point, because the store keeps those of purged ranges for
+    // Omit gaps at or below the safe point, because the store keeps the gaps of purged ranges for
     // ever.
     let gaps = gaps.into_iter().filter(|gap| gap.range.through > snapshot.safe_point());
     let gaps = gaps.map(|gap| SourceGap { holder: pump.to_string(), gap });

@@ -1,6 +1,6 @@
 //! Encodes the first entry of an exported file, which names the store and the range of the records.
 //!
-//! Its key is that of a record at commit_ts 0, which no scan reaches. Its value is [`checked`]:
+//! It has the key of a record at commit_ts 0, which no scan reaches. Its value is [`checked`]:
 //! store uuid ‖ after u64 ‖ through u64.
 
 use binlog_types::{Range, StoreUuid};

@@ -5,8 +5,8 @@
 //! flush of `log`. So recovery does this:
 //!
 //! 1. Delete the markers at or below the safe point, and their prewrites.
-//! 2. Add all other commits to the pairing state, even those at or below the watermark. The writer
-//!    then writes these records into `log` again, with the same keys and values.
+//! 2. Add all other commits to the pairing state, even the commits at or below the watermark. The
+//!    writer then writes these records into `log` again, with the same keys and values.
 //! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until
 //!    they are resolved, the watermark cannot advance past their smallest start_ts.
 //!

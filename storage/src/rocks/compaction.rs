@@ -59,7 +59,7 @@ impl Db {
         dropped.map_err(db_error("delete old files", &self.dir))
     }
 
-    /// Compacts those of `families` whose files have many tombstones.
+    /// Compacts the `families` whose files have many tombstones.
     pub(crate) fn drop_tombstones(&self, families: &[Cf]) -> Result<(), Error> {
         let files = self.live_files()?;
         let mut options = CompactOptions::default();

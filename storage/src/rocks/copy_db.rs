@@ -27,7 +27,8 @@ use crate::format::checked;
 const HEADERS: &str = "headers";
 const PAGES: &str = "pages";
 const POSITION_KEY: &[u8] = b"";
-/// The store's flushes share a thread with those of this database, so these must be short.
+/// The store's flushes share a thread with the flushes of this database, so this database's flushes
+/// must be short.
 const MEMTABLE_BYTES: usize = 8 << 20;
 
 /// Names a copy by its DDL.

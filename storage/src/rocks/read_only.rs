@@ -16,7 +16,7 @@ pub(crate) struct DamageReport {
     /// Descriptions of the damage that caused no data loss.
     pub(crate) harmless: Vec<String>,
     /// The first lost entry of the write-ahead log. The database lacks all writes from there on,
-    /// except those that were flushed.
+    /// except the writes that were flushed.
     pub(crate) lost_writes: Option<String>,
     /// Whether a flush has begun after the lost entry. Some column families then have later writes
     /// than others.

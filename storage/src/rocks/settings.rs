@@ -92,8 +92,8 @@ impl DbSettings {
         // would count as full immediately.
         options.set_arena_block_size((self.memtable_bytes / 8).min(1 << 20));
         options.set_max_write_buffer_number(8);
-        // Commits must not wait for compactions, such as those after a stall. Many files in level 0
-        // cost little here, because they hardly overlap.
+        // Commits must not wait for compactions, such as the compactions after a stall. Many files
+        // in level 0 cost little here, because they hardly overlap.
         options.set_level_zero_slowdown_writes_trigger(1024);
         options.set_level_zero_stop_writes_trigger(2048);
         options.set_soft_pending_compaction_bytes_limit(0);

@@ -138,8 +138,8 @@ impl Trailer {
         Some(hash.wrapping_add(salt ^ (offset as u32).wrapping_add((offset >> 32) as u32)))
     }
 
-    /// Tries flipping each bit, and returns those that make all checksums match, as bit offsets in
-    /// the file.
+    /// Tries flipping each bit, and returns the flips that make all checksums match, as bit offsets
+    /// in the file.
     ///
     /// The checksum is a hash of 32 bits, and the properties have about 8,000 bits. So in 1 of
     /// 500,000 cases, a wrong bit also matches by chance.

@@ -57,8 +57,8 @@ impl Store {
         self.shared().pairing.lock().unresolved_count()
     }
 
-    /// The smallest start_ts of all prewrites that may still become a record, including those with
-    /// a lost outcome.
+    /// The smallest start_ts of all prewrites that may still become a record, including prewrites
+    /// with a lost outcome.
     pub fn oldest_unresolved(&self) -> Option<StartTs> {
         self.shared().pairing.lock().oldest_unresolved()
     }
@@ -83,7 +83,7 @@ impl Store {
     }
 
     /// All gaps, in order: ranges in which records may be missing. Gaps at or below the safe point
-    /// are forgotten, except those that GC itself caused.
+    /// are forgotten, except the gaps that GC itself caused.
     pub fn gaps(&self) -> Vec<Gap> {
         Gaps::new(self.shared(), Range { after: CommitTs::ZERO, through: CommitTs::MAX }).collect()
     }

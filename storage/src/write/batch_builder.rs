@@ -282,7 +282,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         PrewriteFragment { header, payload }
     }
 
-    /// Fails if the store tracks too many transactions: those above the watermark, plus gaps.
+    /// Fails if the store tracks too many transactions: the transactions above the watermark, plus
+    /// gaps.
     fn check_transaction_limit(&self) -> Result<(), Error> {
         let transactions = self.pairing.count_above_watermark();
         let gaps = self.pairing.gap_count();

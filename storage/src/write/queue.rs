@@ -150,7 +150,7 @@ pub(crate) struct GroupCommitWait {
 /// How many writes the writer waits for, and how long.
 #[derive(Debug, PartialEq, Eq)]
 struct WaitPlan {
-    /// The number of writes in the last batch, plus those that have arrived since.
+    /// The number of writes in the last batch, plus the writes that have arrived since.
     in_flight: usize,
     /// The timeout of the wait, or `None` to take the batch at once.
     max_wait: Option<Duration>,

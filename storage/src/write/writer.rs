@@ -135,7 +135,7 @@ impl Writer {
         let shared = Arc::clone(&self.shared);
         let mut entries = Vec::new();
         loop {
-            // Deferred commands arrived before those in the queue.
+            // Deferred commands arrived before the commands in the queue.
             let mut commands = self.committer.take_deferred();
             if commands.is_empty() {
                 commands = shared.queue.take(&mut self.group_wait);

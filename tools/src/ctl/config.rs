@@ -88,7 +88,7 @@ pub const PROGRAM: Program = Program {
 
 const CLUSTER: Group = Group::new("Cluster", &[]);
 
-/// Legacy flags: those that `-from` replaces, and the original's `-cmd`.
+/// Legacy flags: the flags that `-from` replaces, and the original's `-cmd`.
 const OLDER_NAMES: Group = Group::new("Older names", &[]).note("These work, too:");
 
 const COMMAND: Group = Group::new("Command", &[]);

@@ -48,7 +48,7 @@ impl fmt::Display for Comparison {
     }
 }
 
-/// Compares the tables of `snapshot` with those in the SQLite file at `path`.
+/// Compares the tables of `snapshot` with the tables in the SQLite file at `path`.
 pub(crate) async fn compare(path: &Path, snapshot: &Snapshot) -> anyhow::Result<Comparison> {
     let options = SqliteConnectOptions::new()
         .filename(path)

@@ -9,7 +9,7 @@ use binlog_types::RecordId;
 use super::incident::Run;
 use super::outline::{Effect, OpenOutline};
 
-/// Groups whole transactions by their shape. Leaves out those of undos.
+/// Groups whole transactions by their shape. Leaves out the transactions of undos.
 #[derive(Debug, Default)]
 pub struct ChosenRuns {
     open: OpenOutline,

@@ -83,7 +83,7 @@ pub struct HarmfulDdl {
     /// What the tables still lacked at the end of the incident.
     pub lost_parts: Vec<LostPart>,
     /// The dropped indexes whose columns still have one of another name. Their DDLs may be no
-    /// members, so the first member has those of the whole migration.
+    /// members, so the first member has the replaced indexes of the whole migration.
     pub replaced_indexes: Vec<LostPart>,
     /// The rows that were loaded in the place of the lost ones.
     pub load: Run,

@@ -1,4 +1,4 @@
-//! Groups the DDLs that follow each other closely, and keeps those that do harm.
+//! Groups the DDLs that follow each other closely, and keeps the groups that do harm.
 
 use std::collections::{HashMap, HashSet};
 

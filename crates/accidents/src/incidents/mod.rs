@@ -158,7 +158,7 @@ impl Finder {
         incidents
     }
 
-    /// Also those with [`Run::has_few_rows`]. 0.3.0 has printed their ids.
+    /// Also returns the incidents with [`Run::has_few_rows`]. 0.3.0 has printed their ids.
     pub fn incidents_with_repeated_writes(&self, range: Range) -> Vec<Incident> {
         let accidents = self.detector.accidents();
         self.with_states(self.find(range, &accidents), &accidents)

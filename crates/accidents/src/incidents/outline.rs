@@ -37,7 +37,7 @@ pub struct Effect {
     pub verb: Verb,
     /// The table.
     pub table: QualifiedName,
-    /// The columns that the updates change, without those that the server sets.
+    /// The columns that the updates change, without the columns that the server sets.
     pub columns: BTreeSet<String>,
 }
 

@@ -99,7 +99,7 @@ impl Minutes {
         rises
     }
 
-    /// The rises of deletes and updates, without those that a table has again and again.
+    /// The rises of deletes and updates, without the rises that a table has again and again.
     pub(super) fn peaks(&self) -> Vec<Peak> {
         let start = self
             .rows

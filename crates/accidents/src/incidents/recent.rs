@@ -68,7 +68,7 @@ impl RecentIncidents {
         self.rescued.extend(ids.filter_map(Incident::first_in_id));
     }
 
-    /// Returns the open incidents of `recent`, oldest first. Leaves out those that
+    /// Returns the open incidents of `recent`, oldest first. Leaves out the incidents that
     /// `accidents` show. Later calls must not reach further back.
     pub fn find(&mut self, recent: Range, accidents: &[Accident]) -> Vec<Incident> {
         self.forget(recent.after);

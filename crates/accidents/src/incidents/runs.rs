@@ -111,7 +111,7 @@ impl Burst {
 #[derive(Debug, Default)]
 struct Bursts {
     all: Vec<Burst>,
-    /// The positions of those that may go on.
+    /// The positions of the bursts that may go on.
     open: Vec<usize>,
 }
 

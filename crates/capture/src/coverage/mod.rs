@@ -113,7 +113,7 @@ pub(crate) enum EndReason {
     Moved,
 }
 
-/// The scans that a store runs, and those that wait.
+/// The scans that a store runs, and the scans that wait.
 #[derive(Debug, Default)]
 struct Scans {
     running: usize,

@@ -66,8 +66,8 @@ pub(crate) struct Recorder {
     /// The identity of the last finished record.
     last_id: Option<RecordId>,
     /// The last DDL transaction that added key ranges to subscribe. The new subscriptions start
-    /// just below its commit_ts, so the feed repeats changes. The recorder skips those up to this
-    /// id.
+    /// just below its commit_ts, so the feed repeats changes. The recorder skips the changes up to
+    /// this id.
     keys_added_by: Option<RecordId>,
     /// The first change after `keys_added_by`. It goes back to the feed, because changes in the new
     /// key ranges may sort before it.

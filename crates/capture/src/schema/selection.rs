@@ -7,12 +7,12 @@ use binlog_catalog::packed::PackedTable;
 use binlog_catalog::{Error, TableFilter};
 use binlog_types::{Range, TableId};
 
-/// Which tables a reader wants beside those that it names.
+/// Which tables a reader wants beside the tables that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// No others.
     Named,
-    /// Those that foreign keys with CASCADE or SET NULL change together with them.
+    /// The tables that foreign keys with CASCADE or SET NULL change together with the named tables.
     Cascades,
 }
 

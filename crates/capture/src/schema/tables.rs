@@ -48,7 +48,7 @@ struct Entry {
     table: Arc<PackedTable>,
     /// While a DDL changes the table: the table as readers still know it.
     before_ddl: Option<Arc<PackedTable>>,
-    /// The table's id, and those of its partitions.
+    /// The table's id, and the ids of its partitions.
     key_ids: Vec<i64>,
     /// The ids under which a DDL keeps copies of its rows.
     copy_ids: Vec<i64>,
@@ -285,7 +285,7 @@ impl Tables {
     }
 }
 
-/// Returns the ids in the keys of a table's rows: those of its partitions, or else its own id. A
+/// Returns the ids in the keys of a table's rows: the ids of its partitions, or else its own id. A
 /// partitioned table's own id is left out, because TiDB writes copies under it after PARTITION BY
 /// has switched to the new partitions.
 fn key_ids_of(table: &PackedTable) -> Vec<i64> {

@@ -10,7 +10,7 @@ const ALL_TABLES: &str = "all tables";
 /// Stands before the exclusions in a list's text. No entry begins with a space.
 const EXCEPT: &str = ", except ";
 
-/// The tables that a pump captures: those that match an entry and no exclusion. Both are
+/// The tables that a pump captures: each matches an entry and no exclusion. Both are
 /// `DATABASE.TABLE` with wildcards, sorted and in lower case. Without entries, all tables match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredList", into = "StoredList")]
@@ -56,7 +56,7 @@ impl TableList {
     }
 
     /// Parses a pump's label in the registry, which is the list's text. A pump without a label
-    /// captures all tables. Returns `None` if the text is not that of a list.
+    /// captures all tables. Returns `None` if the text does not describe a list.
     #[doc(hidden)]
     pub fn from_label(label: Option<&str>) -> Option<Self> {
         let label = label.unwrap_or(ALL_TABLES);

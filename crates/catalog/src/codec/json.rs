@@ -323,8 +323,9 @@ fn write_string(bytes: &[u8], out: &mut Out<'_>) {
     out.push('"');
 }
 
-/// Unpacks a time inside JSON. Its layout differs from that in columns: year (14 bits), month (4),
-/// day (5), hour (5), minute (6), second (6), microseconds (20), and 4 bits that are not needed.
+/// Unpacks a time inside JSON. Its layout differs from the layout in columns: year (14 bits), month
+/// (4), day (5), hour (5), minute (6), second (6), microseconds (20), and 4 bits that are not
+/// needed.
 pub(super) fn core_time(bits: u64) -> PackedTime {
     let part = |shift: u32, width: u32| bits >> shift & ((1 << width) - 1);
     PackedTime {

@@ -26,8 +26,8 @@ enum Role {
 /// Replaces each table name with `new_name(database, table)`. Unqualified names belong to
 /// `database`. If any name changes, all names are written with their database.
 ///
-/// Also corrects the column qualifiers in a view's query that only TiDB would resolve. Removes those
-/// in the definition of a table, which MySQL 8 refuses.
+/// Also corrects the column qualifiers in a view's query that only TiDB would resolve. Removes the
+/// qualifiers in the definition of a table, which MySQL 8 refuses.
 pub fn rename_tables(
     text: &str,
     database: &str,

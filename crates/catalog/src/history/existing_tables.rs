@@ -13,7 +13,7 @@ impl SchemaHistory {
         self.existing_tables_with(|_| true)
     }
 
-    /// Those of [`SchemaHistory::existing_tables`] whose TTL is on.
+    /// The tables of [`SchemaHistory::existing_tables`] whose TTL is on.
     #[doc(hidden)]
     pub fn tables_with_ttl(&self) -> Vec<(String, String)> {
         self.existing_tables_with(|table| {

@@ -149,7 +149,7 @@ impl Interpreter {
     }
 
     /// Doubts the table of a moved ALTER if an older pump has marked it with only some parts. An
-    /// earlier run, another drainer or this reader may have applied only those.
+    /// earlier run, another drainer or this reader may have applied only these parts.
     pub(super) fn check_marks(&mut self, job: &Job, changes: &[SchemaChange], commit_ts: CommitTs) {
         let [SchemaChange::AlterTable { after, .. }] = changes else { return };
         let Some(early) = self.history.early_job(after.table.id, job.version) else { return };

@@ -1,4 +1,4 @@
-//! Reads the foreign keys of a table that change its rows: those with CASCADE or SET NULL.
+//! Reads the foreign keys of a table that change its rows: the keys with CASCADE or SET NULL.
 //!
 //! See `FKInfo` in <https://github.com/pingcap/tidb/blob/ad01574a71b3/parser/model/model.go>, and
 //! `buildOnDeleteOrUpdateFKTrigger` in

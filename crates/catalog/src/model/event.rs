@@ -192,8 +192,8 @@ pub struct Ddl {
     /// Whether this is an early index drop, which has no record of its own. It drops unique indexes
     /// that TiDB no longer enforces, before the binlog of the real DDL arrives.
     ///
-    /// Its commit_ts is that of the record that follows it. Its start_ts is that record's start_ts
-    /// minus one.
+    /// Its commit_ts is the commit_ts of the record that follows it. Its start_ts is that record's
+    /// start_ts minus one.
     pub early_index_drop: bool,
 }
 

@@ -61,10 +61,10 @@ pub struct Table {
     pub version: SchemaVersion,
     /// Whether it is a table, view or sequence.
     pub kind: TableKind,
-    /// All columns in TiDB's order, including hidden ones and those that are not public yet.
+    /// All columns in TiDB's order, including hidden ones and columns that are not public yet.
     pub columns: Vec<Column>,
-    /// All indexes, including those that are not public yet. An integer primary key that is the row
-    /// handle is listed as `PRIMARY`, although TiDB's JSON has no index for it.
+    /// All indexes, including indexes that are not public yet. An integer primary key that is the
+    /// row handle is listed as `PRIMARY`, although TiDB's JSON has no index for it.
     pub indexes: Vec<Index>,
     /// Whether the primary key is one integer that TiKV uses as the row's key, the *handle*.
     pub pk_is_handle: bool,
@@ -110,8 +110,8 @@ impl Table {
         primary.or_else(|| self.indexes.iter().find(usable))
     }
 
-    /// The positions of the columns by which sinks and users find a row: those of the primary key,
-    /// or else of the first unique index over NOT NULL columns. `None` for keyless tables.
+    /// The positions of the columns by which sinks and users find a row: the columns of the primary
+    /// key, or else of the first unique index over NOT NULL columns. `None` for keyless tables.
     pub fn key_columns(&self) -> Option<Vec<usize>> {
         self.key_columns_among(|offset| self.columns.get(offset).is_some_and(Column::is_writable))
     }

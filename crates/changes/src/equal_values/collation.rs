@@ -14,7 +14,7 @@ use binlog_catalog::codec::encode_bytes_key;
 
 /// The one weight of all characters above U+FFFF, in the collations that are older than these.
 const SUPPLEMENTARY: u32 = 0x1_0000;
-/// Bytes that are not UTF-8 get weights from here on, above those of the lists.
+/// Bytes that are not UTF-8 get weights from here on, above the weights in the lists.
 const FIRST_INVALID_BYTE: u32 = 0x20_0000;
 
 /// A way to compare texts.

@@ -24,7 +24,7 @@ use temporary_files::TemporaryFiles;
 
 pub use net::{Image, NetChange, UnselectedChanges};
 
-/// Collects changes, and combines those of each row.
+/// Collects changes, and combines the changes of each row.
 #[derive(Debug)]
 pub struct NetChangeBuilder {
     limits: MemoryLimits,

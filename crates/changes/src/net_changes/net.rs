@@ -25,7 +25,7 @@ pub struct Image {
 pub struct UnselectedChanges {
     /// The number of changes.
     pub count: u64,
-    /// Copies of a keyless row that these changes added, minus those that they removed.
+    /// Copies of a keyless row that these changes added, minus the copies that they removed.
     pub copies: i64,
     /// The commit_ts of the first change.
     pub first_commit_ts: CommitTs,
@@ -57,7 +57,7 @@ pub struct NetChange {
     /// The number of selected changes. Even if it is 0, a temporary file may hold earlier selected
     /// changes of this row.
     pub selected_count: u64,
-    /// Copies that the selected changes added, minus those that they removed.
+    /// Copies that the selected changes added, minus the copies that they removed.
     pub added_copies: i64,
     /// The commit_ts of the first selected change.
     pub first_commit_ts: CommitTs,

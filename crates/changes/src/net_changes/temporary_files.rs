@@ -34,7 +34,8 @@ impl TemporaryFiles {
         Error { directory: self.spool.directory().to_owned(), source }
     }
 
-    /// Writes `rows` as a new run. Their changes must be newer than those of all earlier runs.
+    /// Writes `rows` as a new run. Their changes must be newer than the changes of all earlier
+    /// runs.
     pub(super) fn write(&mut self, rows: &NetChangeMap) -> Result<(), Error> {
         let mut rows: Vec<_> = rows.iter().map(|(key, net)| (group_of(key), key, net)).collect();
         rows.sort_unstable_by_key(|(group, key, _)| (*group, *key));
@@ -137,7 +138,7 @@ fn take_net_change(input: &mut Bytes) -> Option<NetChange> {
             last_commit_ts: commit_ts(input)?,
         })
     };
-    // The order is that of `put_net_change`.
+    // The fields have the same order as in `put_net_change`.
     Some(NetChange {
         before: image(input)?,
         after: image(input)?,

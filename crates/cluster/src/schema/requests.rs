@@ -15,8 +15,8 @@ use parking_lot::Mutex;
 const REQUEST_LIFETIME: Duration = Duration::from_secs(3600);
 /// The first pause between two attempts. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The maximum number of pending requests. Some binlogs, such as those of `SETVAL`, never get a
-/// job.
+/// The maximum number of pending requests. Some binlogs, such as the binlogs of `SETVAL`, never get
+/// a job.
 const MAX_REQUESTS: usize = 4096;
 
 /// Jobs that a [`SchemaFollower`](super::SchemaFollower) has to find.

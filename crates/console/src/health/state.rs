@@ -90,12 +90,12 @@ impl State {
     }
 }
 
-/// The tables of a cluster, without those of the system.
+/// The tables of a cluster, without the system tables.
 #[derive(Clone, Debug, Default)]
 pub struct ExistingTables {
     /// As (database, table), sorted. `NotAsked` if no pump has a selection, or none answers.
     pub names: Answer<Arc<[(String, String)]>>,
-    /// Those with a TTL. `NotAsked` if the pumps capture, and so record its deletes.
+    /// The tables with a TTL. `NotAsked` if the pumps capture, and so record its deletes.
     pub with_ttl: Answer<Arc<[(String, String)]>>,
     /// When a pump was asked for them.
     pub asked_at: Ts,
@@ -367,7 +367,7 @@ pub struct Restorable {
     /// Whether older ranges are left out, because there are too many gaps.
     pub omits_older_ranges: bool,
     /// The offline pump that limits how far back `ranges` reach. The other pumps have older
-    /// binlogs, but restoring those needs this pump's store, too.
+    /// binlogs, but restoring these binlogs needs this pump's store, too.
     pub offline_pump: Option<NodeId>,
 }
 

@@ -33,7 +33,8 @@ pub struct Reference {
     pub parent: String,
 }
 
-/// A foreign key with its actions, such as `CASCADE`. Those that the account cannot see are empty.
+/// A foreign key with its actions, such as `CASCADE`. The actions that the account cannot see are
+/// empty.
 #[derive(Clone, Debug)]
 pub struct ForeignKeyActions {
     /// The key.
@@ -119,8 +120,8 @@ fn parse_actions(rows: &[Row]) -> Option<ForeignKeyActions> {
     })
 }
 
-/// Counts the keys from and to a table in MySQL or MariaDB, also those of tables that the account
-/// cannot see. The query needs the PROCESS privilege.
+/// Counts the keys from and to a table in MySQL or MariaDB, also the keys of tables that the
+/// account cannot see. The query needs the PROCESS privilege.
 pub fn innodb_foreign_key_count(kind: DbKind, schema: &str, table: &str) -> Query<usize> {
     let is_mariadb = kind == DbKind::MariaDb;
     let list = if is_mariadb { "innodb_sys_foreign" } else { "innodb_foreign" };

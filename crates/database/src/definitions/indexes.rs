@@ -32,7 +32,7 @@ impl IndexPartInfo {
     }
 }
 
-/// The parts of all indexes. Those of one index follow each other, in their order.
+/// The parts of all indexes. The parts of one index follow each other, in their order.
 pub fn index_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     let sql = format!(
         "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics \

@@ -114,7 +114,7 @@ pub fn table_statistics(schema: &str, table: &str) -> Query<TableStatistics> {
     })
 }
 
-/// The known sizes of the tables in `schemas`: of those with one of `names`, or else of all.
+/// The known sizes of the tables in `schemas`: of the tables with one of `names`, or else of all.
 pub fn statistics(
     schemas: &BTreeSet<&str>,
     names: Option<&BTreeSet<&str>>,

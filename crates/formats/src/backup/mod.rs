@@ -1,4 +1,4 @@
-//! Reads full backups: those of Dumpling, mydumper and `reparo backup`, and the metadata of BR.
+//! Reads full backups: the dumps of Dumpling, mydumper and `reparo backup`, and the metadata of BR.
 //! Writes nothing. A backup can be in a bucket: each path may be a URL.
 //!
 //! `position.rs` and `br.rs` read the metadata. `files.rs` groups the files by table, and compares

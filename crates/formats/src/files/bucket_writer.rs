@@ -179,7 +179,7 @@ impl BucketWriter {
     }
 
     /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the
-    /// newest one, and those from the number `keep_from` on.
+    /// newest one, and the objects from the number `keep_from` on.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) {
         let limit = Duration::from_millis(self.clock.unix_millis()).saturating_sub(retention);
         self.uploader.delete(OldObjects { through_millis: limit.as_millis() as u64, keep_from });

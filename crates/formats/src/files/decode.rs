@@ -19,7 +19,7 @@ use crate::files::column::{ValueFormat, column, is_virtual, to_column_type};
 use crate::files::{Error, Part};
 
 /// Converts records of binlog files to events. The records of our drainer give the same events as a
-/// pump. Those of the Go version carry less information:
+/// pump. The records of the Go version carry less information:
 ///
 /// - A table has only the columns that are in the row, and no key. See [`has_definition`].
 /// - The schema version is 0.

@@ -15,7 +15,7 @@ pub struct FileName {
     pub text: String,
 }
 
-/// The name is not that of a binlog file.
+/// The text is not the name of a binlog file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not the name of a binlog file")]
 pub struct InvalidFileName(pub String);

@@ -1,5 +1,5 @@
-//! Reads and writes the binlog files of the drainer's destination `file`. The format is that of the
-//! original, the Go version.
+//! Reads and writes the binlog files of the drainer's destination `file`. The format is the same as
+//! in the original, the Go version.
 //!
 //! ```text
 //! DIR/binlog-0000000000000000-20190101010101      record record record …
@@ -17,7 +17,8 @@
 //! read, `byte_stream.rs` decompresses a file, `record.rs` verifies its records, `splitter.rs` cuts
 //! large ones into parts, and `decode.rs` turns the parts into events.
 //!
-//! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to those in a bucket.
+//! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to the files in a
+//!   bucket.
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.
 //! - [`Records`] reads the records of a range in order, as [`Part`]s.
 //! - [`Decoder`] converts records to events.

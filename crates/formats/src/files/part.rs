@@ -45,7 +45,8 @@ pub struct Part {
 }
 
 impl Part {
-    /// Decodes the next part of the record at `offset`. Adds its definitions to those of the file.
+    /// Decodes the next part of the record at `offset`. Adds its definitions to the file's
+    /// definitions.
     pub(crate) fn read(
         path: &Path,
         offset: u64,
@@ -89,7 +90,7 @@ impl Part {
             .collect::<Result<_, _>>()?;
         // Sinks need each event's identity to be above the last one. An early index drop may come
         // from an earlier record, which the filter has removed. So give it a start_ts just below
-        // that of this record.
+        // this record's start_ts.
         for (early, distance) in ddls.iter_mut().rev().filter(|ddl| ddl.early_index_drop).zip(1..) {
             early.start_ts = StartTs::new(details.start_ts.saturating_sub(distance));
         }

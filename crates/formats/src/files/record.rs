@@ -12,7 +12,7 @@ use crate::files::CorruptRecord;
 pub const MAGIC: u32 = 0x1c1b_0504;
 pub(crate) const HEADER_LEN: usize = 12;
 pub(crate) const CHECKSUM_LEN: usize = 4;
-/// The maximum length of a payload, which is that of a protobuf message.
+/// The maximum length of a payload, which is the limit of a protobuf message.
 pub const MAX_PAYLOAD: u64 = i32::MAX as u64;
 /// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot
 /// cause a large allocation.

@@ -114,7 +114,7 @@ impl Records {
         self.early_end.as_ref()
     }
 
-    /// The last commit_ts of which all records are read, including those before the range.
+    /// The last commit_ts of which all records are read, including the records before the range.
     pub fn complete_through(&self) -> CommitTs {
         self.unfinished.map_or(self.highest_commit_ts, |commit_ts| commit_ts.ts().prev().into())
     }

@@ -1,7 +1,7 @@
 //! Writes events to the binlog files of a directory.
 //!
 //! **Invariant:** the files have each event once. After a crash, the caller appends the events
-//! after its checkpoint again, and the writer skips those that the files already have.
+//! after its checkpoint again, and the writer skips the events that the files already have.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -189,7 +189,7 @@ impl Writer {
     }
 
     /// Deletes the oldest files, as long as their last write is at least `retention` ago. Keeps the
-    /// current file, and those from the number `keep_from` on.
+    /// current file, and the files from the number `keep_from` on.
     ///
     /// # Errors
     /// When a file cannot be deleted.

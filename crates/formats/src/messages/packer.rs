@@ -1,9 +1,9 @@
 //! Makes the messages for Kafka: exactly the original's bytes, without details.
 //!
-//! Consumers drop a message whose commit_ts is not above that of the last one. So all chunks of a
-//! transaction, and all transactions with one commit_ts, become one message. A DDL always needs a
-//! message of its own. If it shares its commit_ts with another event, the later message *states* a
-//! commit_ts that is higher by one.
+//! Consumers drop a message whose commit_ts is not above the last message's commit_ts. So all
+//! chunks of a transaction, and all transactions with one commit_ts, become one message. A DDL
+//! always needs a message of its own. If it shares its commit_ts with another event, the later
+//! message *states* a commit_ts that is higher by one.
 
 use std::collections::VecDeque;
 use std::ops::Range;

@@ -1,8 +1,8 @@
 //! Appends groups to the files of a directory, and assigns their GTIDs.
 //!
 //! **Invariant:** the files have each group once, and a synced group never changes. After a crash,
-//! the caller writes the groups after its checkpoint again, and the writer skips those that are
-//! already in the files.
+//! the caller writes the groups after its checkpoint again, and the writer skips the groups that
+//! are already in the files.
 
 use std::fs::OpenOptions;
 use std::io;

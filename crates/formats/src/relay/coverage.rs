@@ -42,7 +42,7 @@ impl Coverage {
     pub const FILE_NAME: &str = "relay.checkpoint";
 
     /// Whether a drainer has begun to apply events after a clean stop, without writing to this log.
-    /// The arguments are those of the destination's checkpoint.
+    /// The arguments come from the destination's checkpoint.
     pub fn was_bypassed(self, commit_ts: CommitTs, is_consistent: bool) -> bool {
         self.is_consistent && !is_consistent && commit_ts == self.through
     }

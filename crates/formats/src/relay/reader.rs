@@ -37,8 +37,8 @@ pub(super) struct LogFile {
     pub(super) handle: Option<Arc<File>>,
 }
 
-/// Reads the messages after a bookmark. Skips those that the Go version has written again after a
-/// restart.
+/// Reads the messages after a bookmark. Skips the messages that the Go version has written again
+/// after a restart.
 #[derive(Debug)]
 pub struct Reader {
     dir: PathBuf,

@@ -11,8 +11,8 @@ use crate::timeline::{EntryId, Timeline};
 const TRIED_ENTRIES: usize = 3;
 const TRIED_VALUES: usize = 32;
 
-/// Takes those out of `named` that lack the *mark* of the loop: a value, such as an author, that
-/// most of it has, and most other work lacks. Estimates how many others remain.
+/// Takes out of `named` the transactions that lack the *mark* of the loop: a value, such as an
+/// author, that most of it has, and most other work lacks. Estimates how many others remain.
 pub(super) fn split_off(
     shapes: &Shapes<'_>,
     open: &[Vec<EntryId>],

@@ -97,8 +97,8 @@ impl<'a> Shapes<'a> {
         }
     }
 
-    /// The keys of updated rows to which the application's work is tied all the time, such as those
-    /// of a project with its counters. That work may have many shapes, each of them rare.
+    /// The keys of updated rows to which the application's work is tied all the time, such as the
+    /// keys of a project with its counters. That work may have many shapes, each of them rare.
     fn busy_keys(&self, open: &[&[EntryId]], ties: &Ties<'_>, period: Period) -> BTreeSet<FieldId> {
         let mut tied = BTreeMap::<FieldId, Vec<EntryId>>::new();
         for id in open.iter().flat_map(|all| self.timeline.within(all, &period.reach())) {

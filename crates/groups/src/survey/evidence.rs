@@ -70,7 +70,8 @@ impl Class<'_> {
         (!entries.is_empty()).then_some(Finding { entries, weight, reason, usual: 0.0 })
     }
 
-    /// The positions of those that have run during `span`. A large transaction commits much later.
+    /// The positions of the transactions that have run during `span`. A large transaction commits
+    /// much later.
     fn running_in(&self, span: &Span) -> Range<usize> {
         let Range { start, end } = self.times.within(span);
         let has_begun = |id: &&EntryId| {
@@ -79,7 +80,8 @@ impl Class<'_> {
         start..end + self.entries[end..].iter().take_while(has_begun).count()
     }
 
-    /// Those that follow the mistake, or each other, without an unusual pause.
+    /// The positions of the transactions that follow the mistake, or each other, without an unusual
+    /// pause.
     fn attached(&self, max_pause: i64) -> Range<usize> {
         let chain = self.times.within(&self.times.chain(&self.period.widened(0), max_pause));
         chain.start..chain.end.max(self.running_in(&self.period.core()).end)

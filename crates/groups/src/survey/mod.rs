@@ -68,7 +68,7 @@ pub struct Survey {
 /// Labels the groups around `named`. `known` is the range of `timeline`. `answer` says whether the
 /// user calls a group a mistake.
 ///
-/// A yes to an unlikely group may add further groups. No answer changes those that were shown.
+/// A yes to an unlikely group may add further groups. No answer changes the groups that were shown.
 pub fn survey(
     timeline: &Timeline,
     known: Range,

@@ -45,7 +45,7 @@ impl Rate {
 }
 
 impl Times {
-    /// The positions of those in `span`.
+    /// The positions of the times in `span`.
     pub(super) fn within(&self, span: &Span) -> Range<usize> {
         let start = self.all.partition_point(|time| time < span.start());
         start..self.all.partition_point(|time| time <= span.end()).max(start)
@@ -156,7 +156,7 @@ impl Times {
         self.all.chunk_by(move |one, next| next - one <= max_pause)
     }
 
-    /// How many episodes would fall into the core: by all others, or by those within reach.
+    /// How many episodes would fall into the core: by all others, or by the episodes within reach.
     pub(super) fn episodes_by_chance(&self, period: Period) -> f64 {
         let core = period.core();
         let others = self

@@ -31,7 +31,7 @@ pub(super) struct Strangers<'a> {
 }
 
 impl Strangers<'_> {
-    /// Takes those out of `finding` that differ from its rest, and returns them.
+    /// Takes out of `finding` the transactions that differ from its rest, and returns them.
     pub(super) fn split_off(&self, finding: &mut Finding) -> Vec<Finding> {
         let all = &finding.entries;
         let mut kinds = vec![(Reason::OtherValues, self.with_the_values_of_others(all))];

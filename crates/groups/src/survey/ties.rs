@@ -1,4 +1,4 @@
-//! Finds the transactions whose rows are tied to those of the mistake.
+//! Finds the transactions whose rows are tied to the rows of the mistake.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

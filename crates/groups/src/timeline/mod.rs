@@ -1,4 +1,5 @@
-//! Keeps a few bytes of each transaction of a range. It leaves out those of undos and rescues.
+//! Keeps a few bytes of each transaction of a range. It leaves out the transactions of undos and
+//! rescues.
 //!
 //! `fields` chooses the values that may tie rows together, and `assignment` sums the updates up.
 
@@ -299,7 +300,7 @@ impl Timeline {
         before(*span.start()) as EntryId..before(span.end() + 1) as EntryId
     }
 
-    /// Those of sorted `entries` whose times lie in `span`.
+    /// The part of the sorted `entries` whose times lie in `span`.
     pub(crate) fn within<'a>(
         &self,
         entries: &'a [EntryId],

@@ -61,7 +61,8 @@ pub(super) struct Search {
     pub(super) records: Vec<RecordId>,
     /// A table that the statements name, as `db.table`.
     pub(super) table: Option<String>,
-    /// A DDL job commits in a transaction of TiDB itself, not in that of the user's statement.
+    /// A DDL job commits in a transaction of TiDB itself, not in the transaction of the user's
+    /// statement.
     pub(super) is_ddl: bool,
 }
 

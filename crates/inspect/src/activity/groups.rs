@@ -35,7 +35,7 @@ const MAX_NAMED: usize = 3000;
 /// The most transactions that all groups remember, of 16 bytes each.
 const MAX_REMEMBERED: usize = 1 << 20;
 
-/// The updates of one table that change the same columns. Those of reparo do not count.
+/// The updates of one table that change the same columns. The updates of reparo do not count.
 #[derive(Clone, Debug)]
 pub struct UpdateGroup {
     /// The table, as `db.table`.
@@ -95,7 +95,7 @@ struct TableGroups {
 #[derive(Debug)]
 struct OpenGroup {
     group: UpdateGroup,
-    /// The numbers of the group's first and last transaction among those of its table.
+    /// The numbers of the group's first and last transaction among the transactions of its table.
     first_number: u64,
     last_number: u64,
     /// The sum of [`effect_of`] the group's updates.
@@ -253,7 +253,7 @@ impl<'a> Update<'a> {
     }
 }
 
-/// Returns the hash of a row's key and new values, minus that of its key and old values. The
+/// Returns the hash of a row's key and new values, minus the hash of its key and old values. The
 /// effects of any number of updates add up to 0 when each row is as it was, so no row is kept.
 fn effect_of(change: &RowChange, changed: &[usize]) -> Wrapping<u64> {
     let ChangeKind::Update { before, after } = &change.kind else { return Wrapping(0) };

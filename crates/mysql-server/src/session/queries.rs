@@ -110,7 +110,7 @@ impl Session<'_> {
     }
 
     /// Estimates the rows that a query of one table reads, by which dump tools size their chunks.
-    /// TiDB's plans have no form in MySQL's columns, so those about keys are NULL.
+    /// TiDB's plans have no form in MySQL's columns, so the columns about keys are NULL.
     pub(super) async fn explain(&mut self, query: &Query) -> Result<Relation, CommandError> {
         let unsupported = || SqlError::unsupported("EXPLAIN of anything but a SELECT of one table");
         let Body::Select(select) = &query.body else { return Err(unsupported().into()) };

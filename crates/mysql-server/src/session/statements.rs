@@ -55,8 +55,8 @@ impl Session<'_> {
         result.map_err(|_| expired())?
     }
 
-    /// Returns the columns of a query without running it. Those of other statements are known only
-    /// when they run.
+    /// Returns the columns of a query without running it. The columns of other statements are known
+    /// only when they run.
     pub(crate) async fn describe(
         &mut self,
         statement: &Statement,

@@ -33,7 +33,7 @@ pub(super) struct Share {
 }
 
 impl Holders {
-    /// With `needed = None`, the wanted tables are those that any member has.
+    /// With `needed = None`, the wanted tables are all tables that any member has.
     pub(super) fn new(
         members: &[MemberQueue],
         needed: Option<&FilterLists>,

@@ -50,7 +50,7 @@ impl MemberQueue {
         self.is_live && self.is_replica
     }
 
-    /// Adds gaps, and forgets those that end at or before `position`.
+    /// Adds gaps, and forgets the gaps that end at or before `position`.
     pub(super) fn add_gaps(&mut self, gaps: Vec<Gap>, position: CommitTs) {
         self.gaps.extend(gaps);
         self.gaps.retain(|gap| gap.range.through > position);

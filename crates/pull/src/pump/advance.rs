@@ -71,8 +71,8 @@ impl Advancer {
         self.responded.notify_waiters();
     }
 
-    /// Asks the pump whenever the demand is above all that it is known to have. `watermark` is that
-    /// of the pump's greeting, and `end` is the end of the stream.
+    /// Asks the pump whenever the demand is above all that it is known to have. `watermark` comes
+    /// from the pump's greeting, and `end` is the end of the stream.
     ///
     /// It asks once for a commit_ts, and not again before the pump has sent something. So a pump
     /// that cannot advance gets one request, however many records wait for it.

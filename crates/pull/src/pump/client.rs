@@ -169,8 +169,8 @@ impl PumpClient {
         self.last_seen.lock().store = None;
     }
 
-    /// Asks the pump for its cluster and its store, compares them with those that the client last
-    /// saw, and remembers them.
+    /// Asks the pump for its cluster and its store, compares them with the values that the client
+    /// last saw, and remembers them.
     ///
     /// # Errors
     /// [`Error::WrongStore`] if the pump has another store than before, or an older state of it,
@@ -239,7 +239,7 @@ impl PumpClient {
     /// Reads the records of `(after, through]`. With `through = None`, the stream has no end, and
     /// new records follow as they arrive.
     ///
-    /// - `selection` is that of [`crate::StreamOptions`].
+    /// - `selection` is the same as in [`crate::StreamOptions`].
     /// - `max_batch_bytes` is the size of a batch. 0: the pump chooses it.
     /// - `max_wait` is how long to wait until the pump's watermark reaches `through`.
     ///

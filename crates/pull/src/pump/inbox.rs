@@ -1,4 +1,5 @@
-//! Holds the received records of one pump until the stream merges them with those of other pumps.
+//! Holds the received records of one pump until the stream merges them with the records of other
+//! pumps.
 
 use std::sync::Arc;
 

@@ -38,7 +38,7 @@ impl Receiver {
     }
 
     /// Like [`Receiver::receive`], and asks the pump to advance whenever the stream waits for it.
-    /// `watermark` is that of the pump's greeting.
+    /// `watermark` comes from the pump's greeting.
     pub(crate) async fn receive_from_pump(
         &self,
         client: &PumpClient,
@@ -151,7 +151,7 @@ impl Receiver {
 struct FragmentReceiver<'a> {
     receiver: &'a Receiver,
     /// The last record from earlier connections. The pump sends all records of its commit_ts again,
-    /// and those up to this one are skipped.
+    /// and the records up to this one are skipped.
     received_before: RecordId,
     assembler: Assembler,
     permit: Permit,

@@ -37,7 +37,7 @@ impl Function {
         Function { names, arguments, bind, needs_types: true, numbers: &[] }
     }
 
-    /// For a function whose type does not depend on those of its arguments.
+    /// For a function whose type does not depend on the types of its arguments.
     pub(super) const fn with_any_types(self) -> Self {
         Function { needs_types: false, ..self }
     }
@@ -95,7 +95,7 @@ impl<'a> Call<'a> {
         Call { args, ..self }
     }
 
-    /// Fails if the type of the result cannot follow from those of the arguments.
+    /// Fails if the type of the result cannot follow from the types of the arguments.
     pub(crate) fn with_known_types(self) -> SqlResult<Self> {
         if self.args.iter().any(|arg| arg.ty.class() == Class::Other) {
             return Err(self.unsupported());

@@ -1,4 +1,4 @@
-//! Evaluates queries without tables, and those on tables in memory such as `information_schema`.
+//! Evaluates queries without tables, and queries on tables in memory such as `information_schema`.
 //!
 //! `typing` makes a plan, in which each expression is a function with MySQL's rules. SQLite joins
 //! the tables (`join.rs`). It sees only row numbers and keys, so none of its own rules can show.

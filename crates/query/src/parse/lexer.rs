@@ -10,7 +10,7 @@ use crate::tree::{Literal, Scope, Variable};
 /// The version that the port announces. `/*!80041 ... */` is a comment.
 pub(super) const VERSION: u32 = 80040;
 
-/// Each comes before those with which it begins.
+/// Each symbol comes before the shorter symbols with which it begins.
 const SYMBOLS: [&str; 32] = [
     "(", ")", ",", ".", "=", "<=>", "->>", "<=", ">=", "<>", "!=", "<<", ">>", "&&", "||", ":=",
     "->", "<", ">", "+", "-", "*", "/", "%", "&", "|", "^", "~", "!", ":", "{", "}",

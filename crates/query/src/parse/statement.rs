@@ -1,11 +1,12 @@
-//! Finds the kind of a statement, and reads those about transactions and locks.
+//! Finds the kind of a statement, and reads the statements about transactions and locks.
 
 use super::limits::{self, MAX_SELECTS};
 use super::reader::Reader;
 use crate::error::{SqlError, SqlResult};
 use crate::tree::{Expr, Item, Node, Query, Select, Statement, TableName};
 
-/// The first words of the statements that change data or the server, also those of TiDB.
+/// The first words of the statements that change data or the server, including TiDB's own
+/// statements.
 const WRITES: &str = "admin alter analyze backup batch binlog cache call change clone create \
     delete drop flashback grant import insert install load optimize purge recover rename repair \
     replace reset restart restore revoke shutdown split start stop truncate uninstall update";

@@ -12,8 +12,8 @@ fn is_nullable(columns: &[Column], index: &Index) -> bool {
     index.columns.iter().any(|part| !columns[part.offset].ty.is_not_null())
 }
 
-/// Puts the primary key first, and then the unique indexes: those without NULLs before the others,
-/// and among each, those without prefixes.
+/// Puts the primary key first, and then the unique indexes: indexes without NULLs before the
+/// others, and among each, indexes without prefixes first.
 pub(super) fn sort_indexes(Table { columns, indexes, .. }: &mut Table) {
     indexes.sort_by_key(|index| {
         let weakness = index.unique.then(|| (is_nullable(columns, index), has_prefix(index)));

@@ -1,7 +1,7 @@
 //! `information_schema`, and the SHOW statements that derive from it.
 //!
 //! A [`Schema`] has the tables of one moment. [`RequiredMetadata`] says which of them a statement
-//! concerns, and a [`Lookup`] makes the rows about those. No other table is described.
+//! concerns, and a [`Lookup`] makes the rows about these tables. No other table is described.
 
 mod column_default;
 mod column_type;

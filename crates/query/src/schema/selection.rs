@@ -174,12 +174,12 @@ fn narrowest<'a>(conditions: impl Iterator<Item = Condition<'a>>) -> Names {
 /// A table in a FROM.
 pub(super) struct TableUse<'a> {
     pub(super) name: &'a TableName,
-    /// Those that name no other table.
+    /// The conditions that name no other table.
     conditions: Vec<Condition<'a>>,
 }
 
 impl<'a> TableUse<'a> {
-    /// Returns the tables in the FROM of `select`, without those of its subqueries.
+    /// Returns the tables in the FROM of `select`, without the tables of its subqueries.
     pub(super) fn all_in(select: &'a Select, database: Option<&str>) -> Vec<Self> {
         let filter = select.filter.as_ref().map(conjuncts).unwrap_or_default();
         let conditions =

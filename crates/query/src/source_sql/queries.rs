@@ -19,7 +19,7 @@ pub struct SourceTable {
     pub database: String,
     /// Its name in that database.
     pub name: String,
-    /// The columns that clients see, if those are not all.
+    /// The columns that clients see, if some columns are hidden from them.
     pub columns: Option<Vec<String>>,
 }
 

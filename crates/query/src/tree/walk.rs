@@ -1,4 +1,4 @@
-//! Walks over all tables and expressions of a tree, also those in subqueries and CTEs.
+//! Walks over all tables and expressions of a tree, also inside subqueries and CTEs.
 
 use super::query::{
     Aggregate, Body, Expr, Item, Join, JoinCondition, Query, Select, TableExpr, TableName, When,

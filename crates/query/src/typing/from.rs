@@ -73,7 +73,7 @@ impl Binder<'_> {
         Ok(source)
     }
 
-    /// `names` replace those of the query's columns, unless there are none.
+    /// `names` replace the names of the query's columns, unless there are none.
     pub(super) fn derived_table(&mut self, query: &Query, names: &[String]) -> SqlResult<Source> {
         let bound = self.query(query)?;
         if !names.is_empty() && names.len() != bound.outputs.len() {
@@ -172,7 +172,8 @@ impl Binder<'_> {
         Ok(main)
     }
 
-    /// The columns of `main` with these names come first, and stand for those of `other`.
+    /// The columns of `main` with these names come first, and stand for the same columns of
+    /// `other`.
     fn join_using(&self, names: &[String], main: &mut Tables, other: &mut Tables) -> SqlResult<()> {
         for name in names {
             self.budget.work(main.fields.len() + other.fields.len())?;

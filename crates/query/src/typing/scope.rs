@@ -19,7 +19,8 @@ pub(super) struct Field {
     pub(super) term: Term,
     /// The database by which a query can name it. Empty in a derived table.
     pub(super) database: String,
-    /// A view's column keeps its letter case in a result. A table's gets that of the query.
+    /// A view's column keeps its letter case in a result. A table's column gets the letter case of
+    /// the query.
     pub(super) is_of_view: bool,
     /// USING has joined it with another, so it needs its table's name.
     pub(super) is_shadowed: bool,

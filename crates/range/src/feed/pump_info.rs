@@ -113,7 +113,7 @@ pub(super) async fn read_registry(
     let mut offline = Vec::new();
     let listing = registry.listing(NodeKind::Pump).await?;
     if let Some((key, why)) = listing.invalid_entries.first() {
-        // The entry may be that of a pump with binlogs of the range.
+        // The entry may belong to a pump with binlogs of the range.
         return Err(Error::InvalidRegistryEntry { key: key.clone(), why: why.to_string() });
     }
     for node in listing.nodes.into_iter().filter(|node| !stores.has_store_of(node)) {

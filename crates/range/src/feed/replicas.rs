@@ -92,7 +92,7 @@ impl Replicas {
     }
 
     /// Wants the tables in the newest selection of any pump, also of one that is not read. Leaves
-    /// out those that `filter` ignores.
+    /// out the tables that `filter` ignores.
     pub(super) fn want_captured(&self, filter: &FilterLists) -> Wanted {
         let newest = |replica: &Replica| {
             replica.captured.list_after(replica.holding.range.through).tables.lists()

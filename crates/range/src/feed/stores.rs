@@ -62,8 +62,8 @@ impl Stores {
         .await
     }
 
-    /// Opens the listed archives, except those of running pumps: a running pump serves its archive
-    /// itself.
+    /// Opens the listed archives, except the archives of running pumps: a running pump serves its
+    /// archive itself.
     ///
     /// # Errors
     /// When an archive cannot be read, or belongs to another cluster.

@@ -1,5 +1,5 @@
 //! Reads a range from TiKV itself, without any pump. The changes go into a temporary store, which
-//! is then read like that of a stopped pump.
+//! is then read like the store of a stopped pump.
 
 use std::path::Path;
 use std::pin::pin;

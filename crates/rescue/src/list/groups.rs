@@ -1,4 +1,5 @@
-//! Reads the groups of a list: all transactions of the selected tables, or those of `-find`.
+//! Reads the groups of a list: all transactions of the selected tables, or the transactions that
+//! `-find` matches.
 
 use std::collections::HashSet;
 
@@ -37,7 +38,7 @@ struct Reading {
 }
 
 impl GroupReader<'_> {
-    /// Shows the first `count`. Leaves out those whose transactions are all `listed`.
+    /// Shows the first `count` groups. Leaves out the groups whose transactions are all `listed`.
     pub(super) async fn list(self, count: usize, listed: &HashSet<RecordId>) -> Result<Groups> {
         let Reading { timeline, mut samples, gaps } =
             self.read(self.source.range, |_| true).await?;

@@ -1,8 +1,8 @@
 //! Lists the incidents of a range.
 //!
 //! `incidents` finds what stands out, and `matching` applies `-where`. `groups` has all other
-//! transactions, and those of `-find`. `earlier_drops` looks beyond the last day. `deadline` says
-//! how much time is left for an `entry`. `opening` decides what is read.
+//! transactions, and the matches of `-find`. `earlier_drops` looks beyond the last day. `deadline`
+//! says how much time is left for an `entry`. `opening` decides what is read.
 
 mod deadline;
 mod earlier_drops;

@@ -48,7 +48,7 @@ pub(super) async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
 }
 
 /// Adds what the transactions of `incident` have changed outside of [`only_databases`]. Otherwise
-/// the rescue of a part would count as that of the whole.
+/// the rescue of a part would count as the rescue of the whole.
 pub(super) async fn add_other_tables(
     cluster: &Cluster,
     incident: &mut Incident,

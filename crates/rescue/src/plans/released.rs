@@ -31,7 +31,7 @@ pub(super) async fn read_claims(session: &mut Session) -> Result<Claims> {
     Ok(rows.iter().filter_map(parse).collect())
 }
 
-/// The plans name no tables. Those of a load or a TTL have no transactions either.
+/// The plans name no tables. The plans of a load or a TTL have no transactions either.
 pub(super) fn plans(undos: &[PastUndo], claims: &Claims) -> Vec<Plan> {
     let mut plans: Vec<Plan> = Vec::new();
     for undo in undos.iter().filter(|undo| undo.has_changed_rows) {

@@ -22,7 +22,7 @@ pub(super) fn joined(near: &[Incident]) -> Incident {
     all
 }
 
-/// Each incident keeps those of its members that are mistakes. The first also gets all others.
+/// Each incident keeps its members that are mistakes. The first also gets all others.
 pub(super) fn with_mistakes(near: &[Incident], survey: &Survey) -> Vec<Incident> {
     let all = BTreeSet::from_iter(near.iter().flat_map(Incident::transactions));
     let each = near.iter().enumerate().map(|(position, incident)| {

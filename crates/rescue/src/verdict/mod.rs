@@ -1,6 +1,6 @@
 //! What a rescue has brought back, and what still differs.
 //!
-//! `tally` counts the targets, and `saved_rows` keeps those that are left. `orphans` asks the
+//! `tally` counts the targets, and `saved_rows` keeps the rows that are left. `orphans` asks the
 //! database, and `same_values` warns of what no binlog shows.
 
 pub(crate) mod orphans;

@@ -35,20 +35,20 @@ pub(crate) struct TableTally {
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) tables: Vec<TableTally>,
-    /// The rows to write that an answer has freed, and those of them that have counters.
+    /// The rows to write that an answer has freed, and how many of these rows have counters.
     pub(crate) answered: u64,
     pub(crate) with_counters: u64,
     /// The plans with labels in any of the rows.
     pub(crate) shared: PlanSet,
     pub(crate) left: u64,
-    /// Those of `left` that also wait in a side table.
+    /// The rows of `left` that also wait in a side table.
     pub(crate) left_in_side_tables: u64,
     pub(crate) has_old_rows: bool,
     pub(crate) reset_by_others: u64,
     pub(crate) only_loaded: u64,
     pub(crate) questions: ColumnQuestions,
     pub(crate) same_values: SameValues,
-    /// Some left rows, with their reasons. Those that block others come first.
+    /// Some left rows, with their reasons. The rows that block others come first.
     samples: BTreeSet<(bool, u64, String)>,
 }
 

@@ -1,7 +1,7 @@
 //! Runs a request: definitions first, then rows, and indexes and constraints last.
 //!
-//! `ddls` brings tables and columns back. `rows` writes the targets, those of busy `counters` by
-//! their difference, and clears the `side_tables` of them. `ddls` then moves the other old rows.
+//! `ddls` brings tables and columns back. `rows` writes the targets, the targets of busy `counters`
+//! by their difference, and clears the `side_tables` of them. `ddls` then moves the other old rows.
 //! `doubts` and `groups` name what may belong to the incident. The playground writes into `sqlite`.
 
 mod counters;

@@ -1,4 +1,4 @@
-//! Leaves only those old rows to the undo of a DDL that may return as they are.
+//! Leaves to the undo of a DDL only the old rows that may return as they are.
 
 use std::collections::BTreeMap;
 

@@ -25,7 +25,7 @@ pub(super) struct ExpectedContents {
     pub(super) dropped_tables: HashSet<TableId>,
     /// Names that must not exist, because the range dropped or renamed their tables.
     pub(super) absent_tables: BTreeSet<QualifiedName>,
-    /// Tables that must exist, in addition to those in `tables`.
+    /// Tables that must exist, in addition to the tables in `tables`.
     pub(super) required_tables: BTreeSet<QualifiedName>,
     /// Tables whose rows can only be counted, and why.
     pub(super) countable_tables: BTreeMap<TableId, String>,

@@ -72,8 +72,8 @@ impl Lineage {
         let name = QualifiedName::new(schema, table);
         match self.numbers.get(&name.folded()) {
             Some(number) => {
-                // Prefer the spelling in row changes, which is that of CREATE TABLE. Other DDLs may
-                // use a different letter case.
+                // Prefer the spelling in row changes, which is the spelling of CREATE TABLE. Other
+                // DDLs may use a different letter case.
                 if let Some(tracked) = self.tables.get_mut(*number) {
                     tracked.name = Some(name);
                 }

@@ -257,7 +257,7 @@ impl DatabaseWriter {
         self.queue.sink.doubts().add_omission(text);
     }
 
-    /// Saves the checkpoint. Only that of a finished restore is marked as consistent.
+    /// Saves the checkpoint. Only the checkpoint of a finished restore is marked as consistent.
     async fn save_checkpoint(&mut self, commit_ts: CommitTs, stage: Stage) -> Result<(), Error> {
         self.saved_at = Instant::now();
         let consistent = stage == Stage::Finished;

@@ -35,7 +35,7 @@ pub struct RestoreSettings {
     /// Apply each change of a row, in the order of the stream. Otherwise, a database gets each row
     /// once, in its last image.
     pub replay: bool,
-    /// Memory for the rows that are collected, and the directory for those that do not fit.
+    /// Memory for the rows that are collected, and the directory for the rows that do not fit.
     pub memory: MemoryLimits,
     /// Connections that write in parallel.
     pub workers: usize,

@@ -216,7 +216,8 @@ impl RestoreTable {
         self.execute(&format!("DO RELEASE_LOCK('{DRILL_LOCK}')")).await
     }
 
-    /// Drops the tables in which a restore and its sink save their state, except those in `kept`.
+    /// Drops the tables in which a restore and its sink save their state, except the tables in
+    /// `kept`.
     async fn drop_tables_except(&mut self, kept: &[&str]) -> Result<(), Error> {
         for name in self.session.table_names(SCHEMA).await.map_err(Error::own_table)? {
             let is_of_undo = name.starts_with(UNDO.name);

@@ -236,8 +236,8 @@ impl PartitionInfo {
 /// Writes the condition that the columns sort before the bounds. NULL sorts first. The condition is
 /// never NULL itself.
 fn below_condition(columns: &[String], bounds: &[String]) -> String {
-    // Build the condition from the last column outwards. A column decides only if those before it
-    // are equal.
+    // Build the condition from the last column outwards. A column decides only if the columns
+    // before it are equal.
     let mut condition = "(1 = 0)".to_owned();
     for (column, bound) in columns.iter().zip(bounds).rev() {
         condition = if bound.eq_ignore_ascii_case(MAXVALUE) {
@@ -328,7 +328,7 @@ pub(super) fn is_unchecked(query: &str) -> bool {
     tokens(query).any(|word| word.is_word("without"))
 }
 
-/// Writes statements that exchange the rows of a partition with those of the table `plain`. A
+/// Writes statements that exchange the rows of a partition with the rows of the table `plain`. A
 /// statement whose outcome is unknown can be repeated, as long as the next one has not run. `None`:
 /// the rows cannot be selected in SQL.
 pub(super) fn exchange_rows(

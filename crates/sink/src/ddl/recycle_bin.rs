@@ -40,7 +40,8 @@ pub(crate) struct BinContents {
 }
 
 impl BinContents {
-    /// `names` lists the tables in [`BIN_SCHEMA`]. Ignores those that the sink did not put there.
+    /// `names` lists the tables in [`BIN_SCHEMA`]. Ignores the tables that the sink did not put
+    /// there.
     pub(crate) fn new<'a>(policy: RecycleBin, names: impl IntoIterator<Item = &'a str>) -> Self {
         BinContents {
             policy,

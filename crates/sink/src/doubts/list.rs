@@ -22,7 +22,7 @@ pub(super) const MAX_ENTRIES: usize = 5000;
 /// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
 const DROPPED_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// How many repeated doubts to remember. Only those ahead of the last applied DDL matter.
+/// How many repeated doubts to remember. Only the doubts ahead of the last applied DDL matter.
 const MAX_REPEATS: usize = 1000;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -176,7 +176,7 @@ impl Entry {
             SchemaChange::DropDatabase { tables, .. } => {
                 tables.iter().find(|table| self.is_about(table)).map(|table| vec![dropped(table)])
             }
-            // TRUNCATE ends the doubts about rows. Those about the definition stay, and so do
+            // TRUNCATE ends the doubts about rows. The doubts about the definition stay, and so do
             // skips and refusals, because they may concern the definition.
             SchemaChange::TruncateTable { before, after } if self.is_about(before) => {
                 use DoubtCause::{Definition, SetAside, Skip};
@@ -268,7 +268,8 @@ impl List {
         self.repeats.push_back(entry);
     }
 
-    /// Moves or ends the entries that `ddl` affects, and expires those of long-dropped tables.
+    /// Moves or ends the entries that `ddl` affects, and expires the entries of long-dropped
+    /// tables.
     pub(super) fn follow(&mut self, ddl: &Ddl) {
         let mut changed = Vec::new();
         let now_millis = ddl.commit_ts.ts().physical();

@@ -267,7 +267,7 @@ impl Doubts {
         lock(&self.0.list).current()
     }
 
-    /// The doubts that concern one table, also those that do not name it.
+    /// The doubts that concern one table, also the doubts that do not name it.
     pub fn about(&self, database: &str, table: &str) -> Vec<Doubt> {
         lock(&self.0.list).about(database, table)
     }

@@ -84,7 +84,7 @@ impl MySqlSink {
                 && !same_definition(&earlier, definition)
             {
                 // The table's definition has changed, so the conflict keys of these rows cannot be
-                // compared with those of earlier rows. Wait for the earlier rows instead.
+                // compared with the keys of earlier rows. Wait for the earlier rows instead.
                 jobs.push((Job::Fence, Claim::Tables(vec![name])));
             }
             writer.plan_table(table, jobs)?;

@@ -53,7 +53,7 @@ pub(crate) struct MySqlSink {
     recycle_bin: BinContents,
     pub(super) destination_columns: DestinationColumns,
     pub(super) unfinished: UnfinishedEvents,
-    /// With whole transactions: those of the last commit_ts, while more of them may follow.
+    /// With whole transactions: the events of the last commit_ts, while more of them may follow.
     pub(super) held: Vec<Event>,
     /// With whole transactions: the one that has begun, and lacks chunks.
     pub(super) open_large: Option<LargeTransaction>,

@@ -28,8 +28,8 @@ impl MySqlSink {
         state.forget_exact_progress(&mut self.main_connection).await
     }
 
-    /// Returns the events to plan now. Several transactions may share a commit_ts, so those of the
-    /// last one wait until it is complete.
+    /// Returns the events to plan now. Several transactions may share a commit_ts, so the events of
+    /// the last commit_ts wait until it is complete.
     pub(super) fn hold_back_incomplete(
         &mut self,
         mut events: Vec<Event>,

@@ -192,7 +192,7 @@ impl BinlogWriter {
         if is_recorded {
             return Ok(());
         }
-        // If the files have already passed `since`, they differ from those of a drainer that
+        // If the files have already passed `since`, they differ from the files of a drainer that
         // learned of the break in time. So a late break must give a different UUID.
         if since > written {
             self.state.breaks.insert((since, what));

@@ -44,7 +44,7 @@ pub fn refresh_zoned_values(table: &Table, row: &mut Row, images: &[&Row]) {
     }
 }
 
-/// A column, and those from which it is computed, also through other ones.
+/// A column, and the columns from which it is computed, also through other ones.
 pub fn with_inputs<'a>(table: &'a Table, column: &'a Column) -> Vec<&'a Column> {
     let inputs = tokens(&column.generated_expr).filter_map(|token| input(table, column, &token));
     inputs.flat_map(|input| with_inputs(table, input)).chain([column]).collect()

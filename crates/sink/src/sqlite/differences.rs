@@ -20,8 +20,8 @@ pub(super) struct Differences {
 }
 
 impl Differences {
-    /// Reads the unknown tables among those that `transactions` change. Must run in the transaction
-    /// that writes their rows.
+    /// Reads the tables that `transactions` change, unless they are known. Must run in the
+    /// transaction that writes their rows.
     pub(super) async fn read(
         &mut self,
         connection: &mut SqliteConnection,

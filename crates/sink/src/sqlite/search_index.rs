@@ -61,8 +61,8 @@ pub(super) async fn remove(
     Ok(())
 }
 
-/// Returns the quoted names of the most selective columns, preferring those with short values. One
-/// column is enough if all its values differ.
+/// Returns the quoted names of the most selective columns, preferring columns with short values.
+/// One column is enough if all its values differ.
 fn most_selective_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
     let mut columns = Vec::new();
     for offset in layout.columns_with_value(rows[0]) {

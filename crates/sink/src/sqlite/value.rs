@@ -1,4 +1,4 @@
-//! Converts values of the source to those of SQLite, and back.
+//! Converts values of the source to values of SQLite, and back.
 
 use binlog_catalog::{Column, Error, Value, tp};
 use sqlx::query::Query;

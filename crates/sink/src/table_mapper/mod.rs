@@ -92,8 +92,8 @@ impl TableMapper {
         &mut self.session
     }
 
-    /// Loads the table definitions of a SQLite file: those that [`TableMapper::apply_ddl`] has
-    /// created up to the checkpoint. Does nothing for a server.
+    /// Loads the table definitions of a SQLite file: the definitions that
+    /// [`TableMapper::apply_ddl`] has created up to the checkpoint. Does nothing for a server.
     pub async fn read_definitions(
         &mut self,
         options: &SinkOptions,

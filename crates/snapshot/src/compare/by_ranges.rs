@@ -76,8 +76,8 @@ impl RangeComparison {
         Some(progress)
     }
 
-    /// The indexes of all passes but those through these partitions of the source, and through the
-    /// replica's partitions with the same names.
+    /// The indexes of all passes but the passes through these partitions of the source, and through
+    /// the replica's partitions with the same names.
     fn passes_without(&self, partition_ids: &[i64]) -> Vec<usize> {
         let walks = || self.passes.iter().map(|pass| &pass.walk);
         let left_out = walks().filter(|walk| partition_ids.contains(&walk.id()));
@@ -143,7 +143,7 @@ impl RangeComparison {
     }
 }
 
-/// Lists the walks of the source, and then those of the replica. If both sides have the same
+/// Lists the walks of the source, and then the walks of the replica. If both sides have the same
 /// order, one pass over both comes first, and the others run only if it gives up.
 async fn plan_passes(
     TablePair { source, target }: &TablePair,

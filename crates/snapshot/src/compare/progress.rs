@@ -15,7 +15,7 @@ pub struct CompareProgress {
     /// A hash of all that must stay the same for the ranges to remain valid.
     pub(super) fingerprint: u64,
     pub(super) cursor: Cursor,
-    /// A row counts once for the walk of the source, and once for that of the replica.
+    /// A row counts once for the walk of the source, and once for the walk of the replica.
     pub(super) walked_rows: u64,
     /// No range was compared at an earlier position.
     pub as_of: CommitTs,

@@ -79,8 +79,8 @@ impl Fill {
         doubt_about(target, self.snapshot, DoubtCause::Value, reason)
     }
 
-    /// Returns the tables that the fill `id` has filled and counted. Leaves out those that somebody
-    /// has dropped or emptied since.
+    /// Returns the tables that the fill `id` has filled and counted. Leaves out the tables that
+    /// somebody has dropped or emptied since.
     ///
     /// # Errors
     /// If the destination cannot be read.

@@ -279,7 +279,7 @@ impl ProgressTable {
         self.clear(session, LaneId { part: id.0, number: MARK }).await
     }
 
-    /// Returns the marked tables, except those that somebody has dropped or emptied.
+    /// Returns the marked tables, except the tables that somebody has dropped or emptied.
     pub(super) async fn finished(
         &self,
         session: &mut Session,

@@ -78,7 +78,8 @@ fn divide(part: i64, span: Option<[i128; 2]>) -> Vec<(LaneId, KeyRange)> {
     (1..=LANES).map(|number| (LaneId { part, number }, range(number))).collect()
 }
 
-/// Returns the offsets of the columns to copy. Leaves out those that the destination generates.
+/// Returns the offsets of the columns to copy. Leaves out the columns that the destination
+/// generates.
 async fn columns_to_write(
     run: &Run,
     session: &mut Session,

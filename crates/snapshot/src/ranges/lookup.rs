@@ -60,9 +60,9 @@ impl Lookup<'_> {
         Ok(())
     }
 
-    /// Calls `visit` for up to `limit` rows whose key begins with a value between those of `first`
-    /// and `last`. For neighbours, this is much cheaper than a list of keys. But it may miss any
-    /// row, because the database may have another order.
+    /// Calls `visit` for up to `limit` rows whose key begins with a value between the values of
+    /// `first` and `last`. For neighbours, this is much cheaper than a list of keys. But it may
+    /// miss any row, because the database may have another order.
     pub(crate) async fn for_some_between(
         &self,
         side: &mut Side,

@@ -25,7 +25,7 @@ pub(super) struct Scan {
     /// Whether an ORDER BY the key needs no sort.
     pub(super) keeps_order: bool,
     index_hint: String,
-    /// The columns, followed by those of the key that are not among them.
+    /// The columns, followed by the key's columns that are not among them.
     select_list: Vec<String>,
     key_places: Vec<usize>,
 }

@@ -176,8 +176,8 @@ impl Walk {
         }
     }
 
-    /// TiKV stores an unsigned handle as a signed one, so a scan returns those above `i64::MAX`
-    /// first. Ends the range there, if it has both kinds.
+    /// TiKV stores an unsigned handle as a signed one, so a scan returns the handles above
+    /// `i64::MAX` first. Ends the range there, if it has both kinds.
     fn without_wrap(&self, range: &KeyRange) -> KeyRange {
         const WRAP: i128 = i64::MAX as i128;
         let integer = |bound: &Option<Bound>| bound.as_ref().and_then(Bound::integer);

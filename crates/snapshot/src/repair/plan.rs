@@ -138,7 +138,7 @@ impl Plan {
         row.ok_or_else(|| RepairError::NeedsCopy("a row is not found by its key".to_owned()))
     }
 
-    /// Reads the destination's rows again, and expects those of the source.
+    /// Reads the destination's rows again, and expects the source's rows.
     pub(super) async fn read_back(&self, replica: &mut Replica) -> Result<(), RepairError> {
         let stored = replica.read(&self.keys).await?;
         let refused = |what: &str| {

@@ -225,7 +225,7 @@ impl<'a> Tailor<'a> {
             || (self.session.kind() == DbKind::TiDb && misleads_tidb)
     }
 
-    /// Returns the table's indexes or constraints, without those of columns that the copy lacks.
+    /// Returns the table's indexes or constraints, unless they use columns that the copy lacks.
     fn surviving(&self, kind: Kind) -> Vec<&'a Part> {
         let mut gone = self.replica.shown.all(Kind::Column);
         gone.retain(|column| !self.copy.has(column));

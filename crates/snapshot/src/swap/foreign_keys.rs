@@ -137,8 +137,8 @@ pub(super) async fn missing_grant(
     Ok(grants.missing().pop())
 }
 
-/// Describes each key that refers to `table` in TiDB, also those of tables that the account cannot
-/// see. The plan of a DELETE has one step for each.
+/// Describes each key that refers to `table` in TiDB, also the keys of tables that the account
+/// cannot see. The plan of a DELETE has one step for each.
 pub(super) async fn references_in_tidb(
     session: &mut SwapSession,
     table: &TableName,
@@ -152,8 +152,8 @@ pub(super) async fn references_in_tidb(
     Ok(plan.iter().filter_map(describe).collect())
 }
 
-/// Counts the keys from and to `table` in MySQL or MariaDB, also those of tables that the account
-/// cannot see. Refuses the copy if the server asks for the PROCESS privilege.
+/// Counts the keys from and to `table` in MySQL or MariaDB, also the keys of tables that the
+/// account cannot see. Refuses the copy if the server asks for the PROCESS privilege.
 pub(super) async fn count_in_innodb(
     session: &mut SwapSession,
     table: &TableName,

@@ -134,7 +134,7 @@ impl OldTable {
         columns.retain(|column| column.is_writable());
         let columns = Vec::from_iter(columns.iter().map(|column| backtick(&column.name))).join(",");
         session.run(&format!("CREATE TABLE IF NOT EXISTS {kept} LIKE {name}")).await?;
-        // The INSERT is one transaction. The lock waits for that of a killed run.
+        // The INSERT is one transaction. The lock waits for the INSERT of a killed run.
         if session.rows(&format!("SELECT 1 FROM {kept} LIMIT 1 FOR UPDATE")).await?.is_empty() {
             session
                 .run(&format!("INSERT INTO {kept} ({columns}) SELECT {columns} FROM {name}"))

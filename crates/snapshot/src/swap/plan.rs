@@ -149,7 +149,7 @@ impl<'a> SwapPlanner<'a> {
         Ok(true)
     }
 
-    /// Reads the table's foreign keys, and those of its children that refer to it.
+    /// Reads the table's foreign keys, and the keys of its children that refer to it.
     async fn foreign_keys(&mut self) -> Result<Vec<ForeignKey>, SwapError> {
         let shown = self.session.show(&self.name).await?.unwrap_or_default();
         if self.blueprint.outline.as_ref().is_some_and(|outline| *outline != shown.outline()) {

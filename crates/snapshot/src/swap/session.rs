@@ -222,7 +222,7 @@ async fn interrupt_when_waiting(
         "SELECT info FROM information_schema.processlist WHERE id = {id} \
          AND state LIKE 'Waiting for%lock'"
     );
-    // Compare the statement, too: behind a proxy, the id may be that of another server's session.
+    // Compare the statement, too: behind a proxy, the id may belong to another server's session.
     while watcher.rows(&waiting).await?.concat() != [sql] {
         sleep(WATCH_INTERVAL).await;
     }

@@ -24,9 +24,9 @@ pub(super) struct Copies {
     doubtful: i64,
     /// The unwanted ones that somebody has updated.
     moved: i64,
-    /// The loaded ones, less those of the old table.
+    /// The loaded copies, less the copies of the old table.
     only_loaded: i64,
-    /// Those that a DDL has removed, and its undo has not moved back.
+    /// The copies that a DDL has removed, and its undo has not moved back.
     copied: i64,
     removed: Option<(Removal, i64)>,
     old_rows: Vec<OldRow>,

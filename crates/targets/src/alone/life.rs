@@ -28,7 +28,7 @@ impl<'a> Scope<'a> {
 #[derive(Clone, Default)]
 pub(super) struct Life {
     pub(super) target: Option<Row>,
-    /// The plans that label an insert or a delete, and those that label a change of a column.
+    /// The plans that label an insert or a delete, and the plans that label a change of a column.
     row_plans: PlanSet,
     column_plans: BTreeMap<usize, PlanSet>,
     /// The columns with an unresolved conflict, and what to ask if an own answer would help.

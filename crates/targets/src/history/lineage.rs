@@ -237,7 +237,7 @@ impl Lineages {
         Some(self.all.len() - 1)
     }
 
-    /// The folded names that the history needs besides those of its mistakes. Foreign keys know
+    /// The folded names that the history needs besides the names of its mistakes. Foreign keys know
     /// only the present names.
     pub(super) fn needed_tables(&self, facts: &Facts) -> BTreeSet<QualifiedName> {
         let labelled = self.all.iter().filter(|one| one.last_label.is_some());

@@ -60,7 +60,7 @@ pub(crate) struct Change {
     pub(crate) position: u64,
     pub(crate) record: RecordId,
     pub(crate) role: Role,
-    /// The plans that label it, also reverted ones. For a settled rescue: those that it knew.
+    /// The plans that label it, also reverted ones. For a settled rescue: the plans that it knew.
     pub(crate) plans: PlanSet,
     /// See [`Halves`](super::halves::Halves). For an untraceable change: the number of the reason.
     pub(crate) link: Link,

@@ -150,8 +150,8 @@ fn choose_parts(
     Ok(choices)
 }
 
-/// Rows skip the mistaken DDLs. Those of a dropped table also skip what builds its successor, such
-/// as replayed migrations, until the rescue begins.
+/// Rows skip the mistaken DDLs. The rows of a dropped table also skip what builds its successor,
+/// such as replayed migrations, until the rescue begins.
 fn route(history: &History, lineage: usize, start: usize) -> Route<'_> {
     let lineage = &history.lineages.all[lineage];
     let mut away_until = 0;

@@ -198,7 +198,8 @@ pub(crate) fn is_named(table: &TableRef, name: &QualifiedName) -> bool {
     name.table.is_same_name(&table.table.name) && name.database.is_same_name(&table.schema)
 }
 
-/// Encodes values so that those are equal which an index takes for equal. `None`: one is NULL.
+/// Encodes values so that their bytes are equal if an index takes the values for equal. `None`: one
+/// is NULL.
 pub(crate) fn comparable_values(table: &Table, row: &Row, columns: &[String]) -> Option<Vec<u8>> {
     let mut values = Vec::new();
     for name in columns {

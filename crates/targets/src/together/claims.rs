@@ -37,7 +37,7 @@ pub(super) enum Stance {
     GivesUp,
     Had,
     Wants,
-    /// The other three are those of children.
+    /// This stance and the next two belong to children.
     Refers,
     WillRefer,
     StopsReferring,

@@ -17,7 +17,7 @@ pub(super) struct Blocker {
 /// All sets and maps go by the numbers of the targets.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
-    /// The rows that an own plan labels, and then also those that have waited for them.
+    /// The rows that an own plan labels, and then also the rows that have waited for them.
     pub(super) own: FixedBitSet,
     /// The rows that differ from their targets.
     pub(super) changing: FixedBitSet,

@@ -3,7 +3,7 @@
 /// What suggested commands take over from the command line, the file and the environment.
 #[derive(Clone, Debug, Default)]
 pub struct InheritedFlags {
-    /// A command gets those of these flags that are meant for it, unless it sets them itself.
+    /// A command gets the flags that are meant for it, unless it sets them itself.
     pub flags: Vec<InheritedFlag>,
     /// Whether the configuration file has `replicate-do-db` or `replicate-do-table`.
     pub file_selects_tables: bool,

@@ -11,7 +11,7 @@ const WITHOUT_THE_PUMP: &str = "Start it, add its directory or archive (-from pd
     or read what TiKV still has (-from tikv://PD). If it is lost for good, run `reparo undo` \
     without -from, and name the other pumps with -from-pump=HOST:PORT,…";
 
-/// The message that replaces that of `error`. `None`: its own one fits.
+/// The message that replaces the message of `error`. `None`: its own one fits.
 pub fn without_allow_gaps(error: &Error) -> Option<String> {
     Some(match error {
         Error::PumpUnreachable { host, message } => {

@@ -13,7 +13,7 @@ pub struct TimeBase {
     command: String,
     /// When the first run began.
     pub now: Ts,
-    /// Whether `now` is that of an earlier run.
+    /// Whether `now` comes from an earlier run.
     pub is_resumed: bool,
 }
 

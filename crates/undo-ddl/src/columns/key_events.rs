@@ -39,7 +39,7 @@ pub(super) enum KeyEvent {
 #[derive(Clone)]
 pub(super) struct Image {
     key: Key,
-    /// The other values, except those that the database computes.
+    /// The other values, except the values that the database computes.
     content: Vec<u8>,
     /// The values of the returned columns, by their old ids.
     returned: Vec<(i64, Vec<u8>)>,

@@ -1,9 +1,9 @@
 //! Writes the old values into their rows.
 //!
 //! The side table knows the keys as of its position P, but the application goes on. So a batch
-//! locks its live rows, and writes only those that equal TiDB's snapshot at P. The others wait for
-//! the next round, with a later P. If rounds no longer help, a batch first locks its rows, and then
-//! follows the binlogs up to that moment.
+//! locks its live rows, and writes only the rows that equal TiDB's snapshot at P. The others wait
+//! for the next round, with a later P. If rounds no longer help, a batch first locks its rows, and
+//! then follows the binlogs up to that moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,7 +151,7 @@ impl BackfillPass {
         Ok(())
     }
 
-    /// Locks the live rows. Returns those that are as they were at the side table's position.
+    /// Locks the live rows. Returns the rows that are as they were at the side table's position.
     async fn lock_unchanged(
         &mut self,
         run: &mut Run<'_>,

@@ -72,7 +72,7 @@ pub(super) async fn create_side_table(
     Ok(())
 }
 
-/// Checks the number of rows, and records that the side table has those of `moment`.
+/// Checks the number of rows, and records that the side table has the rows as of `moment`.
 pub(super) async fn finish(
     run: &mut Run<'_>,
     table: &mut TableUndo,

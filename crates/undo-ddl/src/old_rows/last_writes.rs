@@ -2,7 +2,8 @@
 //!
 //! TiDB hides the data first, and then waits for the transactions that have used the table:
 //! <https://docs.pingcap.com/tidb/stable/metadata-lock/>. No snapshot shows their rows. Binlogs
-//! have them, but a capture leaves out those after the DDL's record, so that only TiKV has these.
+//! have them, but a capture leaves out the transactions after the DDL's record, so that only TiKV
+//! has their rows.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -115,8 +116,8 @@ impl LastWrites {
     ) -> Result<(), Error> {
         self.range.through = through.max(self.range.after);
         let mut range = self.range;
-        // Begin after the DDL's record, which would change the schema. In binlogs, that of an ALTER
-        // with several parts comes last, and the DDL may have the commit_ts of a transaction.
+        // Begin after the DDL's record, which would change the schema. In binlogs, the record of an
+        // ALTER with several parts comes last, and the DDL may have the commit_ts of a transaction.
         let may_be_record = self.steps.is_captured || table.damage.columns().is_empty();
         if may_be_record && range.after.ts() == run.ddl.commit_ts.ts().prev() {
             range.after = run.ddl.commit_ts;

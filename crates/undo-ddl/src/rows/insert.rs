@@ -76,7 +76,7 @@ impl Insert {
         join.find(&mut run.server, rows, &self.is_same).await.map(Some)
     }
 
-    /// Removes from `rows` those whose key or unique value a live row has.
+    /// Removes from `rows` the rows whose key or unique value a live row has.
     async fn leave_conflicts(
         &self,
         run: &mut Run<'_>,

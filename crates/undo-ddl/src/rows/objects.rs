@@ -19,7 +19,7 @@ use crate::server::{failed, quoted};
 /// makes the application's inserts fail, because it has no default.
 const GATE: &str = "_reparo_gate";
 
-/// Creates the dropped database, and those of the side tables, unless they exist.
+/// Creates the dropped database, and the databases of the side tables, unless they exist.
 pub(crate) async fn create_databases(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
     for change in &run.ddl.changes {
         if let SchemaChange::DropDatabase { database, tables: dropped } = change

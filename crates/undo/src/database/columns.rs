@@ -1,4 +1,4 @@
-//! Compares the columns in the database with those in the binlogs.
+//! Compares the columns in the database with the columns in the binlogs.
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::SqlName as _;

@@ -66,7 +66,7 @@ pub(super) struct GroupWriter<'a> {
 }
 
 impl GroupWriter<'_> {
-    /// Locks the rows, and returns those that are not as expected.
+    /// Locks the rows, and returns the rows that are not as expected.
     pub(super) async fn lock(&mut self, group: &GuardedGroup) -> Result<Vec<FailedChange>, Error> {
         if group.has_key() {
             return changed_rows(self.session, group, ReadMode::Locking).await;

@@ -2,7 +2,7 @@
 //! large transactions.
 //!
 //! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes.
-//! So it plans the same changes, and can skip those that are done.
+//! So it plans the same changes, and can skip the changes that are done.
 //!
 //! `part_check` looks at the rows first. `part_writer` commits the transactions, and `undo_table`
 //! saves the progress in each. `unit_writer` keeps units whole, and `group_writer` runs and checks
@@ -61,7 +61,7 @@ pub(super) struct EarlierRun {
     /// The position up to which the interrupted run checked for conflicts. `None`: no run was
     /// interrupted.
     pub(super) conflicts_through: Option<CommitTs>,
-    /// The planner of the interrupted run, or that of a new undo.
+    /// The planner of the interrupted run, or the planner of a new undo.
     pub(super) planner: PlanVersion,
     /// The ids of the runs that `-restart` has given up.
     pub(super) restarted_runs: Vec<String>,
@@ -149,7 +149,7 @@ impl UndoInDatabase {
         })
     }
 
-    /// Returns the range to read: that of the first run, if this is not it.
+    /// Returns the range to read: the range of the first run, if this is a later run.
     pub(super) fn range(&self, requested: &RangeSettings) -> RangeSettings {
         let mut range = requested.clone();
         let stop = &mut range.bounds.through;
@@ -309,7 +309,7 @@ impl UndoInDatabase {
     }
 }
 
-/// If rows are left, tells the user of those that one of these runs has saved.
+/// If rows are left, tells the user of the rows that one of these runs has saved.
 async fn note_saved_rows(session: &mut Session, runs: &[String], report: &mut UndoReport) {
     if report.left_rows() == 0 {
         return;

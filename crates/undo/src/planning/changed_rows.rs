@@ -19,7 +19,7 @@ pub(super) enum SortedRows {
     Net(NetChanges),
 }
 
-/// What ties the selected changes of a row to those of others.
+/// What ties the selected changes of a row to the changes of other rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dependency {
     Update(Link),

@@ -36,7 +36,7 @@ impl GivenChanges<'_> {
     /// `list` must give the same changes each time, at most one for each row.
     ///
     /// # Errors
-    /// Those of `list`, and if temporary files fail.
+    /// The errors of `list`, and if temporary files fail.
     pub fn plan(
         self,
         context: &Context,

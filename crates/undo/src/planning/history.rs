@@ -155,7 +155,7 @@ impl RowHistory {
         if effect.has_key && self.net.before.is_none() && self.inserted.is_none() {
             self.inserted = self.net.after.take();
         }
-        // Otherwise, the change of an earlier run cancels those that it took back.
+        // Otherwise, the change of an earlier run cancels the changes that it took back.
         let is_selected = effect.role != Role::Other;
         if !is_selected {
             self.later.add(effect.record);

@@ -38,7 +38,7 @@ pub struct UndoPlan {
 /// What an undo has to do with tables without a key.
 #[derive(Debug, Default)]
 pub(crate) struct KeylessRows {
-    /// Those with selected changes.
+    /// The keyless tables with selected changes.
     pub(crate) tables: BTreeSet<TableId>,
     pub(crate) has_deletes: bool,
     /// Running the undo twice would duplicate rows.

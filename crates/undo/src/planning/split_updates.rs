@@ -63,7 +63,8 @@ struct TableChanges {
 }
 
 impl TableChanges {
-    /// Whether both deletes and inserts remain after those of equal keys are paired.
+    /// Whether both deletes and inserts remain after pairing each delete with an insert of the same
+    /// key.
     fn has_both_kinds(&mut self) -> bool {
         self.deleted.sort_unstable();
         self.inserted.sort_unstable();

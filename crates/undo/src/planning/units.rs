@@ -1,8 +1,8 @@
 //! Groups rows that depend on each other into units, and finds the units that must be skipped.
 //!
 //! This is a union-find. An edge joins a row to a dependency, such as a unique value. The edges
-//! wait in temporary files, where sorting brings those of one dependency together. Memory has only
-//! the forest, with 24 bytes for each row up to the last one that is in a unit or skipped.
+//! wait in temporary files, where sorting brings the edges of one dependency together. Memory has
+//! only the forest, with 24 bytes for each row up to the last one that is in a unit or skipped.
 
 use binlog_changes::{MemoryLimits, Sorter};
 use binlog_task::Error;

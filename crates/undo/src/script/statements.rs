@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `@undo_missing` | The name of a row that keeps the script from committing, or empty. |
 //! | `@undo_unchanged` | The number of rows that the script has skipped. |
-//! | `@undo_left` | Those of them that lack their wanted values. |
+//! | `@undo_left` | How many of the skipped rows lack their wanted values. |
 //! | `@undo_unit_N` | 1 if the unit can be undone, else 0. |
 //! | `@undo_due` | Bit n is set if the statement of a group tries change n. |
 //! | `@undo_rows` | The number of rows that it has changed, or -1 if it has failed. |
@@ -293,7 +293,7 @@ impl<'a> Statements<'a> {
         writeln!(self.out, "SET @undo_missing = IF({condition}, @undo_missing, {name});")
     }
 
-    /// Deletes rows of a keyless table. One statement deletes those of which all copies must go.
+    /// Deletes rows of a keyless table. One statement deletes the rows of which all copies must go.
     /// Each row also has a statement of its own, which reads the table only if the row was not
     /// among them.
     fn write_search(&mut self, part: &Part, group: &GuardedGroup) -> io::Result<()> {

@@ -209,7 +209,7 @@ impl OnDuplicate {
     }
 }
 
-/// The statement for those changes of a group that a script chooses while it runs.
+/// The statement for the changes of a group that a script chooses while it runs.
 #[derive(Debug)]
 pub(crate) enum ChosenSql {
     /// The statement.

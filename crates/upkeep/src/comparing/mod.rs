@@ -2,7 +2,7 @@
 //! docs/design/comparing.md explains the method.
 //!
 //! - `snapshots` lends connections at an exact position to the `compared_table`, which is the
-//!   table. `idle_readers` keeps those to the source from one snapshot to the next.
+//!   table. `idle_readers` keeps the connections to the source from one snapshot to the next.
 //! - `pipeline` runs the ranges, and `totals` repairs and saves what they find.
 //! - `whole_table` compares a table that has no ranges.
 //! - `verdict` has the results.

@@ -148,7 +148,7 @@ async fn apply_changes(
     doubt.map_or(Ok(()), |doubt| Err(Failure::Outdated(doubt.reason)))
 }
 
-/// Notices rows that are in no binlog, such as those of an import.
+/// Notices rows that are in no binlog, such as the rows of an import.
 async fn compare_counts(
     access: &Access,
     Claim { table, target, .. }: &Claim,

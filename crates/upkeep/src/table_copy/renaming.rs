@@ -75,7 +75,7 @@ pub(super) async fn run(
     }
 }
 
-/// Ends the doubts about the old table, and adds those about its copy.
+/// Ends the doubts about the old table, and adds the doubts about its copy.
 async fn replace_doubts(
     context: &Context,
     copy: &TableCopy,

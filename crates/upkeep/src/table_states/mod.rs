@@ -35,8 +35,8 @@ pub struct TableStates {
 }
 
 impl TableStates {
-    /// Starts without states. Unless `load` follows, the first save ends those of
-    /// an earlier run.
+    /// Starts without states. Unless `load` follows, the first save ends the states of an earlier
+    /// run.
     pub fn new(data_dir: &Path) -> Self {
         let file = StateFile::new(data_dir.join("tables.json"));
         TableStates { file: Mutex::new(file), states: Mutex::default() }

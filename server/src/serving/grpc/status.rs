@@ -99,9 +99,9 @@ pub(super) fn from_store_error(error: &Error) -> Status {
     Status::new(code, error.to_string())
 }
 
-/// Replaces tonic's error for an oversize message with that of grpc-go, which the original uses.
-/// TiDB looks for the code `ResourceExhausted` and the text `received message larger than max`.
-/// This is the only place that depends on tonic's texts.
+/// Replaces tonic's error for an oversize message with the error of grpc-go, which the original
+/// uses. TiDB looks for the code `ResourceExhausted` and the text
+/// `received message larger than max`. This is the only place that depends on tonic's texts.
 pub(crate) fn use_original_oversize_error<B>(mut response: Response<B>) -> Response<B> {
     let headers = response.headers_mut();
     if headers.get("grpc-status").is_none_or(|code| code != "11" && code != "8") {

@@ -274,8 +274,8 @@ impl wire::tables_server::Tables for StoreService {
         request: Request<wire::CapturedRequest>,
     ) -> Result<Response<wire::CapturedResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
-        // Only earlier readers call this. To refuse their scans would not do: they would go on
-        // with the other pumps, and some of their commands do not check what those have.
+        // Only earlier readers call this. To refuse their scans would not do: they would go on with
+        // the other pumps, and some of their commands do not check what these pumps have.
         if self.context.store.has_feature(Feature::SharedCluster) {
             return Err(Status::failed_precondition(
                 "the pump shares the cluster's tables with other pumps, and this reader cannot \

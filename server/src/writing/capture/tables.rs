@@ -15,8 +15,8 @@ use crate::error::Error;
 use crate::membership::selections::{OtherCaptures, uncovered};
 use crate::settings::checked::Settings;
 
-/// Saves the tables of `settings` as those that are captured after `now`. Returns the history of
-/// all lists. Call this before the capture begins.
+/// Saves the tables of `settings` as the tables that are captured after `now`. Returns the history
+/// of all lists. Call this before the capture begins.
 pub(crate) async fn save(
     settings: &Settings,
     store: &Store,

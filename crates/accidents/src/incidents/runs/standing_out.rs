@@ -135,7 +135,7 @@ impl Runs {
         age.is_some_and(|age| age <= MAX_PAUSE_MILLIS)
     }
 
-    /// Adds the odd batches of a loop: its last one, and those that met no children.
+    /// Adds the odd batches of a loop: its last one, and the batches that met no children.
     fn grow(seed: Member<'_>, by_table: &ByTable<'_>, taken: &mut BTreeSet<RecordId>) -> Run {
         let slack = 3 * seed.burst.longest_pause + SLACK_MILLIS;
         let mut from = millis(seed.burst.first()).saturating_sub(slack);

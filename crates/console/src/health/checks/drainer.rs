@@ -177,7 +177,7 @@ fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: 
 }
 
 /// Reports the last result of each table's copy or comparison. Tables with a problem come first,
-/// and then those whose last successful comparison is the oldest.
+/// and then the tables whose last successful comparison is the oldest.
 fn check_tables(state: &State, drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut tables: Vec<_> = status.tables.iter().collect();
     tables

@@ -1,4 +1,4 @@
-//! Names the existing tables that no pump captures, or only one, and those whose deletes no
+//! Names the existing tables that no pump captures, or only one, and the tables whose deletes no
 //! binlog has.
 
 use std::collections::BTreeMap;

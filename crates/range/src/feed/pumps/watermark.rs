@@ -172,7 +172,7 @@ async fn poll(pump: &PumpInfo, through: CommitTs, pause: Duration) -> Result<Com
     Ok(CommitTs::new(hello.watermark))
 }
 
-/// The time of PD. If the user has named only pumps, it is that of this machine.
+/// The time of PD. If the user has named only pumps, it is the time of this machine.
 async fn present(cluster: &ClusterAccess) -> Result<CommitTs, Error> {
     if cluster.pd_urls.is_empty() {
         return Ok(Ts::compose(SystemClock::handle().unix_millis(), 0).into());

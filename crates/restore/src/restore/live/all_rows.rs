@@ -65,8 +65,8 @@ pub(super) async fn find_differences(
 pub(super) struct AllRows {
     /// The rows of the current portion.
     sample: Sample,
-    /// Converts changes to the definitions that the destination has. `None` if those are unknown: a
-    /// table is then compared only up to its first DDL.
+    /// Converts changes to the definitions that the destination has. `None` if these definitions
+    /// are unknown: a table is then compared only up to its first DDL.
     first_versions: Option<FirstVersions>,
 }
 

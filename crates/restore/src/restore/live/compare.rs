@@ -120,8 +120,8 @@ pub(super) async fn have_known_states(
         required.filter_map(|row| row.states.first()).map(|state| &state.values).collect();
     let existing = row_counts::count_by_key(session, definition, &keys).await?;
     if existing > 0 {
-        // Fast path: the rows usually still have their states from before the range, so check those
-        // first.
+        // Fast path: the rows usually still have their states from before the range, so check these
+        // states first.
         let first_states = rows.iter().filter_map(|row| row.states.first());
         let patterns: Vec<RowPattern<'_>> = first_states.map(RowState::pattern).collect();
         if row_counts::count_matching(session, definition, &patterns).await? != existing {

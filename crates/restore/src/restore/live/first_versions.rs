@@ -73,8 +73,9 @@ impl FirstVersions {
     }
 }
 
-/// Converts `row` from the columns of `present` to those of `first`, by column id. A dropped column
-/// gets no value. Neither does a column whose type was converted, because TiDB gave it a new id.
+/// Converts `row` from the columns of `present` to the columns of `first`, by column id. A dropped
+/// column gets no value. Neither does a column whose type was converted, because TiDB gave it a new
+/// id.
 fn with_columns_of(first: &Table, present: &Table, row: &Row) -> Row {
     let value = |column: &Column| {
         let position = present.columns.iter().position(|other| other.id == column.id)?;

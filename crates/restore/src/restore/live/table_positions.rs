@@ -79,7 +79,7 @@ impl TablePositions {
         Ok(())
     }
 
-    /// Saves the position of those `tables` that exist.
+    /// Saves the position of each of `tables` that exists.
     pub(super) async fn save(
         destination: &Destination,
         tables: &[QualifiedName],

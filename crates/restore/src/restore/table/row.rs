@@ -17,15 +17,14 @@ pub struct RestoreRow {
     pub(crate) through: CommitTs,
     /// The commit_ts of its first event. Only saved with `-until-next-ddl`.
     pub(crate) first_event: Option<CommitTs>,
-    /// Its gaps, and those of the restores that it continues.
+    /// Its gaps, and the gaps of the restores that it continues.
     pub(crate) gaps: Vec<String>,
 }
 
 /// How far the restore has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// The restore is about to start. The sink's checkpoint may still be that of an earlier
-    /// restore.
+    /// The restore is about to start. The sink's checkpoint may still belong to an earlier restore.
     Requested,
     /// The restore is running, or was interrupted.
     Started,

@@ -285,8 +285,8 @@ impl DestinationColumns {
         self.readable_after = ticket;
     }
 
-    /// Returns how the destination's columns differ from those in this version of the source's
-    /// table.
+    /// Returns how the destination's columns differ from the columns in this version of the
+    /// source's table.
     pub(crate) fn differences(&self, table: &TableRef) -> TableDifferences {
         let Some(columns) = self.get(table).filter(|columns| !columns.is_writable.is_empty())
         else {

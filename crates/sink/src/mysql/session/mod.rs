@@ -3,7 +3,8 @@
 //!
 //! Every statement runs on a `sink_connection`. At the start, `server` detects the dialect and the
 //! limits, and `free_connections` caps the number of workers. `columns` caches each table's
-//! columns, and warns about those that `width` finds too narrow. It also keeps the `own_indexes`.
+//! columns, and warns about the columns that `width` finds too narrow. It also keeps the
+//! `own_indexes`.
 
 pub(crate) mod columns;
 pub(crate) mod free_connections;

@@ -94,7 +94,7 @@ impl SavedState {
         ] {
             connection.execute(&sql).await.map_err(&sink_error)?;
         }
-        // Statements of an earlier run must not take effect after those of this one.
+        // Statements of an earlier run must not take effect after statements of this run.
         let writer = connection.take_over(&sink_tables.writer_table, options.cluster_id.0).await;
         let writer = writer.map_err(Error::cannot("end the sessions of an earlier run"))?;
         let killed = connection.kill_old_statements(&sink_tables.run_comment).await;

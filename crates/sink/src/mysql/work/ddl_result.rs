@@ -1,4 +1,4 @@
-//! Compares the definition that a DDL's text has made in a TiDB with that of the source.
+//! Compares the definition that a DDL's text has made in a TiDB with the source's definition.
 //!
 //! The destination reads the text in another session, with other defaults and perhaps another SQL
 //! mode. So the same text can make another table.

@@ -69,7 +69,7 @@ impl LargeStep {
                 }
             }
             LargeStep::Rows(rows) => {
-                // TiDB checks the keys of an INSERT one by one, and those of a REPLACE together.
+                // TiDB checks the keys of an INSERT one by one, and the keys of a REPLACE together.
                 let overwrite_duplicates = true;
                 rows.write(connection, sink_tables, overwrite_duplicates).await?;
                 // The transaction sees its own progress. After a rollback, the sink ends.

@@ -24,7 +24,7 @@ const MAX_SERIAL_BYTES: usize = 2 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Order {
-    /// A job waits only for those whose claims overlap its own.
+    /// A job waits only for the jobs whose claims overlap its own.
     ByClaims,
     /// The only connection runs the jobs as they come.
     Serial { max_allowed_packet: usize },

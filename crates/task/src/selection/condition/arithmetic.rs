@@ -62,7 +62,7 @@ fn with_doubles(
     result.is_finite().then_some(Operand::Double(result))
 }
 
-/// As in MySQL, a half goes away from zero, but that of a double goes to the even digit.
+/// As in MySQL, a half goes away from zero, but in a double it goes to the even digit.
 pub(super) fn round(operand: &Operand<'_>, decimals: i32) -> Operand<'static> {
     let &Operand::Double(number) = operand else {
         let rounded = operand.fraction().map(|number| number.rounded(decimals));

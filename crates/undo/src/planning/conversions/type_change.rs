@@ -22,7 +22,7 @@ pub struct TypeChange {
 }
 
 impl TypeChange {
-    /// `zone` is that of the session of the ALTER.
+    /// `zone` is the time zone of the session of the ALTER.
     pub fn new(offset: usize, old: &Column, new: &Column, zone: Option<Zone>) -> Self {
         let flen = match new.ty.tp {
             tp::NEW_DECIMAL => MAX_PRECISION,

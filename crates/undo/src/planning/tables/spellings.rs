@@ -1,7 +1,7 @@
 //! Notices that a cluster ignores collations, although nobody has said so.
 //!
 //! Binlogs do not have this setting. But if `a` and `A` are one key, only one of these *spellings*
-//! exists at a time. A history in which both exist is that of two rows.
+//! exists at a time. A history in which both exist belongs to two rows.
 
 use std::collections::{HashMap, HashSet};
 
