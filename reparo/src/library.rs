@@ -183,6 +183,7 @@ pub async fn copy_tables(
             binlog_restore::copy_tables(settings, &context, &mut ActionLog::new(None)),
         )
         .await
+        .map(|copy| copy.report)
 }
 
 /// Writes the changes of rows in commit order.

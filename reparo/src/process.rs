@@ -10,7 +10,7 @@ use binlog_cli::{
 };
 use binlog_database::Destination;
 use binlog_inspect::{LookSummary, bytes_text};
-use binlog_restore::{DrillReport, TableCopyReport, allow_if_harmless};
+use binlog_restore::{DrillReport, TableCopy, allow_if_harmless};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::advice::flashback::{advice_for_losses, announce_flashback};
 use binlog_task::bookkeeping::action_log::{ActionLog, ActionOutcome, last_entry};
@@ -178,8 +178,14 @@ async fn run_task(
         Task::CopyTables(settings) => {
             let mut actions = ActionLog::new((!settings.dry_run).then_some(&settings.destination));
             let result = binlog_restore::copy_tables(settings, context, &mut actions).await;
-            let report = log_end(actions, result, copy_outcome).await?;
-            writeln!(std::io::stderr(), "{report}")?;
+            let copy = log_end(actions, result, copy_outcome).await?;
+            writeln!(std::io::stderr(), "{}", copy.report)?;
+            anyhow::ensure!(
+                options.allow_doubts || copy.narrowed_columns.is_empty(),
+                "the copy is IN DOUBT, because a later ALTER may have rounded or cut {}. Take \
+                 these values from a full backup. -allow-doubts accepts such a copy",
+                copy.narrowed_columns.join(", ")
+            );
         }
         Task::Backup(settings) => {
             let report = binlog_restore::backup(settings, &SystemClock::handle(), context).await?;
@@ -357,10 +363,11 @@ fn restore_outcome(summary: &Summary) -> ActionOutcome {
     ActionOutcome { range: summary.range, rows: summary.counts.rows.total(), detail }
 }
 
-fn copy_outcome(report: &TableCopyReport) -> ActionOutcome {
+fn copy_outcome(TableCopy { report, narrowed_columns }: &TableCopy) -> ActionOutcome {
     let range = Range { after: CommitTs::ZERO, through: report.moment.unwrap_or_default() };
     let rows = report.tables.iter().map(|table| table.rows).sum();
-    ActionOutcome { range, rows, detail: "" }
+    let detail = if narrowed_columns.is_empty() { "" } else { "tables are in doubt" };
+    ActionOutcome { range, rows, detail }
 }
 
 fn drill_outcome(report: &DrillReport) -> ActionOutcome {

@@ -31,4 +31,4 @@ pub use restore::run::restore;
 pub use restore::settings::{DestinationSettings, RestoreSettings};
 pub use restore::table::{RestoreTable, Stage};
 pub use restore::without_stop::allow_if_harmless;
-pub use table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
+pub use table_copy::{CopiedTable, TableCopy, TableCopyReport, TableCopySettings, copy_tables};

@@ -1,6 +1,6 @@
 //! Reads the changes made after the requested moment, and checks them against the live tables.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use binlog_accidents::narrowed_columns;
@@ -36,6 +36,8 @@ pub(super) struct LaterChanges {
     pub(super) created_tables: HashSet<(String, String)>,
     /// Accepted gaps. Changes in them are not taken back.
     pub(super) gaps: Vec<SourceGap>,
+    /// See [`TableCopy::narrowed_columns`](super::TableCopy::narrowed_columns).
+    pub(super) narrowed: BTreeSet<String>,
     /// The end of the binlogs that were read.
     through: CommitTs,
 }
@@ -93,13 +95,14 @@ impl LaterChanges {
         let scope = UndoScope { range, filter: filter.clone(), ..UndoScope::default() };
         let mut undo = UndoBuilder::with_net_changes(scope, settings.memory.clone());
         let mut created_tables = HashSet::new();
+        let mut narrowed = BTreeSet::new();
         let mut replacement = None;
         if !range.is_empty() {
             let mut reader = checked_range.open_reader().await?;
             let each = |event: &Event| {
                 if let Event::Ddl(ddl) = event {
                     replacement = find_replacement(ddl, &filter, &mut created_tables);
-                    warn_of_narrowed_columns(ddl);
+                    add_narrowed_columns(ddl, &created_tables, &mut narrowed);
                 }
                 match event {
                     Event::Transaction(txn) if !created_tables.is_empty() => {
@@ -135,7 +138,8 @@ impl LaterChanges {
         if !reasons.is_empty() {
             return Err(Error::NotTakenBack { reasons: reasons.join("; ") });
         }
-        Ok(LaterChanges { plan, created_tables, gaps: checked_range.gaps, through: range.through })
+        let gaps = checked_range.gaps;
+        Ok(LaterChanges { plan, created_tables, gaps, narrowed, through: range.through })
     }
 
     /// Returns the number of rows that differ between the moment and the snapshot.
@@ -223,18 +227,23 @@ fn without_tables(txn: &Transaction, tables: &HashSet<(String, String)>) -> Tran
 }
 
 /// No binlog has the values that an ALTER has rounded or cut.
-fn warn_of_narrowed_columns(ddl: &Ddl) {
+fn add_narrowed_columns(
+    ddl: &Ddl,
+    created_tables: &HashSet<(String, String)>,
+    narrowed: &mut BTreeSet<String>,
+) {
     for change in &ddl.changes {
         let SchemaChange::AlterTable { before, after } = change else { continue };
+        if created_tables.contains(&full_name(before)) {
+            continue;
+        }
         for column in narrowed_columns(&before.table, &after.table, ddl) {
+            let name = format!("{}.{}.{}", before.schema, before.table.name, column.name);
             tracing::warn!(
-                "the copy may have WRONG values in {}.{}.{}: a later ALTER has narrowed the \
-                 column, and TiKV no longer has the values before it. Restore a full backup to \
-                 get them",
-                before.schema,
-                before.table.name,
-                column.name
+                "the copy may have WRONG values in {name}: a later ALTER has narrowed the column, \
+                 and TiKV no longer has the values before it. Restore a full backup to get them"
             );
+            narrowed.insert(name);
         }
     }
 }

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 
 use crate::restore::table::RestoreTable;
 
-pub use report::{CopiedTable, TableCopyReport};
+pub use report::{CopiedTable, TableCopy, TableCopyReport};
 pub use settings::TableCopySettings;
 
 /// Used to estimate the time. The real speed depends on the servers.
@@ -47,7 +47,7 @@ pub async fn copy_tables(
     settings: &TableCopySettings,
     context: &Context,
     log: &mut ActionLog,
-) -> Result<TableCopyReport, Error> {
+) -> Result<TableCopy, Error> {
     tokio::select! {
         () = context.stopped() => Err(Error::CopyInterrupted),
         report = Box::pin(copy(settings, &context.masks, log)) => report,
@@ -58,7 +58,7 @@ async fn copy(
     settings: &TableCopySettings,
     masks: &Masks,
     log: &mut ActionLog,
-) -> Result<TableCopyReport, Error> {
+) -> Result<TableCopy, Error> {
     let started = Instant::now();
     let mut reader = SnapshotReader::connect(&settings.live).await?;
     let cluster = &settings.range.cluster;
@@ -125,13 +125,15 @@ async fn copy(
         tracing::info!("{copy} becomes a copy of {}: {size}", table.name());
         report.tables.push(CopiedTable { source: table.name(), copy, rows: 0 });
     }
+    let mut narrowed_columns = Vec::new();
     if let Some(changes) = &later_changes {
+        narrowed_columns.extend(changes.narrowed.iter().cloned());
         report.changes_to_take_back = changes.count();
         report.gaps.clone_from(&changes.gaps);
     }
     if settings.dry_run {
         report.is_dry_run = true;
-        return Ok(report);
+        return Ok(TableCopy { report, narrowed_columns });
     }
     log.begin(Range { after: CommitTs::ZERO, through: moment.unwrap_or_default() }).await;
     let mut lock = RestoreTable::open(&settings.destination).await?;
@@ -141,7 +143,7 @@ async fn copy(
         copied.rows = rows;
     }
     report.elapsed = started.elapsed();
-    Ok(report)
+    Ok(TableCopy { report, narrowed_columns })
 }
 
 /// Copies the rows, and takes `later_changes` back in the copies. Returns the number of rows of

@@ -16,6 +16,16 @@ pub struct CopiedTable {
     pub rows: u64,
 }
 
+/// The result of a copy.
+#[derive(Debug)]
+pub struct TableCopy {
+    /// What was copied.
+    pub report: TableCopyReport,
+    /// The columns whose values an ALTER may have rounded or cut since the moment, as
+    /// `db.table.column`.
+    pub narrowed_columns: Vec<String>,
+}
+
 /// The copied tables, and how reparo found their rows.
 #[derive(Clone, Debug, Default)]
 pub struct TableCopyReport {

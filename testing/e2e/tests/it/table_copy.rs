@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 use binlog_catalog::{ColumnType, TableBuilder, Value};
-use binlog_e2e::{Source, System, program};
+use binlog_e2e::{Shell, Source, StandIn, System, program};
 use binlog_testkit::{
     Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, TableContents, TidbSnapshots,
     assert_same, fixtures,
@@ -325,4 +325,27 @@ async fn the_pd_of_from_keeps_the_old_versions() {
     let (_, log) = output_of(system.reparo(Some("restore"), &flags).unwrap()).unwrap();
     let holds = system.cluster.service_safe_points();
     assert!(holds.keys().any(|service| service.starts_with("reparo-")), "{holds:?}\n{log}");
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_copy_from_before_a_column_was_narrowed_is_no_success() -> anyhow::Result<()> {
+    let tidb = StandIn::with_pump_flags(1, &[])?;
+    let live = Mariadb::start()?;
+    let create = "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n DECIMAL(5,2));
+                  INSERT INTO shop.t VALUES (1, 1.49)";
+    let narrow = "ALTER TABLE shop.t MODIFY n DECIMAL(5,1)";
+    tidb.sql(create)?;
+    let moment = tidb.now();
+    tidb.sql(narrow)?;
+    live.sql(&format!("{create}; {narrow}"))?;
+
+    let shell = Shell::new()?;
+    let pd = tidb.pd_url().replace("http", "pd");
+    let copy = format!("reparo restore -from {pd} -live {} -db shop -before {moment}", live.url());
+    let output = shell.run(&format!("{copy} -rename shop:first"), 1)?;
+    assert!(output.contains("may have rounded or cut shop.t.n"), "{output}");
+    assert_eq!(live.sql("SELECT n FROM first.t")?, "1.5\n");
+    shell.run(&format!("{copy} -rename shop:second -allow-doubts"), 0)?;
+    Ok(())
 }
