@@ -118,7 +118,7 @@ impl Writer<'_> {
                 self.verdict.add_unseen_run(&report, &tally);
             }
             // The application may have moved a counter to its old target since the reading.
-            let may_be_chance = report.unchanged_rows > 0 && tally.with_counters > 0;
+            let may_be_chance = report.unchanged_rows > 0 && self.has_counters(&tally);
             let is_done = report.conflict_count == 0 && !by_difference && !may_be_chance;
             if reading.has_unseen_run || is_done && storage == self.storage_of(&tally).await? {
                 return Ok(Rows { reading, tally, has_failed, has_discarded: false });
@@ -126,6 +126,11 @@ impl Writer<'_> {
             let is_stuck = round > 2 && self.verdict.returned_rows == returned_before;
             has_failed = is_stuck || round == MAX_ROUNDS;
         }
+    }
+
+    /// A named counter may have had no later change yet, so that `tally` does not count it.
+    fn has_counters(&self, tally: &Tally) -> bool {
+        tally.with_counters > 0 || !self.cluster.settings.counters.is_empty()
     }
 
     /// The ids of the tables and their partitions. They show a TRUNCATE, which no guard notices.

@@ -11,6 +11,17 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[test]
 #[ignore = "needs a server: ./dev test --all"]
 fn a_counter_that_reaches_its_old_target_by_chance_is_still_corrected() -> Result<()> {
+    hit_the_target_during_the_rescue(30)
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn the_first_later_change_of_a_counter_may_hit_its_target() -> Result<()> {
+    hit_the_target_during_the_rescue(0)
+}
+
+/// Between the mistake and the rescue, the application lowers the counter by `spent_before`.
+fn hit_the_target_during_the_rescue(spent_before: u32) -> Result<()> {
     let tidb = StandIn::with_pump_flags(1, &[])?;
     let shell = Shell::new()?;
     let pd = tidb.pd_url().replace("http", "pd");
@@ -23,7 +34,9 @@ fn a_counter_that_reaches_its_old_target_by_chance_is_still_corrected() -> Resul
     let incident = format!("-incident {}", tidb.last_commit());
     let listed = shell.run(&list, 0)?;
     let command = printed_command(&listed, "reparo rescue", &incident)?;
-    tidb.sql("UPDATE shop.t SET n = n - 30 WHERE id = 60")?;
+    if spent_before > 0 {
+        tidb.sql(&format!("UPDATE shop.t SET n = n - {spent_before} WHERE id = 60"))?;
+    }
 
     // Otherwise the stand-in's copy of the table would wait for the locked row.
     tidb.sql("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")?;
@@ -40,11 +53,12 @@ fn a_counter_that_reaches_its_old_target_by_chance_is_still_corrected() -> Resul
         ensure!(wait_until(PATIENCE, || !holder().is_empty()), "the row is not locked");
         let rescue = scope.spawn(|| shell.try_run(&command));
         ensure!(wait_until(PATIENCE, is_blocked), "the rescue does not write");
-        // The rescue's second batch will want to change this row from 570 to 470.
+        // The rescue's second batch will want to lower this row by 100, too.
         tidb.sql("UPDATE shop.t SET n = n - 100 WHERE id = 60")?;
         client.sql(&format!("KILL {}", holder()))?;
         rescue.join().unwrap()
     })?;
-    assert_eq!(value("SELECT SUM(n - 500) FROM shop.t"), "-130", "{verdict}");
+    let spent = (spent_before + 100).to_string();
+    assert_eq!(value("SELECT SUM(500 - n) FROM shop.t"), spent, "{verdict}");
     Ok(())
 }
