@@ -325,7 +325,7 @@ impl Detector {
                 kind: *kind,
                 table: one.table.to_string(),
                 rows: one.rows,
-                usual_rows: ranking.usual(),
+                usual_rows: ranking.usual_rows(),
                 statement: String::new(),
                 undone: one.undone(),
             }));

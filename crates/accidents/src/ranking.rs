@@ -63,7 +63,7 @@ impl Ranking {
         self.largest.get(USUAL_RANK - 1).map_or(0, |candidate| candidate.rows)
     }
 
-    pub(crate) fn usual(&self) -> u64 {
+    pub(crate) fn usual_rows(&self) -> u64 {
         self.usual_in_period().max(self.usual_before)
     }
 
@@ -83,7 +83,7 @@ impl Ranking {
 
     /// The transactions at the start of `largest` that are accidents.
     pub(crate) fn accidents(&self) -> &[Candidate] {
-        let min_rows = MIN_ROWS.max(self.usual() * MIN_FACTOR);
+        let min_rows = MIN_ROWS.max(self.usual_rows() * MIN_FACTOR);
         &self.largest[..self.largest.partition_point(|candidate| candidate.rows >= min_rows)]
     }
 }

@@ -13,7 +13,7 @@ use crate::codec::{
 use crate::error::Error;
 use crate::limits::MemoryLimits;
 use crate::net_changes::Image;
-use crate::runs::damaged;
+use crate::runs::corrupt_run_error;
 use crate::sorter::Sorter;
 use crate::versions::{TableVersions, VersionId};
 
@@ -151,8 +151,10 @@ impl RowHistories {
     ) -> Result<(), E> {
         let mut last_key = Vec::new();
         self.entries.for_each(|key, value| {
-            let entry = decode(&mut Bytes::copy_from_slice(value), last_key != key)
-                .ok_or_else(|| Error { directory: self.temp_dir.clone(), source: damaged() })?;
+            let entry =
+                decode(&mut Bytes::copy_from_slice(value), last_key != key).ok_or_else(|| {
+                    Error { directory: self.temp_dir.clone(), source: corrupt_run_error() }
+                })?;
             key.clone_into(&mut last_key);
             each(&self.versions, entry)
         })

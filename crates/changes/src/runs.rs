@@ -40,7 +40,7 @@ pub(crate) fn extend_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
 }
 
 /// The error for a corrupt run.
-pub(crate) fn damaged() -> io::Error {
+pub(crate) fn corrupt_run_error() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "another program changed a temporary file")
 }
 
@@ -114,5 +114,9 @@ fn read_len(run: &mut BufReader<Span>) -> io::Result<u64> {
     let mut len = [0; 4];
     run.read_exact(&mut len)?;
     let len = u64::from(u32::from_be_bytes(len));
-    if len > run.buffer().len() as u64 + run.get_ref().len() { Err(damaged()) } else { Ok(len) }
+    if len > run.buffer().len() as u64 + run.get_ref().len() {
+        Err(corrupt_run_error())
+    } else {
+        Ok(len)
+    }
 }

@@ -40,19 +40,20 @@ pub(crate) fn list(
     // A rescue does not read binlog files.
     let is_files = console.settings.window.range.source.is_files();
     let incidents = if is_files { &[] } else { &activity.incidents[..] };
-    findings.extend(incidents.iter().map(|one| of_incident(console, one, activity, axis, scope)));
+    findings
+        .extend(incidents.iter().map(|one| incident_finding(console, one, activity, axis, scope)));
     let has_card = |commit_ts| incidents.iter().any(|one| one.has_member(commit_ts));
     for accident in activity.accidents.iter().filter(|one| !has_card(one.record.commit_ts)) {
         let links = accident_links(console, accident, activity, scope);
-        findings.push(of_accident(accident, activity, links));
+        findings.push(accident_finding(accident, activity, links));
     }
     let groups = new_groups(activity).filter(|group| !has_only_accidents(group, activity));
     let groups = groups.filter(|group| !has_card(group.first) || !has_card(group.last));
-    findings.extend(groups.take(MAX_SHOWN).map(|group| of_group(group, activity)));
+    findings.extend(groups.take(MAX_SHOWN).map(|group| group_finding(group, activity)));
     let peaks = peaks.iter().filter(|peak| !is_explained(peak, activity));
     let peaks = peaks.filter(|peak| !incidents.iter().any(|one| has_peak(one, peak, axis)));
-    findings.extend(peaks.take(MAX_PEAKS).map(|peak| of_peak(peak, axis, scope)));
-    findings.extend(of_largest_delete(activity, scope).filter(|delete| !has_card(delete.at)));
+    findings.extend(peaks.take(MAX_PEAKS).map(|peak| peak_finding(peak, axis, scope)));
+    findings.extend(largest_delete_finding(activity, scope).filter(|delete| !has_card(delete.at)));
     findings.sort_by_key(|finding| std::cmp::Reverse((finding.tone != Tone::Plain, finding.at)));
     let (shown, folded) = findings.split_at(findings.len().min(MAX_SHOWN));
     html! {
@@ -128,7 +129,7 @@ impl Finding {
     }
 }
 
-fn of_incident(
+fn incident_finding(
     console: &Console,
     found: &Incident,
     activity: &Activity,
@@ -153,7 +154,7 @@ fn of_incident(
     finding.with_state(found.undone)
 }
 
-fn of_accident(accident: &Accident, activity: &Activity, links: Markup) -> Finding {
+fn accident_finding(accident: &Accident, activity: &Activity, links: Markup) -> Finding {
     let Accident { record, kind, table, rows, usual_rows, statement, undone } = accident;
     let what = if kind.can_be_undone() {
         html! { (text::count(*rows, kind.name())) " in " code { (table) } }
@@ -197,7 +198,7 @@ fn accident_links(
     }
 }
 
-fn of_group(group: &UpdateGroup, activity: &Activity) -> Finding {
+fn group_finding(group: &UpdateGroup, activity: &Activity) -> Finding {
     let scope = groups::scope_of(group);
     let finding = Finding {
         tone: Tone::Warning,
@@ -220,7 +221,7 @@ fn of_group(group: &UpdateGroup, activity: &Activity) -> Finding {
 }
 
 /// Returns `None` if it is an accident.
-fn of_largest_delete(activity: &Activity, scope: &Scope) -> Option<Finding> {
+fn largest_delete_finding(activity: &Activity, scope: &Scope) -> Option<Finding> {
     let delete = activity.largest_delete.as_ref()?;
     if activity.accidents.iter().any(|accident| accident.record.commit_ts == delete.commit_ts) {
         return None;
@@ -239,7 +240,7 @@ fn of_largest_delete(activity: &Activity, scope: &Scope) -> Option<Finding> {
     })
 }
 
-fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
+fn peak_finding(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
     let range = axis.range_of(axis.column(peak.start));
     let cell = scope.within(range).with_table(peak.table);
     Finding {

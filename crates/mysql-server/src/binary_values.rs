@@ -120,11 +120,13 @@ impl ParameterType {
             tp::NULL => Ok(Literal::Null),
             tp::FLOAT => float(fields.bytes(4)?.get_f32_le().into()),
             tp::DOUBLE => float(fields.bytes(8)?.get_f64_le()),
-            OLD_DECIMAL | tp::NEW_DECIMAL => decimal(fields.counted()?).ok_or_else(wrong_arguments),
-            tp::DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => {
-                self.temporal(fields.counted()?).map(Literal::Text)
+            OLD_DECIMAL | tp::NEW_DECIMAL => {
+                decimal(fields.length_encoded_string()?).ok_or_else(wrong_arguments)
             }
-            _ => self.string(fields.counted()?, charset),
+            tp::DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => {
+                self.temporal(fields.length_encoded_string()?).map(Literal::Text)
+            }
+            _ => self.string(fields.length_encoded_string()?, charset),
         }
     }
 

@@ -32,10 +32,13 @@ impl Catalog {
         let mut schema = Schema::new(Arc::new(definer.clone()));
         for database in &source.databases {
             let name = routes.target(&QualifiedName::new(&database.name, "")).database;
-            schema.add_database(&name, definer.convert(&database.charset, &database.collate));
+            schema.add_database(
+                &name,
+                definer.default_collation(&database.charset, &database.collate),
+            );
         }
         for name in routes.databases_of_moved_tables() {
-            schema.add_database(name, definer.convert("", ""));
+            schema.add_database(name, definer.default_collation("", ""));
         }
         let mut sources = HashMap::new();
         for table in source.objects.values().filter(|object| object.table.kind == TableKind::Table)
@@ -58,7 +61,7 @@ impl Catalog {
     }
 
     /// Returns the tables of TiDB that a statement reads or describes.
-    pub(super) fn concerned(&self, needs: &RequiredMetadata) -> Vec<&TableRef> {
+    pub(super) fn concerned_tables(&self, needs: &RequiredMetadata) -> Vec<&TableRef> {
         needs.tables(&self.schema).iter().filter_map(|table| self.sources.get(&table.id)).collect()
     }
 }
@@ -67,7 +70,7 @@ impl Catalog {
 struct BinlogDefiner(Definitions);
 
 impl BinlogDefiner {
-    fn convert(&self, charset: &str, collation: &str) -> Collation {
+    fn default_collation(&self, charset: &str, collation: &str) -> Collation {
         Collation::named(&self.0.collation(charset, collation)).unwrap_or(Collation::DEFAULT)
     }
 }
@@ -82,7 +85,7 @@ impl Definer for BinlogDefiner {
     }
 
     fn collation(&self, table: &Table) -> Collation {
-        self.convert(&table.charset, &table.collate)
+        self.default_collation(&table.charset, &table.collate)
     }
 
     fn defined_at(&self, table: &Table) -> Option<u64> {

@@ -251,8 +251,8 @@ impl<'a> Connection<'a> {
 
     /// Sends the columns of a table whose names match a pattern, each with its default value.
     async fn list_fields(&mut self, mut fields: Fields<'_>) -> Result<(), CommandError> {
-        let table = self.client_charset().decode_name(fields.terminated())?;
-        let pattern = self.client_charset().decode_name(fields.terminated())?;
+        let table = self.client_charset().decode_name(fields.zero_terminated_string())?;
+        let pattern = self.client_charset().decode_name(fields.zero_terminated_string())?;
         let sql = format!("SELECT * FROM {}", backtick(&table));
         self.begin_statement(self.shown_text(sql.as_bytes()));
         let columns = self.describe(&Statement::Query(parse::query(&sql)?.into())).await?;

@@ -70,10 +70,18 @@ impl<'a> Response<'a> {
         Ok(Response {
             flags,
             collation,
-            user: fields.terminated(),
+            user: fields.zero_terminated_string(),
             scramble: fields.short()?,
-            database: if flags & WITH_DATABASE == 0 { &[] } else { fields.terminated() },
-            plugin: if flags & PLUGINS == 0 { NATIVE.as_bytes() } else { fields.terminated() },
+            database: if flags & WITH_DATABASE == 0 {
+                &[]
+            } else {
+                fields.zero_terminated_string()
+            },
+            plugin: if flags & PLUGINS == 0 {
+                NATIVE.as_bytes()
+            } else {
+                fields.zero_terminated_string()
+            },
         })
     }
 }
@@ -175,11 +183,15 @@ impl Login {
     ) -> Result<(), CommandError> {
         let response = Response {
             flags: self.flags,
-            user: fields.terminated(),
+            user: fields.zero_terminated_string(),
             scramble: fields.short()?,
-            database: fields.terminated(),
+            database: fields.zero_terminated_string(),
             collation: fields.u16().unwrap_or(self.collation.id),
-            plugin: if self.flags & PLUGINS == 0 { NATIVE.as_bytes() } else { fields.terminated() },
+            plugin: if self.flags & PLUGINS == 0 {
+                NATIVE.as_bytes()
+            } else {
+                fields.zero_terminated_string()
+            },
         };
         let login = timeout(TIMEOUT, authenticate(wire, response, self.salt, account));
         *self = login.await.map_err(io::Error::from)??;

@@ -94,7 +94,7 @@ pub(super) struct WatchedQuery {
 }
 
 impl WatchedQuery {
-    pub(super) fn has_ended(mut self) {
+    pub(super) fn disarm(mut self) {
         self.server = None;
     }
 }

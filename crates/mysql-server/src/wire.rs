@@ -120,7 +120,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads a length-encoded string.
-    pub(super) fn counted(&mut self) -> Result<&'a [u8], SqlError> {
+    pub(super) fn length_encoded_string(&mut self) -> Result<&'a [u8], SqlError> {
         let width = match self.u8()? {
             0xfc => 2,
             0xfd => 3,
@@ -132,7 +132,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads a string that ends with a zero, or with the packet.
-    pub(super) fn terminated(&mut self) -> &'a [u8] {
+    pub(super) fn zero_terminated_string(&mut self) -> &'a [u8] {
         let text = self.0.split(|byte| *byte == 0).next().unwrap_or_default();
         self.0 = self.0.get(text.len() + 1..).unwrap_or_default();
         text

@@ -42,7 +42,7 @@ impl Pace {
     }
 
     /// The most rows that one step should have.
-    pub fn step_rows(&self) -> u64 {
+    pub fn max_step_rows(&self) -> u64 {
         self.rate.map_or(u64::MAX, |rate| rate.get().div_ceil(STEPS_PER_SECOND).into())
     }
 

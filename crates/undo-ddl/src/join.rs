@@ -48,7 +48,7 @@ impl ColumnPair {
     }
 
     /// The condition that an index of the live table takes both values for equal.
-    pub(super) fn is_equal(&self) -> String {
+    pub(super) fn equal_sql(&self) -> String {
         let ColumnType { charset, collate, .. } = &self.live.ty;
         let mut old = self.in_side();
         if self.live.ty.is_text() && *collate != self.side.ty.collate {
@@ -58,7 +58,7 @@ impl ColumnPair {
     }
 
     /// The condition that both values are the same, also in case and trailing spaces.
-    pub(super) fn is_same(&self) -> String {
+    pub(super) fn same_value_sql(&self) -> String {
         let has_text = |ty: &ColumnType| ty.is_string() || matches!(ty.tp, tp::ENUM | tp::SET);
         let mut values = [self.in_live(), self.in_side()];
         if has_text(&self.side.ty) && has_text(&self.live.ty) {
@@ -131,7 +131,7 @@ impl Join {
     ) -> Result<Self, Error> {
         let live = &table.lineage.table;
         let side = table.entry.side.quoted();
-        let mut conditions: Vec<String> = key.iter().map(ColumnPair::is_equal).collect();
+        let mut conditions: Vec<String> = key.iter().map(ColumnPair::equal_sql).collect();
         let mut target = format!("{} l", quoted(live));
         let mut hint = String::new();
         if server.session.is_tidb() {

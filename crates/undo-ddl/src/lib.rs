@@ -54,7 +54,7 @@ pub use journal::DDL_UNDO_COPYING;
 pub use old_rows::OldRowVisitor;
 pub use report::DdlUndoReport;
 pub use rescue_step::{Goal, RescueStep};
-pub use rows::is_orphan;
+pub use rows::orphan_sql;
 
 /// Takes back the DDL that `settings.transactions` names. Adds an entry to `log` before it changes
 /// the database. The same call resumes an interrupted undo, or retries the rows that are left.

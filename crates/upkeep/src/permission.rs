@@ -26,7 +26,7 @@ pub(super) const FOUND_DIFFERENCE: &str = "a comparison has found a difference";
 impl Access {
     /// Fails if the drainer must not change the table without an operator's request. A writer asks
     /// again inside its pause, because only then are all skips up to its position known.
-    pub(super) fn may_change(&self, name: &QualifiedName) -> Result<(), Failure> {
+    pub(super) fn check_may_change(&self, name: &QualifiedName) -> Result<(), Failure> {
         let doubts = self.doubts_about(name);
         match self.context.tables.lock().get(name) {
             Some(state) => self.expect_no_protection(state, &doubts),
@@ -35,7 +35,10 @@ impl Access {
     }
 
     /// Returns the request to copy a table. Fails if it is cancelled, suspended or not allowed.
-    pub(super) fn may_copy(&self, name: &QualifiedName) -> Result<CopyRequest, Failure> {
+    pub(super) fn allowed_copy_request(
+        &self,
+        name: &QualifiedName,
+    ) -> Result<CopyRequest, Failure> {
         let doubts = self.doubts_about(name);
         let ended = || Failure::Permanent("its order has ended".to_owned());
         let mut states = self.context.tables.lock();

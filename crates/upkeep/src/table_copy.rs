@@ -87,7 +87,7 @@ impl<'a> Copier<'a> {
     }
 
     async fn while_requested<T>(&self, work: impl Future<Output = T>) -> Result<T, Failure> {
-        while_ok(|| self.access.may_copy(self.name).map(drop), work).await
+        while_ok(|| self.access.allowed_copy_request(self.name).map(drop), work).await
     }
 
     async fn attempt(&mut self) -> Result<Vec<String>, Failure> {
@@ -126,7 +126,7 @@ impl<'a> Copier<'a> {
         {
             return Ok(None);
         }
-        copy.request = access.may_copy(name)?;
+        copy.request = access.allowed_copy_request(name)?;
         let table = if copy.needs_versions() {
             if self.keep_versions(copy.snapshot).await? > copy.snapshot {
                 return Err(Failure::snapshot_collected());
@@ -161,7 +161,7 @@ impl<'a> Copier<'a> {
             snapshot,
             table: QualifiedName::of(&table.source),
             target: QualifiedName::of(&table.target),
-            request: access.may_copy(name)?,
+            request: access.allowed_copy_request(name)?,
             stage: Stage::Creating,
             blueprint: Blueprint::default(),
             fill_doubts: None,

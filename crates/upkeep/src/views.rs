@@ -97,7 +97,7 @@ pub(super) async fn create(access: &Access, name: &QualifiedName) -> Result<(), 
 async fn attempt(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     let context = &access.context;
     let routes = &context.settings.routes;
-    access.may_copy(name)?;
+    access.allowed_copy_request(name)?;
     let versions = reach(access, access.now().await?).await?;
     let position = versions.at();
     let schema = access.schema_at(position).await?;
@@ -116,7 +116,7 @@ async fn attempt(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     let mut creator = ObjectCreator::open(access, position).await?;
     let pause = access.pause().await;
     // Check again: the replication has run until this pause.
-    access.may_copy(name)?;
+    access.allowed_copy_request(name)?;
     if context.tables.lock().last_ddl > position {
         return Err(Failure::changed_by_ddl());
     }
@@ -155,7 +155,7 @@ fn views_to_create<'a>(
         let name = QualifiedName::of(view);
         let target = access.context.settings.routes.target(&name);
         let was_refused = refusals.iter().any(|doubt| target.is_affected_by(doubt));
-        view.table.id == wanted.table.id || (was_refused && access.may_change(&name).is_ok())
+        view.table.id == wanted.table.id || (was_refused && access.check_may_change(&name).is_ok())
     });
     views
 }

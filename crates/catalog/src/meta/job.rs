@@ -137,9 +137,9 @@ impl FullJob {
         let done = matches!(job.int("state")?, DONE | SYNCED);
         Ok(FullJob {
             job: Job {
-                id: job.required("id")?,
+                id: job.required_number("id")?,
                 // Treat a kind that does not fit into a byte like any other unknown kind.
-                job_type: u8::try_from(job.required("type")?).unwrap_or(u8::MAX),
+                job_type: u8::try_from(job.required_number("type")?).unwrap_or(u8::MAX),
                 schema_id: job.int("schema_id")?,
                 table_id: job.int("table_id")?,
                 schema_name: job.text("schema_name"),
@@ -337,7 +337,7 @@ impl<'a> Fields<'a> {
         Ok(self.number(name)?.unwrap_or(0))
     }
 
-    fn required(&self, name: &str) -> Result<i64, Error> {
+    fn required_number(&self, name: &str) -> Result<i64, Error> {
         self.number(name)?.ok_or_else(|| Error::Schema(format!("DDL job: {name} is missing")))
     }
 

@@ -113,7 +113,7 @@ impl Conversion<'_> {
 
     /// The text of a string or JSON value, trimmed. JSON strings lose their quotes, booleans become
     /// 1 or 0.
-    fn trimmed(&self) -> Result<Option<Cow<'_, str>>, CodecError> {
+    fn trimmed_text(&self) -> Result<Option<Cow<'_, str>>, CodecError> {
         match self.value {
             Value::Text(bytes) | Value::Bytes(bytes) => {
                 let text = std::str::from_utf8(bytes).map_err(|_| self.fit_error())?;
@@ -147,7 +147,7 @@ impl Conversion<'_> {
                 Duration { nanos: *nanos }.text(*fsp).replace(':', "")
             }
             Value::Null | Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-                let text = self.trimmed()?.unwrap_or_default();
+                let text = self.trimmed_text()?.unwrap_or_default();
                 plain_decimal(&text).ok_or_else(|| self.fit_error())?
             }
         })
@@ -189,7 +189,7 @@ impl Conversion<'_> {
             Value::Float(v) => f64::from(*v),
             Value::Double(v) => *v,
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-                self.trimmed()?.unwrap_or_default().parse().map_err(|_| self.fit_error())?
+                self.trimmed_text()?.unwrap_or_default().parse().map_err(|_| self.fit_error())?
             }
             _ => self.digits()?.parse().map_err(|_| self.fit_error())?,
         };
@@ -217,7 +217,7 @@ impl Conversion<'_> {
             Value::Year(v) => *v,
             Value::Time { kind, packed, .. } => self.in_session_zone(*kind, *packed)?.year.into(),
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-                let text = self.trimmed()?.unwrap_or_default();
+                let text = self.trimmed_text()?.unwrap_or_default();
                 year_of_text(&text).ok_or_else(|| self.fit_error())?
             }
             _ => match self.integer()? {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::transaction_header::TransactionHeader;
 use crate::codec::take_row;
-use crate::runs::{Merge, damaged};
+use crate::runs::{Merge, corrupt_run_error};
 
 /// The maximum number of rows in a transaction for the sink. With so many rows, each connection of
 /// the sink gets a full batch.
@@ -68,7 +68,7 @@ fn next_merged(merge: &mut Merge, pass: Pass) -> io::Result<Option<StoredImage>>
 
 /// Decodes a row that [`put_row`](crate::codec::put_row) has encoded.
 pub(super) fn decode_row(bytes: Box<[u8]>) -> io::Result<Row> {
-    take_row(&mut Bytes::from(bytes)).ok_or_else(damaged)
+    take_row(&mut Bytes::from(bytes)).ok_or_else(corrupt_run_error)
 }
 
 /// The last images of a table, in the order in which they must be written.

@@ -10,7 +10,7 @@ use bytes::{BufMut, Bytes};
 use super::net::{ENTRY_BYTES, Image, NetChange, NetChangeMap, UnselectedChanges};
 use crate::codec::{put_row, take_row, take_u8, take_u32, take_u64};
 use crate::error::Error;
-use crate::runs::{Merge, damaged, write_run};
+use crate::runs::{Merge, corrupt_run_error, write_run};
 
 /// The number of groups into which spilled rows are hashed by key. Rows are read back group by
 /// group. Do not change this order: an undo with `-batch` saves a digest that depends on it, and
@@ -86,13 +86,13 @@ fn next_row(merge: &mut Merge) -> io::Result<Option<(u8, Vec<u8>, NetChange)>> {
     let mut net = NetChange::default();
     while let Some(entry) = merge.next(|_, _| true)? {
         let mut value = Bytes::from(entry.value.unwrap_or_default());
-        let later = take_net_change(&mut value).ok_or_else(damaged)?;
+        let later = take_net_change(&mut value).ok_or_else(corrupt_run_error)?;
         if !value.is_empty() {
-            return Err(damaged());
+            return Err(corrupt_run_error());
         }
         net.append(later);
         if entry.is_last {
-            let (group, key) = entry.key.split_first().ok_or_else(damaged)?;
+            let (group, key) = entry.key.split_first().ok_or_else(corrupt_run_error)?;
             return Ok(Some((*group, key.into(), net)));
         }
     }

@@ -1,6 +1,6 @@
 //! The columns of a table.
 
-use super::query::{Query, Row, is_table};
+use super::query::{Query, Row, table_condition};
 
 /// The invisible primary key that MySQL or the sink adds to a table without one.
 pub const HIDDEN_KEY: &str = "my_row_id";
@@ -58,7 +58,7 @@ pub fn columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
         "SELECT column_name, data_type, column_type, is_nullable, extra, character_set_name, \
          collation_name, character_maximum_length FROM information_schema.columns WHERE {} \
          ORDER BY ordinal_position",
-        is_table(schema, table)
+        table_condition(schema, table)
     );
     Query::new(sql, |rows| rows.iter().map(ColumnInfo::parse).collect())
 }
@@ -91,7 +91,7 @@ pub fn column_attributes(schema: &str, table: &str) -> Query<Vec<ColumnAttribute
         "SELECT column_name, data_type, column_type, collation_name, is_nullable, \
          CAST(column_default AS CHAR), generation_expression, column_comment \
          FROM information_schema.columns WHERE {}",
-        is_table(schema, table)
+        table_condition(schema, table)
     );
     Query::new(sql, |rows| rows.iter().map(parse_attributes).collect())
 }

@@ -3,7 +3,7 @@
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 
-use super::query::{Query, Row, is_table};
+use super::query::{Query, Row, table_condition};
 use super::shown_keys::WantedKeys;
 use crate::{DbKind, literal};
 
@@ -52,7 +52,7 @@ pub fn all_foreign_keys() -> Query<Vec<ForeignKey>> {
 
 /// The foreign keys that a table has.
 pub fn foreign_keys_from(schema: &str, table: &str) -> Query<Vec<ForeignKey>> {
-    keys_where(&is_table(schema, table), WantedKeys::All)
+    keys_where(&table_condition(schema, table), WantedKeys::All)
 }
 
 /// The foreign keys that refer to a table, in any letter case. This is slow in a server with many

@@ -1,6 +1,6 @@
 //! The indexes of a table.
 
-use super::query::{Query, Row, is_table};
+use super::query::{Query, Row, table_condition};
 
 /// One column or expression of an index.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub fn index_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     let sql = format!(
         "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics \
          WHERE {} ORDER BY index_name, seq_in_index",
-        is_table(schema, table)
+        table_condition(schema, table)
     );
     Query::new(sql, |rows| rows.iter().map(IndexPartInfo::parse).collect())
 }

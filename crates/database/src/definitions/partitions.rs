@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::query::{Query, Row, is_table};
+use super::query::{Query, Row, table_condition};
 
 /// A partition, as the server describes it.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub fn partitions(schema: &str, table: &str) -> Query<Vec<PartitionInfo>> {
     let sql = format!(
         "SELECT partition_name, HEX(partition_description), partition_expression \
          FROM information_schema.partitions WHERE {} ORDER BY partition_ordinal_position",
-        is_table(schema, table)
+        table_condition(schema, table)
     );
     Query::new(sql, |rows| rows.iter().filter_map(parse_partition).collect())
 }
@@ -43,7 +43,7 @@ pub fn storage_ids(schema: &str, table: &str) -> Query<BTreeSet<i64>> {
         "SELECT tidb_table_id FROM information_schema.tables WHERE {0} UNION ALL SELECT \
          tidb_partition_id FROM information_schema.partitions WHERE {0} AND partition_name IS NOT \
          NULL",
-        is_table(schema, table)
+        table_condition(schema, table)
     );
     Query::new(sql, |rows| rows.iter().filter_map(|row| row.number(0)).collect())
 }

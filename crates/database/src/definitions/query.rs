@@ -83,6 +83,6 @@ pub(super) fn first_column(rows: &[Row]) -> Vec<String> {
 }
 
 /// The condition that finds a table in the views of `information_schema`.
-pub(super) fn is_table(schema: &str, table: &str) -> String {
+pub(super) fn table_condition(schema: &str, table: &str) -> String {
     format!("table_schema = {} AND table_name = {}", literal::text(schema), literal::text(table))
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_types::TableId;
 
-use super::query::{Query, Row, first_column, is_table};
+use super::query::{Query, Row, first_column, table_condition};
 use crate::literal;
 use crate::names::mysql_table;
 
@@ -90,7 +90,10 @@ pub fn has_transactions(schema: &str, table: &str) -> Query<bool> {
 }
 
 fn property(column: &str, schema: &str, table: &str) -> String {
-    format!("SELECT {column} FROM information_schema.tables WHERE {}", is_table(schema, table))
+    format!(
+        "SELECT {column} FROM information_schema.tables WHERE {}",
+        table_condition(schema, table)
+    )
 }
 
 /// The size of a table, as the server estimates it.
@@ -106,7 +109,7 @@ pub struct TableStatistics {
 
 /// The size of one table. What the server does not know is 0.
 pub fn table_statistics(schema: &str, table: &str) -> Query<TableStatistics> {
-    let sql = format!("{STATISTICS} WHERE {}", is_table(schema, table));
+    let sql = format!("{STATISTICS} WHERE {}", table_condition(schema, table));
     Query::new(sql, |rows| {
         let [rows, data_bytes, index_bytes] =
             [2, 3, 4].map(|at| rows.first().and_then(|row| row.number(at)).unwrap_or(0));
@@ -151,7 +154,7 @@ fn parse_statistics(row: &Row) -> Option<TableStatistics> {
 pub fn tiflash_replicas(schema: &str, table: &str) -> Query<Option<u64>> {
     let sql = format!(
         "SELECT replica_count FROM information_schema.tiflash_replica WHERE {}",
-        is_table(schema, table)
+        table_condition(schema, table)
     );
     Query::new(sql, |rows| rows.last()?.number(0))
 }

@@ -45,7 +45,7 @@ impl Concern<'_> {
         let catalog = server.catalog(moment).await?;
         let tables = match self {
             Concern::Nothing => Vec::new(),
-            Concern::Needed(needs) => catalog.concerned(needs),
+            Concern::Needed(needs) => catalog.concerned_tables(needs),
             Concern::Named(names) => names
                 .iter()
                 .map(|name| catalog.source_table(&name.database, &name.table))

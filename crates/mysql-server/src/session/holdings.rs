@@ -116,7 +116,7 @@ impl<'a> Holdings<'a> {
     /// Returns the tables that the next statement would see. Changes nothing, and needs no TiDB.
     pub(super) async fn peek(&mut self) -> Result<Arc<Catalog>, CommandError> {
         let locked = self.server.read_lock.current().await.map(|lock| Arc::clone(&lock.moment));
-        let moment = match self.fixed().or_else(|| self.told_moment()).or(locked) {
+        let moment = match self.fixed_moment().or_else(|| self.told_moment()).or(locked) {
             Some(moment) => moment,
             None => self.server.latest_with_definitions().await?,
         };
@@ -131,14 +131,14 @@ impl<'a> Holdings<'a> {
     ) -> Result<Arc<Moment>, CommandError> {
         let wait = DdlWait::begin(self.server);
         loop {
-            let moment = match self.fixed().or_else(|| self.told_moment()) {
+            let moment = match self.fixed_moment().or_else(|| self.told_moment()) {
                 Some(moment) => moment,
                 None => self.shared_moment(access).await?,
             };
             moment.check_age()?;
             let obstacle = concern(&wait).obstacle(self.server, &mut self.tidb, &moment).await?;
             let Some(obstacle) = obstacle else { return Ok(moment) };
-            if self.fixed().is_some() || matches!(self.told, Some(Told::UnderLock(_))) {
+            if self.fixed_moment().is_some() || matches!(self.told, Some(Told::UnderLock(_))) {
                 let message = format!(
                     "Table definition has changed, please retry transaction: at its snapshot, \
                      {obstacle}"
@@ -152,7 +152,7 @@ impl<'a> Holdings<'a> {
 
     /// Returns the position for the running statement.
     pub(super) async fn position(&mut self) -> Result<Point, CommandError> {
-        let fixed = self.statement.clone().or_else(|| self.fixed());
+        let fixed = self.statement.clone().or_else(|| self.fixed_moment());
         let moment = match fixed {
             Some(moment) => moment,
             None => self.reached_moment().await?,
@@ -222,7 +222,7 @@ impl<'a> Holdings<'a> {
         self.global_lock.as_ref().or(self.table_lock.as_ref())
     }
 
-    fn fixed(&self) -> Option<Arc<Moment>> {
+    fn fixed_moment(&self) -> Option<Arc<Moment>> {
         self.transaction.snapshot().or(self.own_lock().map(|lock| &lock.moment)).cloned()
     }
 
@@ -340,7 +340,7 @@ impl<'a> Holdings<'a> {
     fn show(&mut self) {
         self.shown = None;
         let mut deadline = None;
-        let moment = self.fixed().or_else(|| self.statement.clone()).or_else(|| {
+        let moment = self.fixed_moment().or_else(|| self.statement.clone()).or_else(|| {
             if let Some(Told::WithoutLock(told)) = &self.told {
                 deadline = Some(told.deadline);
             }

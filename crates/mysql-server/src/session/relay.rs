@@ -89,7 +89,7 @@ impl Relayed {
             next = rows.next().await;
         }
         drop(rows);
-        watched.has_ended();
+        watched.disarm();
         tidb.keep(reader);
         next.map(|_| count).map_err(refusal)
     }

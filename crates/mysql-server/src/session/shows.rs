@@ -41,7 +41,8 @@ impl Session<'_> {
             ShowKind::Errors { limit } => self.conditions.show(false, *limit),
             ShowKind::Status { .. } => {
                 let evaluation = self.prepare_show(show, &[]).await?;
-                filtered(&evaluation, show, Some(status::of_server(server, &self.client))).await?
+                filtered_rows(&evaluation, show, Some(status::of_server(server, &self.client)))
+                    .await?
             }
             ShowKind::Variables { .. } => self.show_variables(show).await?,
             _ => self.show_definitions(show).await?,
@@ -54,7 +55,7 @@ impl Session<'_> {
     }
 
     pub(super) async fn show_definitions(&mut self, show: &Show) -> Result<Relation, CommandError> {
-        Ok(filtered(&self.prepare_show(show, &[]).await?, show, None).await?)
+        Ok(filtered_rows(&self.prepare_show(show, &[]).await?, show, None).await?)
     }
 
     /// Many clients list all variables when they connect, and must not wait for a position then.
@@ -65,7 +66,7 @@ impl Session<'_> {
         wanted.extend(show.filter.is_some().then_some(GTID_EXECUTED));
         wanted.retain(|name| relation.rows.iter().any(|row| row[0] == Value::from(*name)));
         if !wanted.is_empty() {
-            relation = filtered(&self.prepare_show(show, &wanted).await?, show, None).await?;
+            relation = filtered_rows(&self.prepare_show(show, &wanted).await?, show, None).await?;
         }
         if show.filter.is_none() {
             relation.rows.retain(|row| row[0] != Value::from(GTID_EXECUTED));
@@ -108,7 +109,7 @@ fn is_a_query(kind: &ShowKind) -> bool {
 }
 
 /// Applies LIKE or WHERE to `rows`, or without them, to what the catalog shows.
-async fn filtered(
+async fn filtered_rows(
     evaluation: &Arc<Evaluation>,
     show: &Show,
     rows: Option<Relation>,

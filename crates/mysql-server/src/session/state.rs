@@ -129,7 +129,7 @@ impl<'a> Session<'a> {
         let catalog = self.server.catalog(&moment).await?;
         let mut evaluation = self.evaluation(catalog, needs);
         if evaluation.needs.estimates {
-            let tables = evaluation.catalog.concerned(&evaluation.needs);
+            let tables = evaluation.catalog.concerned_tables(&evaluation.needs);
             let mut reader = self.holdings.tidb.take(&moment).await?;
             let estimates = estimates::read(&mut reader, &tables).await;
             evaluation.estimates = estimates.map_err(Failure::from)?;

@@ -12,7 +12,7 @@ use crate::tree::BinaryOp::{self, Add, Divide, IntegerDivide, Modulo, Multiply, 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("mod", 2..=2, |call| arithmetic(call, Modulo)),
     Function::new("abs", 1..=1, |call| {
-        let ty = widened(call.args[0].ty);
+        let ty = widened_type(call.args[0].ty);
         Ok(numeric(call, ty, move |number, _| match ty.class() {
             Class::Double => Ok(Value::Double(number.to_double().abs())),
             _ => {
@@ -55,7 +55,7 @@ pub(super) fn numeric(
 }
 
 /// The type of a computed number that is as long as one of `ty`.
-fn widened(ty: Type) -> Type {
+fn widened_type(ty: Type) -> Type {
     match ty.numeric() {
         ty if ty.class() == Class::Integer => {
             Type::integer(ty.length).with(ty.flags & flag::UNSIGNED)
@@ -125,7 +125,7 @@ pub(crate) fn arithmetic(call: Call<'_>, op: BinaryOp) -> SqlResult<Term> {
 }
 
 pub(crate) fn negate(call: Call<'_>) -> SqlResult<Term> {
-    let mut ty = widened(call.with_known_types()?.args[0].ty);
+    let mut ty = widened_type(call.with_known_types()?.args[0].ty);
     if ty.has(flag::UNSIGNED) {
         ty = Type { length: ty.length + 1, ..ty.without(flag::UNSIGNED) };
     }

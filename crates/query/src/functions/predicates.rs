@@ -86,11 +86,15 @@ pub(crate) fn compare(call: Call<'_>, op: BinaryOp, right: &[Term]) -> SqlResult
         BinaryOp::NotEq => return Ok(not(&[pairwise(equal)])),
         _ => return Ok(pairwise(equal)),
     };
-    Ok(ordered(&[call.args, right].concat(), comparisons, accepts))
+    Ok(order_predicate(&[call.args, right].concat(), comparisons, accepts))
 }
 
 /// Tests the order of the two halves of `args`. The first pair that is not equal decides.
-fn ordered(args: &[Term], comparisons: Vec<Comparison>, accepts: fn(Ordering) -> bool) -> Term {
+fn order_predicate(
+    args: &[Term],
+    comparisons: Vec<Comparison>,
+    accepts: fn(Ordering) -> bool,
+) -> Term {
     Term::lazy(Type::BOOLEAN, args, move |args, eval| {
         let (left, right) = args.split_at(comparisons.len());
         for (index, by) in comparisons.iter().enumerate() {
@@ -104,7 +108,7 @@ fn ordered(args: &[Term], comparisons: Vec<Comparison>, accepts: fn(Ordering) ->
 }
 
 fn equal(pair: [Term; 2], by: Comparison) -> Term {
-    ordered(&pair, vec![by], Ordering::is_eq).shaped(Shape::Equal(Arc::new(pair), by))
+    order_predicate(&pair, vec![by], Ordering::is_eq).shaped(Shape::Equal(Arc::new(pair), by))
 }
 
 fn null_safe_equal(pair: [Term; 2], by: Comparison) -> Term {

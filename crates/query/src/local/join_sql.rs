@@ -55,19 +55,21 @@ impl JoinSql {
         let mut sql = JoinSql { tables, ..JoinSql::default() };
         let from = sql.from(product, eval);
         let conditions = sql.conditions(&product.conditions, &product.required, eval);
-        sql.select = format!("SELECT {} FROM {from} WHERE {conditions}", list("r", &cursors));
+        sql.select =
+            format!("SELECT {} FROM {from} WHERE {conditions}", prefixed_names("r", &cursors));
         sql
     }
 
     fn from(&mut self, product: &FromWhere, eval: &dyn CursorContext) -> String {
-        let mut from = list("t", &product.required);
+        let mut from = prefixed_names("t", &product.required);
         for optional in &product.optional {
             let cursors = optional.cursors();
             let mut table = self.from(optional, eval);
             let mut on = optional.conditions.clone();
             if cursors.len() > 1 {
                 // SQLite stores a nested join before it goes on, so its rows must be counted.
-                let is_inside = |it: &mut Term| self.own(it).iter().all(|it| cursors.contains(it));
+                let is_inside =
+                    |it: &mut Term| self.own_cursors(it).iter().all(|it| cursors.contains(it));
                 let mut inside = Vec::from_iter(on.extract_if(.., is_inside));
                 inside.push(row_counter(&cursors));
                 let inside = self.conditions(&inside, &optional.required, eval);
@@ -80,13 +82,13 @@ impl JoinSql {
     }
 
     /// The cursors of this join that `term` reads.
-    fn own(&self, term: &Term) -> Vec<Cursor> {
+    fn own_cursors(&self, term: &Term) -> Vec<Cursor> {
         term.cursors.iter().copied().filter(|cursor| self.tables.contains_key(cursor)).collect()
     }
 
     /// The cursor of this join, if `term` reads nothing else.
     fn only_cursor(&self, term: &Term) -> Option<Cursor> {
-        self.own(term).pop().filter(|_| term.cursors.len() == 1)
+        self.own_cursors(term).pop().filter(|_| term.cursors.len() == 1)
     }
 
     fn conditions(
@@ -103,7 +105,7 @@ impl JoinSql {
             } else if let Some(equation) = self.equation(condition, required, eval) {
                 parts.push(equation);
             } else {
-                checks.entry(self.own(condition)).or_default().push(condition.clone());
+                checks.entry(self.own_cursors(condition)).or_default().push(condition.clone());
             }
         }
         for (cursors, conditions) in checks {
@@ -122,7 +124,7 @@ impl JoinSql {
     ) -> Option<String> {
         let Shape::Equal(sides, comparison) = &condition.shape else { return None };
         let has_key = |side: &Term| match self.only_cursor(side) {
-            None => self.own(side).is_empty(),
+            None => self.own_cursors(side).is_empty(),
             Some(cursor) if required.contains(&cursor) => true,
             // The key of a row that an outer join lacks is NULL, but `IFNULL(a, 0)` is not.
             Some(cursor) => {
@@ -152,7 +154,7 @@ impl JoinSql {
     }
 }
 
-fn list(prefix: &str, cursors: &[Cursor]) -> String {
+fn prefixed_names(prefix: &str, cursors: &[Cursor]) -> String {
     Vec::from_iter(cursors.iter().map(|cursor| format!("{prefix}{cursor}"))).join(", ")
 }
 

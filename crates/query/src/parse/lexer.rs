@@ -206,7 +206,7 @@ impl<'a> Lexer<'a> {
         let hex = word.strip_prefix("0x").and_then(|digits| pack(digits.as_bytes(), 16));
         let bytes = hex.or_else(|| pack(word.strip_prefix("0b")?.as_bytes(), 2));
         if let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) {
-            return self.introduced(bytes, |bytes| Ok(Literal::Hex(bytes)));
+            return self.literal_after_introducer(bytes, |bytes| Ok(Literal::Hex(bytes)));
         }
         let not = |last: &str| last.eq_ignore_ascii_case("not").then_some(());
         Ok(if matches!(self.rest(), [b'.', next, ..] if is_in_word(next)) {
@@ -259,7 +259,7 @@ impl<'a> Lexer<'a> {
         // N'...' is UTF-8, whatever the client's character set is.
         let charset = if self.take("n") { Charset::UTF8MB4 } else { self.mode.charset };
         let bytes = self.quoted(!self.mode.no_backslash_escapes)?;
-        self.introduced(bytes, |bytes| match charset.decode(&bytes) {
+        self.literal_after_introducer(bytes, |bytes| match charset.decode(&bytes) {
             Some(text) => Ok(Literal::Text(text.into())),
             None if charset.has_mapping() => Ok(Literal::Bytes(bytes)),
             None => Err(invalid(charset)),
@@ -272,11 +272,11 @@ impl<'a> Lexer<'a> {
         let digits = self.take_while(u8::is_ascii_hexdigit);
         let is_whole = self.take("'") && (radix == 2 || digits.len().is_multiple_of(2));
         let bytes = pack(digits, radix).filter(|_| is_whole).ok_or_else(|| self.error())?;
-        self.introduced(bytes, |bytes| Ok(Literal::Hex(bytes)))
+        self.literal_after_introducer(bytes, |bytes| Ok(Literal::Hex(bytes)))
     }
 
     /// Reads `bytes` in the character set of an introducer such as `_latin1`, or else by `plain`.
-    fn introduced(
+    fn literal_after_introducer(
         &mut self,
         bytes: Vec<u8>,
         plain: impl FnOnce(Vec<u8>) -> SqlResult<Literal>,

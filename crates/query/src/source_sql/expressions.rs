@@ -92,9 +92,9 @@ impl Writer<'_> {
             ("DATE_ADD" | "DATE_SUB", [date, count, unit]) => {
                 format!("{name}({date}, INTERVAL {count} {unit})")
             }
-            ("LEFT" | "RIGHT", [text, count]) => format!("{name}({text}, {})", capped(count)),
+            ("LEFT" | "RIGHT", [text, count]) => format!("{name}({text}, {})", capped_count(count)),
             ("SUBSTRING", [text, from, count]) => {
-                format!("{name}({text}, {from}, {})", capped(count))
+                format!("{name}({text}, {from}, {})", capped_count(count))
             }
             ("EXTRACT", [unit, date]) => format!("EXTRACT({unit} FROM {date})"),
             ("TRIM", [text, part]) => format!("TRIM(BOTH {part} FROM {text})"),
@@ -116,7 +116,7 @@ impl Writer<'_> {
 
 /// Lowers a constant count of characters to one that no string reaches. In TiDB, the greatest
 /// ones overflow, and give an empty string.
-fn capped(count: &str) -> String {
+fn capped_count(count: &str) -> String {
     count.parse::<u64>().map_or_else(|_| count.to_owned(), |it| it.min(u32::MAX.into()).to_string())
 }
 

@@ -336,7 +336,7 @@ impl Listing {
 
     /// Searches up to the present. Returns the new command for an incident that has got another id,
     /// unless the user has `decided` on all of its members.
-    pub(crate) async fn sequel(
+    pub(crate) async fn command_for_grown_incident(
         cluster: &mut Cluster,
         id: &str,
         decided: &BTreeSet<RecordId>,

@@ -7,7 +7,7 @@ use binlog_groups::{Group, Label, Reason, Survey};
 use binlog_types::RecordId;
 
 /// `near` is sorted, and not empty.
-pub(super) fn joined(near: &[Incident]) -> Incident {
+pub(super) fn joined_incident(near: &[Incident]) -> Incident {
     let mut all = near[0].clone();
     for Incident { run, ddls, .. } in &near[1..] {
         all.ddls.extend_from_slice(ddls);
@@ -27,13 +27,19 @@ pub(super) fn with_mistakes(near: &[Incident], survey: &Survey) -> Vec<Incident>
     let all = BTreeSet::from_iter(near.iter().flat_map(Incident::transactions));
     let each = near.iter().enumerate().map(|(position, incident)| {
         let own = BTreeSet::from_iter(incident.transactions());
-        decided(incident, survey, |one| own.contains(one) || position == 0 && !all.contains(one))
+        decided_incident(incident, survey, |one| {
+            own.contains(one) || position == 0 && !all.contains(one)
+        })
     });
     each.collect()
 }
 
 /// The DDLs of `incident`, and the transactions of the groups that are mistakes.
-fn decided(incident: &Incident, survey: &Survey, is_own: impl Fn(&RecordId) -> bool) -> Incident {
+fn decided_incident(
+    incident: &Incident,
+    survey: &Survey,
+    is_own: impl Fn(&RecordId) -> bool,
+) -> Incident {
     let mut run = Run {
         unlisted: incident.run.unlisted,
         samples: incident.run.samples.clone(),

@@ -16,7 +16,7 @@ use binlog_range::CheckedRange;
 use binlog_task::Context;
 use binlog_types::{CommitTs, Range, RecordId, local_time};
 
-use self::members::{joined, with_mistakes};
+use self::members::{joined_incident, with_mistakes};
 use self::window::{Window, survey_around, widened};
 use crate::cluster::Cluster;
 use crate::plans::Plans;
@@ -179,7 +179,7 @@ impl Proposal {
         if !may_grow && given.keeps_others() && given.also.len() + given.except.len() == 1 {
             return Ok(near.to_vec());
         }
-        let incident = &joined(near);
+        let incident = &joined_incident(near);
         let now = cluster.now().await?;
         let mut end = given.as_of.or(self.as_of).unwrap_or(now).min(now);
         ensure!(

@@ -58,7 +58,7 @@ pub(crate) struct Questions {
 }
 
 /// Backticks keep a name whole that the flag would split or trim.
-fn list_of(names: &BTreeSet<String>) -> String {
+fn flag_value(names: &BTreeSet<String>) -> String {
     let quoted = names.iter().map(|name| {
         if name.contains([',', '`']) || name.trim() != name { backtick(name) } else { name.clone() }
     });
@@ -66,7 +66,7 @@ fn list_of(names: &BTreeSet<String>) -> String {
 }
 
 /// Whether `DB.TABLE.COLUMN` is named like `num_stars` or `comment_count`.
-fn names_a_count(name: &str) -> bool {
+fn is_named_like_a_count(name: &str) -> bool {
     let column = name.rsplit('.').next().unwrap_or(name).to_lowercase();
     column.split('_').any(|word| ["num", "count", "counter", "cnt", "total"].contains(&word))
 }
@@ -81,7 +81,7 @@ impl Questions {
     }
 
     fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
-        format!("    {} {flag} {}", self.command, list_of(names))
+        format!("    {} {flag} {}", self.command, flag_value(names))
     }
 
     /// One command for many columns, of whose `numbers` some are flags, times or percentages.
@@ -91,7 +91,7 @@ impl Questions {
         others: &BTreeSet<String>,
     ) -> Option<[String; 2]> {
         let counters =
-            BTreeSet::from_iter(numbers.iter().filter(|one| names_a_count(one)).cloned());
+            BTreeSet::from_iter(numbers.iter().filter(|one| is_named_like_a_count(one)).cloned());
         let rest = &(&(numbers - &counters) & &self.columns.keep_newer) | others;
         if counters.is_empty() || counters == *numbers || rest.is_empty() {
             return None;
@@ -101,7 +101,7 @@ impl Questions {
             "If only the columns that are named like counts are counters, and the other newer \
              values are right:"
                 .to_owned(),
-            format!("{counted} -keep-newer {}", list_of(&rest)),
+            format!("{counted} -keep-newer {}", flag_value(&rest)),
         ])
     }
 
@@ -161,7 +161,7 @@ impl Questions {
                 "If the numbers are counters, and the other newer values are right:".to_owned(),
             );
             let counted = self.command_with("-counters", &all_counters);
-            lines.push(format!("{counted} -keep-newer {}", list_of(&others)));
+            lines.push(format!("{counted} -keep-newer {}", flag_value(&others)));
         } else if others.len() > 1 {
             lines.push("If the newer values of all these columns are right:".to_owned());
             lines.push(self.command_with("-keep-newer", &others));

@@ -7,7 +7,7 @@ use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::Session;
 use binlog_database::definitions::ForeignKey;
 use binlog_database::names::mysql_table;
-use binlog_undo_ddl::is_orphan;
+use binlog_undo_ddl::orphan_sql;
 
 /// The children of one key that have no parent, or may have none.
 pub(crate) struct Orphans {
@@ -28,7 +28,7 @@ pub(crate) async fn find(
         let orphans = format!(
             "FROM {} c WHERE {}",
             mysql_table(&child.database, &child.table),
-            is_orphan(&key)
+            orphan_sql(&key)
         );
         let text = match session.fetch_number(&format!("SELECT COUNT(*) {orphans}")).await {
             Ok(0) => continue,

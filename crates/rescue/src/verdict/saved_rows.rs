@@ -103,7 +103,9 @@ impl SavedRows {
     }
 
     fn values_of(self, target: &Target, name: &str, reason: &str) -> String {
-        let text = |image: &Row| literal::text(&bounded(assignments(&target.table.table, image)));
+        let text = |image: &Row| {
+            literal::text(&join_within_limit(assignments(&target.table.table, image)))
+        };
         let images = [&target.original, &target.damaged, &target.now];
         format!(
             "({}, '{:x}', '{}', {}, {}, {}, {}),",
@@ -142,7 +144,7 @@ fn assignments(table: &Table, row: &Row) -> Vec<String> {
 }
 
 /// Leaves the largest values out until the rest fits, and says so first.
-fn bounded(mut assignments: Vec<String>) -> String {
+fn join_within_limit(mut assignments: Vec<String>) -> String {
     let mut notice = "";
     while assignments.iter().map(String::len).sum::<usize>() > MAX_IMAGE_BYTES {
         let largest = (0..assignments.len()).max_by_key(|at| assignments[*at].len());

@@ -72,8 +72,13 @@ impl Writer<'_> {
         let groups = request.proposal.groups().filter(|group| group.reason != Reason::Usual);
         shown.extend(groups.flat_map(|group| &group.run.records));
         for plan in request.may_have_grown.iter().map(|at| &request.plans[*at]) {
-            if let Some(command) =
-                Box::pin(Listing::sequel(self.cluster, &plan.incident, &shown, context)).await?
+            if let Some(command) = Box::pin(Listing::command_for_grown_incident(
+                self.cluster,
+                &plan.incident,
+                &shown,
+                context,
+            ))
+            .await?
             {
                 return Ok(Some(command));
             }

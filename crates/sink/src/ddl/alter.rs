@@ -31,8 +31,8 @@ pub(super) fn alter_table(
     report_relaxed_keys(dialect, after, warnings);
     let auto_increment =
         AutoIncrementChange { dialect, before: &before.table, after: &after.table, label: &label };
-    let old = &auto_increment.stripped(&before.table);
-    let new = &auto_increment.stripped(&after.table);
+    let old = &auto_increment.strip_unless_kept(&before.table);
+    let new = &auto_increment.strip_unless_kept(&after.table);
     let diff = TableDiff::new(old, new, ddl);
     let old_indexes: Vec<&Index> = supported_indexes(old, &label, warnings).collect();
     let new_indexes: Vec<&Index> = supported_indexes(new, &label, warnings).collect();

@@ -46,7 +46,7 @@ impl AutoIncrementChange<'_> {
     }
 
     /// Returns the table without AUTO_INCREMENT, unless the column can keep it.
-    pub(super) fn stripped(&self, table: &Table) -> Table {
+    pub(super) fn strip_unless_kept(&self, table: &Table) -> Table {
         let mut table = table.clone();
         for column in &mut table.columns {
             if column.ty.flag & flag::AUTO_INCREMENT != 0 && !self.is_kept(column.id) {

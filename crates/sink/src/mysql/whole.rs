@@ -58,7 +58,7 @@ impl MySqlSink {
         jobs: &mut Vec<PlannedJob>,
     ) -> Result<(), Error> {
         if let Some(state) = &self.saved_state {
-            transactions.retain(|txn| !state.has_whole(record_of(txn)));
+            transactions.retain(|txn| !state.has_committed_all_rows(record_of(txn)));
         }
         let mut small = Vec::new();
         for group in transactions.chunk_by(|one, next| one.commit_ts == next.commit_ts) {

@@ -57,7 +57,7 @@ impl Fingerprints {
             columns.partition(|(_, column)| hashed_sql(column).is_some());
         let hash = sha_sql(hashed.iter().filter_map(|(_, column)| hashed_sql(column)))?;
         let hash = format!("LEFT({hash}, {})", Self::HASH_DIGITS);
-        let sql = joined(
+        let sql = fingerprint_sql(
             &hash,
             printed.iter().map(|(_, column)| printed_sql(layout, column, &backtick(&column.name))),
         );
@@ -72,7 +72,7 @@ impl Fingerprints {
                 printed_sql(layout, column, &value)
             });
             (layout.columns_with_value(row) == offsets)
-                .then(|| Fingerprint { sql: joined(&format!("'{hash}'"), values), hash })
+                .then(|| Fingerprint { sql: fingerprint_sql(&format!("'{hash}'"), values), hash })
         };
         let mut rows: Vec<_> = rows.iter().map(of_row).collect();
         let mut uses = HashMap::<String, u32>::new();
@@ -152,7 +152,7 @@ fn sha_sql(values: impl Iterator<Item = String>) -> Option<String> {
     (!texts.is_empty()).then(|| format!("SHA2(CONCAT_WS(',', {}), 256)", texts.join(", ")))
 }
 
-fn joined(hash: &str, printed: impl Iterator<Item = String>) -> String {
+fn fingerprint_sql(hash: &str, printed: impl Iterator<Item = String>) -> String {
     sha_sql(printed).map_or_else(|| hash.to_owned(), |rest| format!("CONCAT({hash}, {rest})"))
 }
 

@@ -212,7 +212,7 @@ impl Scan<'_> {
     async fn for_each(&mut self, mut visit: impl FnMut(&RawRow, Hashes)) -> Result<(), Error> {
         let mut rows = self.side.rows(self.table, &self.layout.offsets())?;
         // Both sides draw on one budget, so each pays for half of its rows.
-        let half_step = self.pace.step_rows().clamp(1, STEP_ROWS).div_ceil(2);
+        let half_step = self.pace.max_step_rows().clamp(1, STEP_ROWS).div_ceil(2);
         let mut buffer = Vec::new();
         let mut count = 0;
         let mut step_began = Instant::now();

@@ -57,7 +57,7 @@ impl Lane {
         let mut walk = self.walk.clone().with_page_bytes(PAGE_BYTES);
         loop {
             let started_at = Instant::now();
-            let page = walk.page(reader, &range, pace.step_rows()).await?;
+            let page = walk.page(reader, &range, pace.max_step_rows()).await?;
             let rows = page.rows.len() as u64;
             let entry = Entry {
                 first_row,

@@ -29,7 +29,10 @@ pub struct SwapReport {
 
 impl SwapReport {
     /// Notes a lasting error, so that the other steps still run.
-    fn accept<T: Default>(&mut self, result: Result<T, SwapError>) -> Result<T, SwapError> {
+    fn note_lasting_error<T: Default>(
+        &mut self,
+        result: Result<T, SwapError>,
+    ) -> Result<T, SwapError> {
         match result {
             Err(error) if !error.is_retryable() => {
                 self.problems.push(error.to_string());
@@ -56,7 +59,7 @@ impl OldTable {
     pub(super) async fn retire(&self, session: &mut SwapSession) -> Result<SwapReport, SwapError> {
         let mut report = SwapReport::default();
         if session.kind() != DbKind::Sqlite {
-            report.accept(free_names(session, &self.name).await)?;
+            report.note_lasting_error(free_names(session, &self.name).await)?;
         }
         if !self.foreign_keys.is_empty() && !session.has(&self.successor).await? {
             report.problems.push(format!(
@@ -65,11 +68,12 @@ impl OldTable {
             ));
         }
         for key in &self.foreign_keys {
-            report.accept(key.restore(session, &self.name).await)?;
+            report.note_lasting_error(key.restore(session, &self.name).await)?;
         }
-        report.accept(Box::pin(self.remove(session)).await)?;
+        report.note_lasting_error(Box::pin(self.remove(session)).await)?;
         for check in &self.checks {
-            let note = report.accept(check.restore_name(session, &self.successor).await)?;
+            let note =
+                report.note_lasting_error(check.restore_name(session, &self.successor).await)?;
             report.notes.extend(note);
         }
         if let Some(kept) = &self.keep_as

@@ -252,7 +252,7 @@ impl KeyEventWriter {
     async fn flush(&mut self, server: &mut Server) -> Result<(), Error> {
         self.count = 0;
         for (column, keys) in std::mem::take(&mut self.written) {
-            self.update(server, &note_as_written(column), &keys, &is_unwritten(column)).await?;
+            self.update(server, &note_as_written(column), &keys, &unwritten_sql(column)).await?;
         }
         let deleted = std::mem::take(&mut self.deleted);
         self.update(server, &RowState::Deleted.sql(), &deleted, MAY_RETURN).await?;
@@ -333,6 +333,6 @@ pub(super) fn note_as_written(column: i64) -> String {
 }
 
 /// Returns the condition that nobody has written the column with this old id since it returned.
-pub(super) fn is_unwritten(column: i64) -> String {
+pub(super) fn unwritten_sql(column: i64) -> String {
     format!("FIND_IN_SET('{column}', COALESCE({WRITTEN}, '')) = 0")
 }

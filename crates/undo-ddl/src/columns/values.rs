@@ -14,7 +14,7 @@ use binlog_snapshot::SnapshotReader;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 
-use super::follow::{Commits, follow, is_unwritten, note_as_written};
+use super::follow::{Commits, follow, note_as_written, unwritten_sql};
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::{ColumnPair, Join, zero_value};
 use crate::run::{Run, TableUndo};
@@ -71,15 +71,15 @@ struct ReturnedColumn {
     /// The id before the DDL.
     id: i64,
     /// The condition that neither others nor this undo have written it.
-    is_unwritten: String,
+    unwritten_sql: String,
     /// Tells a newer value by the default, if the binlogs do not show the returned column.
-    has_other_value: Option<String>,
+    other_value_sql: Option<String>,
 }
 
 impl ReturnedColumn {
     /// The condition that others have written it before the old value was back.
-    fn has_newer_value(&self) -> String {
-        format!("NOT ({}) AND {}", self.is_unwritten, is_not_back(self.id))
+    fn newer_value_sql(&self) -> String {
+        format!("NOT ({}) AND {}", self.unwritten_sql, not_back_sql(self.id))
     }
 }
 
@@ -114,12 +114,12 @@ impl BackfillPass {
         for old in table.damage.columns().iter().filter(|old| old.is_writable()) {
             let pair = pair_of(old)?;
             let is_unseen = table.lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_some());
-            let has_other_value = has_other_value(&pair, old).filter(|_| is_unseen);
+            let other_value_sql = other_value_sql(&pair, old).filter(|_| is_unseen);
             columns.push(ReturnedColumn {
                 pair,
                 id: old.id,
-                is_unwritten: format!("{} AND {}", is_unwritten(old.id), is_not_back(old.id)),
-                has_other_value,
+                unwritten_sql: format!("{} AND {}", unwritten_sql(old.id), not_back_sql(old.id)),
+                other_value_sql,
             });
         }
         let key = table.lineage.key_columns().into_iter().map(|column| pair_of(&column.old));
@@ -190,7 +190,7 @@ impl BackfillPass {
             if kept.any(|given| given.is_same_name(&name)) {
                 continue;
             }
-            let is_written = format!("{} AND {}", among(rows), column.has_newer_value());
+            let is_written = format!("{} AND {}", among(rows), column.newer_value_sql());
             let written = table.entry.side.find(&mut run.server, &is_written, rows.len()).await?;
             if !written.is_empty() {
                 run.report.newer_columns.insert(name);
@@ -216,8 +216,8 @@ impl BackfillPass {
             return Ok(());
         }
         let side = &table.entry.side;
-        for ReturnedColumn { id, is_unwritten, .. } in &self.columns {
-            let condition = format!("{} AND {is_unwritten}", among(rows));
+        for ReturnedColumn { id, unwritten_sql, .. } in &self.columns {
+            let condition = format!("{} AND {unwritten_sql}", among(rows));
             side.update(&mut run.server, &note_as_written(-id), &condition).await?;
         }
         side.mark(&mut run.server, rows, RowState::Conflict).await
@@ -234,7 +234,7 @@ impl BackfillPass {
             shown.join(", "),
             table.entry.side.quoted(),
             quoted(&table.lineage.table),
-            Vec::from_iter(self.key.iter().map(ColumnPair::is_equal)).join(" AND ")
+            Vec::from_iter(self.key.iter().map(ColumnPair::equal_sql)).join(" AND ")
         )
     }
 
@@ -248,15 +248,15 @@ impl BackfillPass {
     ) -> Result<(), Error> {
         let Join { hint, tables } = join;
         let mut checks = Vec::new();
-        for ReturnedColumn { pair, is_unwritten, .. } in &self.columns {
+        for ReturnedColumn { pair, unwritten_sql, .. } in &self.columns {
             let mut assignments = self.kept_times.clone();
             let assignment = format!("{} = {}", pair.in_live(), pair.in_side());
             assignments.insert(pair.live.name.clone(), assignment);
             let assignments = Vec::from_iter(assignments.into_values()).join(", ");
-            let condition = format!("{} AND {is_unwritten}", among(rows));
+            let condition = format!("{} AND {unwritten_sql}", among(rows));
             let sql = format!("UPDATE {hint} {tables} SET {assignments} WHERE {condition}");
             zone::write(run, table, &sql).await?;
-            checks.push(format!("(NOT ({is_unwritten}) OR {})", pair.is_same()));
+            checks.push(format!("(NOT ({unwritten_sql}) OR {})", pair.same_value_sql()));
         }
         let correct = join.find(&mut run.server, rows, &checks.join(" AND ")).await?;
         if correct == rows { Ok(()) } else { Err(DdlUndoError::ValueChanged.into()) }
@@ -281,8 +281,8 @@ impl BatchWork for BackfillPass {
         let side = &table.entry.side;
         let mut is_superseded = among(&rows);
         for column in &self.columns {
-            is_superseded += &format!(" AND {}", column.has_newer_value());
-            if let Some(condition) = &column.has_other_value {
+            is_superseded += &format!(" AND {}", column.newer_value_sql());
+            if let Some(condition) = &column.other_value_sql {
                 let conflicts = join.find(&mut run.server, &rows, condition).await?;
                 side.mark(&mut run.server, &conflicts, RowState::Conflict).await?;
                 subtract(&mut rows, &conflicts);
@@ -303,8 +303,8 @@ impl BatchWork for BackfillPass {
     }
 }
 
-fn is_not_back(column: i64) -> String {
-    is_unwritten(-column)
+fn not_back_sql(column: i64) -> String {
+    unwritten_sql(-column)
 }
 
 async fn open_snapshot(run: &mut Run<'_>, table: &TableUndo) -> Result<SnapshotReader, Error> {
@@ -327,12 +327,12 @@ fn digests(rows: Vec<Vec<Option<String>>>) -> Result<BTreeMap<u64, String>, Erro
 
 /// Returns the condition that a live value is neither the old one nor the default. `None`: the
 /// default is not constant.
-fn has_other_value(pair: &ColumnPair, old: &Column) -> Option<String> {
+fn other_value_sql(pair: &ColumnPair, old: &Column) -> Option<String> {
     let value = pair.in_live();
     let default = match &old.default {
         Some(text) if old.default_is_expr || old.time_default(text).is_some() => return None,
         None if old.ty.is_not_null() => zero_value(&old.ty).to_owned(),
         _ => format!("DEFAULT({value})"),
     };
-    Some(format!("NOT ({value} <=> {default} OR {})", pair.is_same()))
+    Some(format!("NOT ({value} <=> {default} OR {})", pair.same_value_sql()))
 }

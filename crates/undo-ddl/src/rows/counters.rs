@@ -14,14 +14,14 @@ use crate::run::{Run, TableUndo};
 use crate::server::quoted;
 
 /// A table option that sets the next id.
-pub(super) struct Counter {
+pub(super) struct IdCounter {
     option: &'static str,
     next: u64,
     /// The highest value that the column can store.
     max: u64,
 }
 
-impl fmt::Display for Counter {
+impl fmt::Display for IdCounter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}={}", self.option, self.next)
     }
@@ -31,8 +31,8 @@ impl fmt::Display for Counter {
 pub(super) async fn above_old_rows(
     run: &mut Run<'_>,
     table: &TableUndo,
-) -> Result<Option<Counter>, Error> {
-    let Some((column, mut counter)) = counter_of(table) else { return Ok(None) };
+) -> Result<Option<IdCounter>, Error> {
+    let Some((column, mut counter)) = id_counter_of(table) else { return Ok(None) };
     if !table.entry.side.exists(&mut run.server).await? {
         return Ok(None);
     }
@@ -48,7 +48,7 @@ pub(super) async fn above_old_rows(
     Ok(Some(counter))
 }
 
-pub(super) fn counter_of(table: &TableUndo) -> Option<(&Column, Counter)> {
+pub(super) fn id_counter_of(table: &TableUndo) -> Option<(&Column, IdCounter)> {
     let old = &table.before.table;
     let json = json_of(old);
     let (column, option, bits) = match json["auto_random_bits"].as_u64() {
@@ -64,7 +64,7 @@ pub(super) fn counter_of(table: &TableUndo) -> Option<(&Column, Counter)> {
         }
     };
     let unused_bits = 64 - bits.clamp(2, 64) + u64::from(!column.ty.is_unsigned());
-    Some((column, Counter { option, next: 1, max: u64::MAX >> unused_bits }))
+    Some((column, IdCounter { option, next: 1, max: u64::MAX >> unused_bits }))
 }
 
 fn bits_of(column: &Column) -> u64 {

@@ -10,33 +10,33 @@ use crate::run::{Run, TableUndo};
 
 /// Returns the condition that `table` has a row that the child row `c` refers to.
 fn refers_to(key: &ForeignKey, table: &str, columns: &[&str]) -> String {
-    let is_equal = |(reference, column): (&Reference, &&str)| {
+    let equal_sql = |(reference, column): (&Reference, &&str)| {
         format!("p.{} = c.{}", backtick(column), backtick(&reference.child))
     };
-    let conditions: Vec<String> = key.columns.iter().zip(columns).map(is_equal).collect();
+    let conditions: Vec<String> = key.columns.iter().zip(columns).map(equal_sql).collect();
     format!("EXISTS (SELECT 1 FROM {table} p WHERE {})", conditions.join(" AND "))
 }
 
-fn has_parent(key: &ForeignKey) -> String {
+fn parent_exists_sql(key: &ForeignKey) -> String {
     let columns: Vec<&str> = key.columns.iter().map(|column| &*column.parent).collect();
     refers_to(key, &mysql_table(&key.parent.database, &key.parent.table), &columns)
 }
 
 /// Returns the condition that the child row `c` refers to no row.
-pub fn is_orphan(key: &ForeignKey) -> String {
+pub fn orphan_sql(key: &ForeignKey) -> String {
     let is_set = |column: &Reference| format!("c.{} IS NOT NULL AND ", backtick(&column.child));
-    format!("{}NOT {}", key.columns.iter().map(is_set).collect::<String>(), has_parent(key))
+    format!("{}NOT {}", key.columns.iter().map(is_set).collect::<String>(), parent_exists_sql(key))
 }
 
 /// Returns `None` if the side table lacks one of the columns.
-fn has_reused_id(key: &ForeignKey, table: &TableUndo) -> Option<String> {
+fn reused_id_sql(key: &ForeignKey, table: &TableUndo) -> Option<String> {
     let old_name = |reference: &Reference| {
         let mut columns = table.lineage.columns.iter().filter(|c| c.old.is_writable());
         Some(&*columns.find(|c| c.now.name.is_same_name(&reference.parent))?.old.name)
     };
     let columns: Vec<&str> = key.columns.iter().map(old_name).collect::<Option<_>>()?;
     let has_old_parent = refers_to(key, &table.entry.side.quoted(), &columns);
-    Some(format!("{has_old_parent} AND {}", has_parent(key)))
+    Some(format!("{has_old_parent} AND {}", parent_exists_sql(key)))
 }
 
 /// Adds a line to the report if `condition` holds for some child rows.
@@ -76,7 +76,7 @@ pub(crate) async fn check_foreign_keys(
     // A rescue looks for orphans after its last step.
     if table.entry.returned_rows > 0 && run.rescue.is_none() {
         for key in run.server.keys(definitions::foreign_keys_from, live).await? {
-            report(&key, run, &is_orphan(&key), "rows that do not exist").await;
+            report(&key, run, &orphan_sql(&key), "rows that do not exist").await;
         }
     }
     if table.entry.unsettled_rows() == 0 {
@@ -85,7 +85,7 @@ pub(crate) async fn check_foreign_keys(
 
     let target = format!("ids that both an old and a new row of {} have", table.name());
     for key in run.server.keys(definitions::foreign_keys_to, live).await? {
-        if let Some(condition) = has_reused_id(&key, table) {
+        if let Some(condition) = reused_id_sql(&key, table) {
             report(&key, run, &condition, &target).await;
         }
     }

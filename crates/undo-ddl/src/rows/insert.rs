@@ -5,7 +5,7 @@ use binlog_database::names::backtick;
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 
-use super::counters::counter_of;
+use super::counters::id_counter_of;
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::{ColumnPair, Join, is_required, zero_value};
 use crate::run::{Run, TableUndo};
@@ -20,9 +20,9 @@ struct Insert {
     unique_indexes: Vec<Vec<ColumnPair>>,
     /// What identifies a row, if both the old and the live table have a key.
     key: Option<Vec<ColumnPair>>,
-    is_same: String,
+    same_value_sql: String,
     /// A new row may equal an old one by chance, if a counter has given it the same id.
-    has_counter: bool,
+    has_id_counter: bool,
     /// Empty: no column has another type.
     would_change: String,
 }
@@ -50,7 +50,7 @@ impl Insert {
         let unique_indexes =
             live.indexes.iter().filter(|index| index.unique && !is_partial(&index.name));
         let key = live.key_columns().filter(|_| !table.lineage.key.is_empty());
-        let is_same: Vec<String> = pairs.iter().map(ColumnPair::is_same).collect();
+        let same_value_sql: Vec<String> = pairs.iter().map(ColumnPair::same_value_sql).collect();
         let would_change: Vec<String> = pairs.iter().filter_map(ColumnPair::would_change).collect();
         Insert {
             statement: insert_statement(table, pairs, None),
@@ -58,8 +58,8 @@ impl Insert {
                 .filter_map(|index| index.columns.iter().map(|part| pair_at(part.offset)).collect())
                 .collect(),
             key: key.and_then(|offsets| offsets.into_iter().map(pair_at).collect()),
-            has_counter: counter_of(table).is_some(),
-            is_same: is_same.join(" AND "),
+            has_id_counter: id_counter_of(table).is_some(),
+            same_value_sql: same_value_sql.join(" AND "),
             would_change: would_change.join(" OR "),
         }
     }
@@ -73,7 +73,7 @@ impl Insert {
     ) -> Result<Option<Vec<u64>>, Error> {
         let Some(key) = self.key.as_ref().filter(|_| !rows.is_empty()) else { return Ok(None) };
         let join = Join::new(&mut run.server, table, key, rows).await?;
-        join.find(&mut run.server, rows, &self.is_same).await.map(Some)
+        join.find(&mut run.server, rows, &self.same_value_sql).await.map(Some)
     }
 
     /// Removes from `rows` the rows whose key or unique value a live row has.
@@ -87,7 +87,7 @@ impl Insert {
             let join = Join::new(&mut run.server, table, index, rows).await?;
             let mut taken = join.find(&mut run.server, rows, "TRUE").await?;
             subtract(rows, &taken);
-            if !self.has_counter {
+            if !self.has_id_counter {
                 let same = self.find_same(run, table, &taken).await?.unwrap_or_default();
                 subtract(&mut taken, &same);
                 table.entry.needless_rows +=

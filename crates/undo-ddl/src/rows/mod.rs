@@ -19,7 +19,7 @@ use super::run::{Run, TableUndo};
 
 pub(super) use self::counters::{advance_sequences, report_next_ids};
 pub(super) use self::foreign_keys::check_foreign_keys;
-pub use self::foreign_keys::is_orphan;
+pub use self::foreign_keys::orphan_sql;
 
 pub(super) use self::objects::{create_database, create_databases, sort_for_creation};
 
@@ -28,7 +28,7 @@ pub(super) async fn obstacle(
     run: &mut Run<'_>,
     table: &TableUndo,
 ) -> Result<Option<String>, Error> {
-    if let Some(why) = homeless_values(run, table).await? {
+    if let Some(why) = dropped_column_obstacle(run, table).await? {
         return Ok(Some(why));
     }
     let lineage = &table.lineage;
@@ -56,7 +56,10 @@ pub(super) async fn obstacle(
 }
 
 /// Names a column that a later DDL has dropped, if the old rows would lose values with it.
-async fn homeless_values(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<String>, Error> {
+async fn dropped_column_obstacle(
+    run: &mut Run<'_>,
+    table: &TableUndo,
+) -> Result<Option<String>, Error> {
     let side = &table.entry.side;
     for column in table.lineage.dropped_later() {
         let name = backtick(&column.name);

@@ -7,7 +7,7 @@ use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{definitions, literal};
 use binlog_task::Error;
 
-use super::counters::counter_of;
+use super::counters::id_counter_of;
 use super::insert::insert_statement;
 use crate::batches::{BatchWork, for_each_batch};
 use crate::join::ColumnPair;
@@ -23,7 +23,7 @@ struct InsertWithoutId {
 
 /// Without `-new-ids`, only tells the report that the flag would help.
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
-    let (Some(rules), Some((column, _))) = (run.rescue, counter_of(table)) else {
+    let (Some(rules), Some((column, _))) = (run.rescue, id_counter_of(table)) else {
         return Ok(());
     };
     let live = run.server.describe(&table.lineage.table).await?;
@@ -73,17 +73,18 @@ async fn may_move(
     let has_row =
         |condition: String| format!("EXISTS (SELECT 1 FROM {} l WHERE {condition})", quoted(name));
     // An identical row may be a copy that somebody has put back.
-    let is_same: Vec<String> = others.iter().chain([id]).map(ColumnPair::is_same).collect();
+    let same_value_sql: Vec<String> =
+        others.iter().chain([id]).map(ColumnPair::same_value_sql).collect();
     let mut conditions = vec![
         RowState::Conflict.sql(),
-        has_row(format!("{} AND NOT ({})", id.is_equal(), is_same.join(" AND "))),
+        has_row(format!("{} AND NOT ({})", id.equal_sql(), same_value_sql.join(" AND "))),
     ];
     for index in live.indexes.iter().filter(|index| index.unique) {
-        let is_equal = |offset| {
-            others.iter().find(|pair| pair.live.offset == offset).map(ColumnPair::is_equal)
+        let equal_sql = |offset| {
+            others.iter().find(|pair| pair.live.offset == offset).map(ColumnPair::equal_sql)
         };
         let parts: Option<Vec<String>> =
-            index.columns.iter().map(|part| is_equal(part.offset)).collect();
+            index.columns.iter().map(|part| equal_sql(part.offset)).collect();
         conditions.extend(parts.map(|parts| format!("NOT {}", has_row(parts.join(" AND ")))));
     }
     for key in run.server.keys(definitions::foreign_keys_to, name).await? {

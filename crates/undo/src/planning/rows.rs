@@ -69,7 +69,7 @@ pub(super) fn action(
     let action =
         tables.present_version(version.table.table.id).map_err(str::to_owned).and_then(|table| {
             let row = ChangedRow { versions, tables, table, image, history, rules, masks };
-            if version.key.is_some() { row.keyed() } else { row.keyless() }
+            if version.key.is_some() { row.keyed_action() } else { row.keyless_action() }
         });
     let copies = if version.key.is_some() { 1 } else { net.added_copies.unsigned_abs().max(1) };
     action.unwrap_or_else(|reason| Action::Impossible { reason, copies, change: None })
@@ -93,7 +93,7 @@ struct ChangedRow<'a> {
 }
 
 impl ChangedRow<'_> {
-    fn keyless(&self) -> Result<Action, String> {
+    fn keyless_action(&self) -> Result<Action, String> {
         let added_copies = self.history.net.added_copies;
         let row = Some(self.tables.convert_image(self.versions, self.image, added_copies > 0)?);
         let (expected, wanted) = if added_copies > 0 { (row, None) } else { (None, row) };
@@ -106,7 +106,7 @@ impl ChangedRow<'_> {
         let is_conflict = added_copies.signum() * later_copies.signum() < 0;
 
         if is_conflict && added_copies > 0 && self.history.moved.is_some() {
-            return Ok(self.moved(change, surplus <= 0));
+            return Ok(self.moved_row_action(change, surplus <= 0));
         }
         if is_conflict && !self.rules.overwrite_conflicts {
             if surplus == 0 && self.rules.has_units() {
@@ -135,12 +135,12 @@ impl ChangedRow<'_> {
         Ok(if is_done { Action::Keep } else { self.undo(change) })
     }
 
-    fn keyed(&self) -> Result<Action, String> {
+    fn keyed_action(&self) -> Result<Action, String> {
         let net = &self.history.net;
 
         if net.before.is_none() && net.after.is_none() {
             let change = self.change(self.convert(&self.history.moved, true)?, None, Guard::Row);
-            return Ok(self.moved(change, true));
+            return Ok(self.moved_row_action(change, true));
         }
         if self.rules.has_units() {
             // Fail if a DDL has removed the inserted row: the present one is then another row.
@@ -214,7 +214,7 @@ impl ChangedRow<'_> {
     }
 
     /// The action for an inserted row that somebody else's update has made another row of.
-    fn moved(&self, change: GuardedChange, is_gone: bool) -> Action {
+    fn moved_row_action(&self, change: GuardedChange, is_gone: bool) -> Action {
         // The other half tells whether that update has brought the old row back.
         if is_gone && self.history.is_half {
             return Action::MovedByOthers;

@@ -430,7 +430,7 @@ impl GuardedGroup {
             if written.contains(&offset) {
                 Some(format!("{name} = {}", values.column(offset, &wanted)))
             } else if optional.contains(&offset) {
-                let is_expected = values.is_equal(offset, &expected);
+                let is_expected = values.equal_sql(offset, &expected);
                 let value = values.column(offset, &wanted);
                 Some(format!("{name} = IF({is_expected}, {value}, CAST({name} AS CHAR))"))
             } else {

@@ -109,7 +109,7 @@ impl<'a> RowValues<'a> {
                 .is_some_and(|column| column.ty.is_text() || !key.contains(&offset))
             {
                 sql.push_str(" AND ");
-                sql.push_str(&self.is_equal(offset, rows));
+                sql.push_str(&self.equal_sql(offset, rows));
             }
         }
         sql
@@ -117,7 +117,7 @@ impl<'a> RowValues<'a> {
 
     /// Writes the condition that a column has each row's own value. The casts are needed because a
     /// server converts a literal to the column's type, but not the result of a CASE.
-    pub(super) fn is_equal(&self, offset: usize, rows: &[&Row]) -> String {
+    pub(super) fn equal_sql(&self, offset: usize, rows: &[&Row]) -> String {
         let name = quoted_column(self.layout, offset);
         let values = self.column(offset, rows);
         let Some(column) = self.layout.column(offset) else { return "FALSE".to_owned() };

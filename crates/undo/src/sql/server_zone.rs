@@ -48,7 +48,7 @@ pub(super) fn choice(
     let values: Vec<String> = values.collect();
     let same = bits(values.iter().map(std::slice::from_ref));
     let right = bits(rows.iter().map(|row| &row.is_right[..]));
-    let unambiguous = bits(rows.iter().map(|row| &row.is_unambiguous[..]));
+    let unambiguous = bits(rows.iter().map(|row| &row.unambiguous_sql[..]));
     let inexact: u64 =
         rows.iter().enumerate().map(|(index, row)| u64::from(row.is_inexact) << index).sum();
     let [local, utc] = WriteZone::ALL.map(WriteZone::variable);
@@ -84,7 +84,7 @@ struct Evidence {
     /// What the zoned columns get, as texts.
     values: Vec<String>,
     /// Each TIMESTAMP has a text of its own.
-    is_unambiguous: Vec<String>,
+    unambiguous_sql: Vec<String>,
     /// `is_right` may fail for another reason than the zone.
     is_inexact: bool,
 }
@@ -107,7 +107,7 @@ impl Evidence {
         for row in change.wanted.iter().chain(&change.expected) {
             let values = row.iter().zip(&layout.table.table.columns);
             let instants = values.filter_map(|(value, column)| instant(value.as_ref()?, column));
-            evidence.is_unambiguous.extend(instants.map(|at| is_unambiguous(at.as_second())));
+            evidence.unambiguous_sql.extend(instants.map(|at| unambiguous_sql(at.as_second())));
         }
         evidence
     }
@@ -165,7 +165,7 @@ fn is_exact(column: &Column, row: &Row) -> bool {
 
 /// Writes the condition that an instant survives as a text, and that the clocks are not put back
 /// within an hour of it.
-fn is_unambiguous(second: i64) -> String {
+fn unambiguous_sql(second: i64) -> String {
     format!(
         "UNIX_TIMESTAMP(FROM_UNIXTIME({second})) = {second} AND \
          (TIMESTAMPDIFF(HOUR, FROM_UNIXTIME({}), FROM_UNIXTIME({})) < 2) IS NOT TRUE",

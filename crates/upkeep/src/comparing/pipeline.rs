@@ -69,7 +69,7 @@ async fn start_ranges(
     {
         let mut lane = compared_table.lane().await?;
         let last = *last_effort.lock();
-        let max_rows = last.next_rows().min(pace.step_rows());
+        let max_rows = last.next_rows().min(pace.max_step_rows());
         let began = Instant::now();
         let range = lane.deadline().limit(comparison.next(&mut lane.sides, max_rows)).await?;
         let rows = range.rows();

@@ -35,7 +35,7 @@ impl<'a> Job<'a> {
     pub(super) fn show(&self, activity: &str) -> Result<(), Failure> {
         let TableCopy { table, snapshot, .. } = &self.copy;
         report_activity(&self.access.context, table, *snapshot, activity.to_owned())?;
-        self.access.may_copy(table)?;
+        self.access.allowed_copy_request(table)?;
         if self.access.context.tables.with(table, |state| state.copy_requested_at) > Some(*snapshot)
         {
             return Err(Failure::Outdated("a later order has replaced its order".to_owned()));

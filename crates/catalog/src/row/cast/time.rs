@@ -48,7 +48,7 @@ impl Conversion<'_> {
             }
             Value::Time { kind, packed, .. } => (self.in_session_zone(*kind, *packed)?, false),
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-                let text = self.trimmed()?.unwrap_or_default();
+                let text = self.trimmed_text()?.unwrap_or_default();
                 (PackedTime::parse(&text).or_else(|_| self.time_of_digits(&text))?, false)
             }
             Value::Int(_) | Value::UInt(_) => (self.time_of_digits(&self.digits()?)?, false),
@@ -128,7 +128,7 @@ impl Conversion<'_> {
                 ))?
             }
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-                let text = self.trimmed()?.unwrap_or_default();
+                let text = self.trimmed_text()?.unwrap_or_default();
                 if text.contains(':') {
                     self.duration_of_text(&text)?
                 } else {

@@ -19,7 +19,7 @@ impl PartitionInfo {
             for bounds in definition.less_than.iter_mut().chain(listed) {
                 for (bound, name) in bounds.iter_mut().zip(self.columns.iter().flatten()) {
                     if let Some(column) = table.column(&name.original) {
-                        *bound = convert(bound, column)?;
+                        *bound = sqlite_bound(bound, column)?;
                     }
                 }
             }
@@ -44,7 +44,7 @@ impl PartitionInfo {
     }
 }
 
-fn convert(bound: &str, column: &Column) -> Option<String> {
+fn sqlite_bound(bound: &str, column: &Column) -> Option<String> {
     let is_word = [MAXVALUE, "NULL", "DEFAULT"].iter().any(|word| bound.eq_ignore_ascii_case(word));
     if is_word || column.ty.is_integer() {
         return Some(bound.to_owned());

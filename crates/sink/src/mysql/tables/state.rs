@@ -162,8 +162,8 @@ impl SavedState {
         } else {
             state.sink_tables.empty_progress(connection).await?;
         }
-        let is_exact = options.keep_transactions_whole && state.is_at_a_transaction();
-        if !state.is_at_a_transaction() {
+        let is_exact = options.keep_transactions_whole && state.is_between_transactions();
+        if !state.is_between_transactions() {
             state.unordered_through =
                 options.opened_at.max(progress.record.commit_ts).max(unsure_through);
         }
@@ -173,7 +173,7 @@ impl SavedState {
     }
 
     /// Whether earlier runs have left the destination in a state that the source had.
-    fn is_at_a_transaction(&self) -> bool {
+    fn is_between_transactions(&self) -> bool {
         let stored = self.sink_tables.stored_progress();
         let was_set_back = stored != self.earlier_progress;
         if was_set_back || self.unsure_through.raw() > self.checkpoint_ts() {
@@ -204,7 +204,7 @@ impl SavedState {
     }
 
     /// Whether an earlier run has committed all rows of this record.
-    pub(crate) fn has_whole(&self, record: RecordId) -> bool {
+    pub(crate) fn has_committed_all_rows(&self, record: RecordId) -> bool {
         self.earlier_progress.is_exact() && record <= self.earlier_progress.record
     }
 

@@ -138,8 +138,9 @@ impl Destination<'_> {
                 return Ok(Some(format!("lacks the partition `{name}`")));
             };
             let has_expression = !partition.expression.is_empty();
-            if normalized(values) != normalized(&partition.values)
-                || has_expression && normalized(expression) != normalized(&partition.expression)
+            if comparable_tokens(values) != comparable_tokens(&partition.values)
+                || has_expression
+                    && comparable_tokens(expression) != comparable_tokens(&partition.expression)
             {
                 return Ok(Some(format!("has other values in the partition `{name}`")));
             }
@@ -178,7 +179,9 @@ fn differing_property(
         ),
         (
             "expression",
-            !became_plain && normalized(&found.expression) != normalized(&column.generated_expr),
+            !became_plain
+                && comparable_tokens(&found.expression)
+                    != comparable_tokens(&column.generated_expr),
         ),
         ("comment", found.comment != column.comment),
     ]
@@ -204,7 +207,7 @@ fn has_same_members(found: &ColumnAttributes, members: &[String]) -> bool {
 
 /// Reduces an expression to the tokens that matter in a comparison. Versions of TiDB differ in
 /// parentheses, quotes, letter case and the character set prefixes of strings.
-fn normalized(expression: &str) -> Vec<String> {
+fn comparable_tokens(expression: &str) -> Vec<String> {
     let part = |token: Token<'_>| match token.kind {
         TokenKind::Text => Some(format!("'{}'", unquoted_text(token.text))),
         TokenKind::Symbol('(' | ')' | ',') => None,

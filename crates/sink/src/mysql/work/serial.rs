@@ -48,11 +48,11 @@ struct Packet {
 }
 
 /// Why a batch must run statement by statement.
-struct Surprise(String);
+struct BatchFailure(String);
 
-impl<E: std::error::Error> From<E> for Surprise {
+impl<E: std::error::Error> From<E> for BatchFailure {
     fn from(error: E) -> Self {
-        Surprise(error.to_string())
+        BatchFailure(error.to_string())
     }
 }
 
@@ -84,7 +84,7 @@ impl<'a> SerialWriter<'a> {
     ) -> Result<(), Error> {
         let result = self.send(&next).await;
         let mut earlier = take(&mut self.written);
-        if let Err(Surprise(why)) = &result {
+        if let Err(BatchFailure(why)) = &result {
             let why = binlog_types::server_message_without_values(why);
             tracing::debug!(%why, "writing a batch statement by statement");
             self.packet = Packet::default();
@@ -115,7 +115,7 @@ impl<'a> SerialWriter<'a> {
         Ok(self.sink_tables.read_progress(self.connection).await?.0 == progress)
     }
 
-    async fn send(&mut self, next: &SerialBatch) -> Result<(), Surprise> {
+    async fn send(&mut self, next: &SerialBatch) -> Result<(), BatchFailure> {
         if !self.is_idle() {
             // A later run skips these rows, and so would not find their doubts again.
             self.connection.doubts.save().await?;
@@ -141,7 +141,7 @@ impl<'a> SerialWriter<'a> {
         self.flush().await
     }
 
-    async fn add_part(&mut self, part: &TxnPart) -> Result<(), Surprise> {
+    async fn add_part(&mut self, part: &TxnPart) -> Result<(), BatchFailure> {
         if self.connection.leaves_out(&part.location()) {
             return Ok(());
         }
@@ -170,7 +170,11 @@ impl<'a> SerialWriter<'a> {
         }
     }
 
-    async fn add(&mut self, sql: &str, expected_rows: RangeInclusive<u64>) -> Result<(), Surprise> {
+    async fn add(
+        &mut self,
+        sql: &str,
+        expected_rows: RangeInclusive<u64>,
+    ) -> Result<(), BatchFailure> {
         if self.packet.text.len() + sql.len() > self.max_packet_bytes
             || self.packet.expected_rows.len() == MAX_PACKET_STATEMENTS
         {
@@ -184,7 +188,7 @@ impl<'a> SerialWriter<'a> {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Surprise> {
+    async fn flush(&mut self) -> Result<(), BatchFailure> {
         let Packet { text, expected_rows } = take(&mut self.packet);
         if text.is_empty() {
             return Ok(());
@@ -195,7 +199,7 @@ impl<'a> SerialWriter<'a> {
         if is_expected {
             Ok(())
         } else {
-            Err(Surprise("a statement has found other rows".to_owned()))
+            Err(BatchFailure("a statement has found other rows".to_owned()))
         }
     }
 }
