@@ -116,7 +116,7 @@ fn has_peak(incident: &Incident, peak: &Peak<'_>, axis: &Axis) -> bool {
 }
 
 impl Finding {
-    /// Says how much of it is undone. If that is all, nothing is left to offer.
+    /// Says how much of the change is undone. A fully undone change gets no links.
     fn with_state(self, undone: Undone) -> Self {
         match undone {
             Undone::No => self,
@@ -220,7 +220,7 @@ fn group_finding(group: &UpdateGroup, activity: &Activity) -> Finding {
     finding.with_state(group.undone)
 }
 
-/// Returns `None` if it is an accident.
+/// Returns `None` if the largest delete is an accident, which has a finding already.
 fn largest_delete_finding(activity: &Activity, scope: &Scope) -> Option<Finding> {
     let delete = activity.largest_delete.as_ref()?;
     if activity.accidents.iter().any(|accident| accident.record.commit_ts == delete.commit_ts) {

@@ -94,6 +94,7 @@ pub(super) struct WatchedQuery {
 }
 
 impl WatchedQuery {
+    /// Call this when the query has ended, so that the drop kills nothing.
     pub(super) fn disarm(mut self) {
         self.server = None;
     }

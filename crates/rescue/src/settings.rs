@@ -79,7 +79,7 @@ pub struct RescueSettings {
     pub memory: MemoryLimits,
     /// The user's command line, without the flags that choose and confirm an incident.
     pub command: String,
-    /// The same without the flags that select rows, and without answers.
+    /// `command` without the flags that select rows, and without answers.
     pub bare_command: String,
 }
 

@@ -9,7 +9,7 @@
 //! 2. `plan` refuses a swap that would lose `triggers` or `foreign_keys`, or writes its `steps`.
 //! 3. The steps rename the tables and move the triggers. `old_table` does the rest.
 //!
-//! All of them use a `session`, and read definitions as the server has `shown` them.
+//! All of them use a `session`, and read definitions as the server shows them.
 
 mod blueprint;
 mod checks;

@@ -16,7 +16,7 @@ pub struct RescueStep {
     pub keep_newer: Vec<String>,
     /// The ids below these belong to rows that other DDLs have removed. The names are folded.
     pub next_ids: BTreeMap<QualifiedName, u64>,
-    /// An earlier call has raised the counters.
+    /// An earlier call has raised the id counters, such as AUTO_INCREMENT.
     pub has_counters: bool,
 }
 

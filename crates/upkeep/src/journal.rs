@@ -142,7 +142,7 @@ impl Journal {
         Ok(problems)
     }
 
-    /// Like [`Journal::end`], if nobody waits for the result. A problem is a doubt, too.
+    /// Like [`Journal::end`], but drops the problems. The cleanup has saved them as a doubt.
     pub(super) async fn discard(&self, name: &QualifiedName) -> Result<(), Failure> {
         self.end(name).await.map(drop)
     }

@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 
 use binlog_catalog::codec::encode_bytes_key;
 
-/// The one weight of all characters above U+FFFF, in the collations that are older than these.
+/// The one weight of all characters above U+FFFF, in collations that predate such characters.
 const SUPPLEMENTARY: u32 = 0x1_0000;
 /// Bytes that are not UTF-8 get weights from here on, above the weights in the lists.
 const FIRST_INVALID_BYTE: u32 = 0x20_0000;

@@ -23,7 +23,7 @@ const NESTED_ROW_BYTES: usize = 64;
 pub(super) struct JoinSql {
     pub(super) select: String,
     pub(super) tables: BTreeMap<Cursor, KeyTable>,
-    /// They depend only on the rows of enclosing queries.
+    /// The values of `?1`, `?2` and so on. They depend only on the rows of enclosing queries.
     pub(super) parameters: Vec<SortKey>,
     pub(super) checks: Vec<Check>,
     equations: usize,

@@ -79,7 +79,8 @@ fn add_corrections(plans: &mut Vec<Plan>, incident: &str, undos: &[PastUndo]) {
     let own = plans.iter_mut().filter(|plan| plan.incident == incident);
     let Some(plan) = own.min_by_key(|plan| plan.part.is_some()) else { return };
     let id = format!("{RESCUE_PREFIX}{incident}");
-    // The mark has the time of the last reversal that a rescue has made up for.
+    // A rescue that follows a revert saves the revert's time in the incident's mark. So the plan
+    // is still reverted only if the mark is older than the plan's last run.
     let time_of = |id: &str| undos.iter().find(|undo| undo.id == id).map(|undo| undo.planned_at);
     plan.is_reverted &= time_of(&id) < plan.runs.last().and_then(|last| time_of(&last.id));
     plan.runs.push(Run {

@@ -33,7 +33,7 @@ pub(super) struct Writer<'a> {
     pub(super) context: &'a Context,
     pub(super) turn: Turn,
     pub(super) plans: Plans,
-    /// The plans of the request, and then those that have waited for them.
+    /// The plans of the request, and then the plans that have waited for them.
     pub(super) own: Vec<usize>,
     /// Earlier commands have brought everything of them back.
     pub(super) was_complete: bool,

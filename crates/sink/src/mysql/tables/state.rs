@@ -45,7 +45,7 @@ pub(crate) struct SavedState {
     unordered_through: CommitTs,
     /// The DDLs that an earlier run started after the checkpoint.
     intents: HashMap<RecordId, Intent>,
-    /// Where the earlier run met each of their jobs.
+    /// The record at which the earlier run met the job of each DDL in `intents`.
     pub(crate) begun_jobs: HashMap<JobId, RecordId>,
     pub(crate) applied_before: AppliedBefore,
     /// The DDLs that an earlier run finished after the checkpoint.
