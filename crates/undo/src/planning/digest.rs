@@ -3,7 +3,7 @@
 //!
 //! | version | text | order of the rows |
 //! |---|---|---|
-//! | 1 | 64 hexadecimal digits | the order of [`binlog_changes::NetChanges`], which depends on `-memory` |
+//! | 1 | 64 hexadecimal digits | as in [`binlog_changes::NetChanges`], which depends on `-memory` |
 //! | 2 | `2:` and 62 digits | by table and key |
 //! | 3 | `3:` and 62 digits | by unit, table and key |
 //!
