@@ -1,12 +1,13 @@
-//! Each row of `docs/reference/guarantees.md` must name a test that exists.
+//! Each row of `docs/design/faults.md` must name a test that exists.
 
 use std::fs::read_to_string;
 
 use crate::sources;
 
 /// Each of these headings must have a table.
-const HEADLINES: [&str; 5] = [
+const HEADLINES: [&str; 6] = [
     "Processes and the network",
+    "Rescue",
     "Undo",
     "Undo of a DDL",
     "Copies, comparisons and repairs",
@@ -14,7 +15,7 @@ const HEADLINES: [&str; 5] = [
 ];
 
 fn page() -> String {
-    read_to_string(sources::root().join("docs/reference/guarantees.md")).unwrap()
+    read_to_string(sources::root().join("docs/design/faults.md")).unwrap()
 }
 
 /// The rows of all tables in a text, without their headers.

@@ -100,7 +100,7 @@ async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> 
     };
     assert!(has_lost_rows(&live));
 
-    let held = manual.run("recovery", "binlogctl hold", "No pump deletes binlogs until")?;
+    let held = manual.run("by-hand", "binlogctl hold", "No pump deletes binlogs until")?;
     assert!(held.contains("TiKV keeps all versions"), "{held}");
     // Somebody who knows nothing yet only has to follow the advice in the output.
     let activity = follow_advice(&manual, &held, "reparo activity")?;
@@ -109,9 +109,9 @@ async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> 
         activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next());
     manual.replace("470641433747128323", transaction.context("`activity` names no transaction")?);
 
-    manual.run("recovery", "reparo activity", &format!("1 rows of {TABLE} were deleted"))?;
-    manual.run("recovery", "reparo look", "DELETE")?;
-    manual.run("recovery", "reparo diff", TABLE)?;
+    manual.run("by-hand", "reparo activity", &format!("1 rows of {TABLE} were deleted"))?;
+    manual.run("by-hand", "reparo look", "DELETE")?;
+    manual.run("by-hand", "reparo diff", TABLE)?;
     manual.run("undo", "-txn", "1 rows")?;
     manual.run("undo", "mysql -h", "changed_rows")?;
     manual.run("undo", "-where", "1 rows")?;
@@ -125,6 +125,6 @@ async fn rows_come_back_with_the_commands_of_the_recovery_pages() -> Result<()> 
     manual.run("restore", "reparo restore", "")?;
     manual.run("restore", "reparo check", "the destination is as it should be")?;
     assert!(!has_lost_rows(&restored));
-    manual.run("recovery", "binlogctl release", "Pumps delete old binlogs again")?;
-    manual.expect_done(&["recovery"])
+    manual.run("by-hand", "binlogctl release", "Pumps delete old binlogs again")?;
+    manual.expect_done(&["by-hand"])
 }

@@ -1,5 +1,5 @@
-//! Follows docs/recover/finding.md: `reparo activity` finds a mistake and its author, and its last
-//! line brings the data back.
+//! Follows docs/reference/finding.md: `reparo activity` finds a mistake and its author, and its
+//! last line brings the data back.
 
 use anyhow::{Context as _, ensure};
 use binlog_e2e::Manual;

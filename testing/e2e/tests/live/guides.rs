@@ -130,11 +130,11 @@ impl Reader {
         let commit_ts = self.make_mistake()?;
         let tidb = self.source.client();
         for (page, part, expected) in [
-            ("recovery", "hold", "No pump deletes binlogs"),
+            ("by-hand", "hold", "No pump deletes binlogs"),
             ("console", "hold", "No pump deletes binlogs"),
-            ("recovery", "activity", &commit_ts),
-            ("recovery", "look", "DELETE"),
-            ("recovery", "diff", "4711"),
+            ("by-hand", "activity", &commit_ts),
+            ("by-hand", "look", "DELETE"),
+            ("by-hand", "diff", "4711"),
             ("output", "look", &commit_ts),
             ("output", "activity", "shop.orders"),
             ("parquet", "look", ""),
@@ -157,7 +157,7 @@ impl Reader {
         self.manual.replace("2026-11-24 00:00 UTC", self.source.now()?);
         self.manual.run("parquet", "-start", "")?;
         self.manual.run("commands", "reparo actions", "-by-column")?;
-        self.manual.run("recovery", "release", "Pumps delete old binlogs again")?;
+        self.manual.run("by-hand", "release", "Pumps delete old binlogs again")?;
         self.manual.run("commands", "binlogctl actions", "hold").map(drop)
     }
 
@@ -178,9 +178,9 @@ impl Reader {
             wait_until(PATIENCE, || reparo(&["look", "-from", &archive, "-stop", &now]).is_ok())
         );
         manual.replace("-full-backup DIR", "-full-backup backups/monday");
-        ["window", "restore", "verify"]
+        ["window", "-before latest", "verify"]
             .iter()
-            .try_for_each(|part| manual.run("object-storage", part, "").map(drop))?;
+            .try_for_each(|part| manual.run("restore", part, "").map(drop))?;
         expect_orders(*mysql)?;
         for _ in 0..2 {
             manual.run("restore", "-rename", "")?;

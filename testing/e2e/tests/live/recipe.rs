@@ -1,4 +1,4 @@
-//! Follows docs/recover/dropped-databases.md: BR and reparo bring dropped databases back into the
+//! Follows docs/reference/dropped-databases.md: BR and reparo bring dropped databases back into the
 //! same cluster.
 
 use std::path::Path;
@@ -66,7 +66,7 @@ fn expected(site: &Site, stop: Ts) -> Result<DatabaseContents> {
 /// The code block of the page that begins with `start`.
 fn block(start: &str) -> Result<String> {
     let page =
-        std::fs::read_to_string(testdata_dir().join("../docs/recover/dropped-databases.md"))?;
+        std::fs::read_to_string(testdata_dir().join("../docs/reference/dropped-databases.md"))?;
     let mut blocks =
         page.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1));
     blocks

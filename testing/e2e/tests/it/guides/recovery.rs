@@ -1,4 +1,4 @@
-//! Makes the mistakes that the README and the guides in docs/recover describe, and compares the
+//! Makes the mistakes that the README and the guides to a recovery describe, and compares the
 //! output that they show. `walk_through` runs the guides with the binlogs of a real TiDB.
 
 use std::time::Duration;
@@ -139,7 +139,7 @@ fn the_mistakes_of_a_shop_are_found_undone_and_restored() -> Result<()> {
     delete_orders(&mut shop, &mut manual)?;
 
     for command in ["binlogctl hold", "reparo activity", "reparo look", "reparo diff"] {
-        manual.follow("recovery", command)?;
+        manual.follow("by-hand", command)?;
     }
     manual.follow("undo", "reparo undo")?;
     manual.follow("undo", "mysql -h")?;
@@ -151,8 +151,8 @@ fn the_mistakes_of_a_shop_are_found_undone_and_restored() -> Result<()> {
     manual.follow("restore", "reparo restore")?;
     manual.follow("restore", "reparo check")?;
     assert_eq!(restored.sql(COUNT)?, "5050\n");
-    manual.follow("recovery", "binlogctl release")?;
-    manual.expect_done(&["recovery"])?;
+    manual.follow("by-hand", "binlogctl release")?;
+    manual.expect_done(&["by-hand"])?;
     undo_prices(&shop, &mut manual)
 }
 

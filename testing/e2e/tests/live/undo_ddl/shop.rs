@@ -16,7 +16,7 @@ pub(super) struct Shop<'a>(pub(super) &'a Site);
 impl<'a> Shop<'a> {
     /// Creates the database with `tables`, and the account of the manual.
     pub(super) fn open(site: &'a Site, tables: &str) -> Result<Self> {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/recover/undo-ddl.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/undo-ddl.md");
         let page = std::fs::read_to_string(path)?;
         let grants: String = page.lines().filter(|line| line.starts_with("GRANT ")).collect();
         site.source.client().sql(&format!(
