@@ -4,7 +4,7 @@
 //! the whole row without the columns that the ALTER has added or rewritten, and reads their defaults
 //! from then on. A destination keeps the values. The live test `update_of_the_old_shape` shows that.
 
-use binlog_types::{CommitTs, DoubtCause};
+use binlog_types::{CommitTs, DoubtCause, HIDDEN_VALUE, hides_values};
 
 use super::Interpreter;
 use super::remarks::doubt_about;
@@ -33,8 +33,8 @@ impl Interpreter {
         }
         let columns = names.join(", ");
         tracing::warn!(
-            schema = &*table.schema, table = table.table.name, row = key_text(&plan.target, after),
-            columns, %commit_ts,
+            schema = &*table.schema, table = table.table.name,
+            row = key_text(&plan.target, after, hides_values()), columns, %commit_ts,
             "an update from before an ALTER has reset columns of this row in the source"
         );
         // Anybody can read the doubts, so they have no values.
@@ -47,7 +47,10 @@ impl Interpreter {
 }
 
 /// Writes `id=1, name=a`. Without a whole key, all values name the row.
-fn key_text(table: &Table, row: &Row) -> String {
+fn key_text(table: &Table, row: &Row, is_hidden: bool) -> String {
+    if is_hidden {
+        return HIDDEN_VALUE.to_owned();
+    }
     let key = table.key_columns().filter(|key| key.iter().all(|at| row[*at].is_some()));
     let offsets = key.unwrap_or_else(|| (0..row.len()).collect());
     let parts = offsets.into_iter().filter_map(|at| {
@@ -94,7 +97,11 @@ mod tests {
     #[test]
     fn a_row_is_named_by_its_key_or_by_all_values() {
         let keyed = table(10, "t", 2);
-        assert_eq!(key_text(&keyed, &row(1, "a")), "id=1");
-        assert_eq!(key_text(&Table { indexes: Vec::new(), ..keyed }, &row(1, "a")), "id=1, v=a");
+        assert_eq!(key_text(&keyed, &row(1, "a"), false), "id=1");
+        assert_eq!(key_text(&keyed, &row(1, "a"), true), HIDDEN_VALUE);
+        assert_eq!(
+            key_text(&Table { indexes: Vec::new(), ..keyed }, &row(1, "a"), false),
+            "id=1, v=a"
+        );
     }
 }
