@@ -87,7 +87,7 @@ impl Renames {
     }
 
     pub(crate) fn rename_remarks(&self, remarks: &mut Remarks) {
-        for doubt in &mut remarks.doubts {
+        for doubt in remarks.doubts.iter_mut().chain(&mut remarks.replica_doubts) {
             if let Some(new) = self.new_name(&doubt.database) {
                 doubt.database = new.to_string();
             }

@@ -40,6 +40,8 @@ pub struct Sink {
     /// Whether the sink continues no interrupted run. A backup, a copy or a restore may then have
     /// left the destination in the middle of a DDL.
     starts_afresh: bool,
+    /// The tables that have left the filter of a restore, and stay under their old names.
+    outdated: Vec<Doubt>,
 }
 
 #[derive(Debug)]
@@ -99,6 +101,7 @@ impl Sink {
             miscounted: None,
             begun_jobs: Vec::new(),
             starts_afresh: false,
+            outdated: Vec::new(),
         })
     }
 

@@ -89,6 +89,11 @@ pub fn has_transactions(schema: &str, table: &str) -> Query<bool> {
     })
 }
 
+/// Whether the name belongs to a view.
+pub fn is_view(schema: &str, table: &str) -> Query<bool> {
+    Query::new(property("table_type", schema, table), |rows| first_column(rows) == ["VIEW"])
+}
+
 fn property(column: &str, schema: &str, table: &str) -> String {
     format!(
         "SELECT {column} FROM information_schema.tables WHERE {}",

@@ -1,6 +1,6 @@
 //! A DDL needs a name that is taken in the destination.
 
-use binlog_catalog::{ColumnType, Event, SchemaChange, TableRef, doubt_about};
+use binlog_catalog::{ColumnType, Event, Remarks, SchemaChange, TableRef, doubt_about};
 use binlog_database::Session;
 use binlog_sink::Sink;
 use binlog_testkit::Mariadb;
@@ -35,6 +35,28 @@ async fn a_ddl_that_no_run_has_begun_is_not_done() {
     events.extend((20..).zip(changes).map(|(commit_ts, change)| ddl(commit_ts, "", vec![change])));
     database.open().await.apply(events).await.unwrap();
     assert_eq!(doubts(&database.open().await), ["adds Differs", "hit Differs", "next Outdated"]);
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn an_empty_view_or_outdated_table_is_not_the_new_table() {
+    let server = Mariadb::start().unwrap();
+    server
+        .sql("CREATE DATABASE d; CREATE VIEW d.shown AS SELECT 1 AS n FROM DUAL WHERE 0")
+        .unwrap();
+    let database = Database::Server(Box::new(server));
+    let mut sink = database.open().await;
+    let mut remarks = Remarks::default();
+    let old = table(1, "hit");
+    remarks.replica_doubts.push(doubt_about(&old, CommitTs::new(19), DoubtCause::Outdated, ""));
+    sink.add_remarks(remarks);
+    sink.apply(vec![created(10, &[&old])]).await.unwrap();
+    assert!(doubts(&sink).is_empty());
+
+    for (commit_ts, new) in [(30, table(2, "hit")), (40, table(3, "shown"))] {
+        sink.apply(vec![ddl(commit_ts, "", vec![SchemaChange::CreateTable(new)])]).await.unwrap();
+    }
+    assert_eq!(doubts(&sink), ["hit Differs", "shown Differs"]);
 }
 
 /// Each run gets further before it is killed, and none saves a checkpoint.

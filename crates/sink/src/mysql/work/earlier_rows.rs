@@ -13,6 +13,8 @@ use crate::{Error, saved_tables};
 
 /// Error code: the name belongs to a view, which has no rows of its own.
 const NOT_A_TABLE: u32 = 1347;
+const VIEW_HAS_NAME: &str =
+    "a view has its name in the destination, so its rows go into the table of that view";
 
 /// Call this before the intent of `ddl` is saved. `schema` is the checkpoint's database.
 pub(super) async fn protect(
@@ -22,7 +24,14 @@ pub(super) async fn protect(
 ) -> Result<(), Error> {
     for table in NewTable::all_of(ddl, Syntax::MySql) {
         match connection.fetch(&table.query).await {
-            Ok(rows) if rows.is_empty() => {}
+            Ok(rows) if rows.is_empty() => {
+                let query = definitions::is_view(&table.name.schema, &table.name.table);
+                if connection.read(query).await.map_err(Error::cannot("look for a view"))? {
+                    let mut doubt = table.doubt;
+                    doubt.reason = VIEW_HAS_NAME.to_owned();
+                    connection.doubts.add(doubt);
+                }
+            }
             Ok(_) => {
                 if table.must_be_saved && connection.doubts.expects_repairs() {
                     save(connection, &table, schema).await.map_err(|e| table.not_saved(e))?;
