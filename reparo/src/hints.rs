@@ -92,9 +92,11 @@ pub(crate) fn for_client_options(args: &[OsString]) -> Option<String> {
     // A single word such as `-hlep` is rather a mistyped flag.
     let is_option = |word: &OsString| {
         let name = word.to_str().and_then(|word| word.split('=').next()).unwrap_or_default();
-        CLIENT_OPTIONS
-            .iter()
-            .any(|(short, long)| name == *short || name.trim_start_matches('-') == *long)
+        let is_like_flag = name.chars().all(|c| c.is_ascii_lowercase() || "-_".contains(c));
+        (name.starts_with("-p") && !is_like_flag)
+            || CLIENT_OPTIONS
+                .iter()
+                .any(|(short, long)| name == *short || name.trim_start_matches('-') == *long)
     };
     let count = typed.client.iter().filter(|(name, _)| *name != "database").count();
     if count == 0 || (count == 1 && !args.iter().any(is_option)) {
@@ -175,6 +177,7 @@ mod tests {
         let rescue = "reparo rescue -live mysql://root@tidb:4000";
         for (line, command) in [
             ("rescue -h tidb -P 4000 -u root", rescue),
+            ("rescue -live root@tidb:4000 -psecret7", rescue),
             ("rescue -uroot -psecret -htidb", rescue),
             ("rescue --host=tidb --user root --password=secret", rescue),
             ("rescue -live tidb:4000 -u root -p secret", rescue),

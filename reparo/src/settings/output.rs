@@ -225,7 +225,9 @@ impl Flags {
     /// because the two together would select more than `-table` says.
     pub(super) fn select_live_database(&mut self) {
         let name = ServerUrl::parse(self.live.trim()).unwrap_or_default().database;
-        if !name.is_empty() && self.db.is_empty() && self.table.is_empty() {
+        let selects_all =
+            self.db.is_empty() && self.table.is_empty() && self.replicate_do_table.is_empty();
+        if !name.is_empty() && selects_all {
             self.db.push(backtick(&name));
         }
     }
