@@ -32,7 +32,7 @@ use crate::write::bundles;
 use crate::write::committer::{self, BatchEntry, Committer};
 use crate::write::flusher::{self, Cycle, Flusher};
 use crate::write::log_writer::{LogWriteStats, LogWriter};
-use crate::write::pace::turn_of_writes;
+use crate::write::pace::{Arrivals, Pace};
 use crate::write::queue::{GroupCommitWait, WriterCommand};
 use crate::{Error, Prewrite, Write};
 
@@ -57,6 +57,7 @@ pub(crate) struct Writer {
     group_wait: GroupCommitWait,
     /// Set if the last step has left a backlog.
     backlog_pause: Option<BacklogPause>,
+    pace: Pace,
 }
 
 /// The time between two steps of a backlog.
@@ -102,6 +103,7 @@ impl Writer {
             last_flush_at,
             group_wait,
             backlog_pause,
+            pace: Pace::default(),
         }
     }
 
@@ -326,19 +328,17 @@ impl Writer {
 
     /// Writes records into `log`, and commits the small writes that arrive meanwhile.
     fn copy_beside_writes(&mut self, records: &[FinishedRecord]) -> Result<LogWriteStats, Error> {
-        let Writer { shared, committer, log_writer, backlog_pause, .. } = self;
+        let Writer { shared, committer, log_writer, backlog_pause, pace, .. } = self;
         let mut slice_begun = Instant::now();
         log_writer.write_records(records, &mut || {
             let Some(pause) = backlog_pause else { return committer.commit_small_writes(None) };
-            // A large prewrite waits for the end of the step, so nothing may slow that down.
-            let slice = if committer.has_deferred_writes() {
-                Duration::ZERO
-            } else {
-                slice_begun.elapsed()
-            };
-            let bytes = turn_of_writes(slice, |timeout| {
+            let bytes = pace.turn_of_writes(slice_begun.elapsed(), |timeout| {
                 shared.queue.wait_for_write(timeout);
-                committer.commit_small_writes(None)
+                let committed_bytes = committer.commit_small_writes(None)?;
+                Ok(Arrivals {
+                    committed_bytes,
+                    has_deferred_writes: committer.has_deferred_writes(),
+                })
             })?;
             pause.written_bytes += bytes;
             slice_begun = Instant::now();
