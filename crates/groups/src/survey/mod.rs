@@ -81,7 +81,8 @@ pub fn survey(
     let mut stage = 0;
     loop {
         stage += 1;
-        let mut grown = growth.grow();
+        // The transactions of one group may have joined in different rounds.
+        let mut grown = merged(timeline, growth.grow());
         let visitors = growth.strangers().split_off_requests(&mut grown);
         findings.extend(grown.into_iter().chain(visitors));
         findings.extend(growth.rest_of_period());

@@ -72,6 +72,8 @@ impl Strangers<'_> {
         strangers.extend(rest.iter_mut().flat_map(|one| take_steps(one)));
         for finding in rest.into_iter().chain(updates) {
             let all = &finding.entries;
+            let is_counter = finding.weight == Weight::Likely(Standing::Mixed)
+                && all.first().is_some_and(|id| self.only_updates(*id));
             let gone =
                 BTreeSet::from_iter(strangers.iter().flat_map(|one| &one.entries).chain(all));
             let sure = Vec::from_iter(members.iter().copied().filter(|id| !gone.contains(id)));
@@ -83,7 +85,13 @@ impl Strangers<'_> {
                 (Reason::OtherValues, other_steps),
                 (Reason::OtherClient, following),
             ];
-            strangers.extend(take_few(finding, kinds, RARITY));
+            let expects_visitors = finding.usual.round() > 0.0;
+            let found = take_few(finding, kinds, RARITY);
+            // A counter's updates all look alike, so those that were found need not be all.
+            if is_counter && (expects_visitors || !found.is_empty()) {
+                finding.usual = finding.usual.max(1.0);
+            }
+            strangers.extend(found);
         }
         strangers
     }
@@ -108,9 +116,14 @@ impl Strangers<'_> {
             return 0;
         }
         let is_key = |trace: &&Trace| timeline.fields.all[trace.field()].is_key;
-        let rows =
-            entries.iter().map(|id| Vec::from_iter(timeline.traces(*id).iter().filter(is_key)));
-        let repetitions = entries.len() - BTreeSet::from_iter(rows).len();
+        let mut seen = BTreeSet::new();
+        let repeats = |id: &&EntryId| {
+            let keys = Vec::from_iter(timeline.traces(**id).iter().filter(is_key));
+            let known = keys.iter().filter(|key| !seen.insert(**key)).count();
+            // Two updates of a set of rows need not have the very same ones.
+            2 * known > keys.len()
+        };
+        let repetitions = entries.iter().filter(repeats).count();
         if RARITY_OF_STEPS * repetitions <= entries.len() { repetitions } else { 0 }
     }
 

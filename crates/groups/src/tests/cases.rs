@@ -229,6 +229,8 @@ fn the_counter_update_of_a_visitor_is_told_from_those_of_the_click() {
     let ending = ends_right(&world, records.into_iter().step_by(2));
     assert!(ending.first.iter().any(|group| group.reason == Reason::OtherClient));
     assert_eq!(ending.proposed(), world.accident);
+    let counter = ending.first.iter().find(|group| group.reason == Reason::InStep).unwrap();
+    assert_eq!(counter.usual, 1, "other visitors may have been missed");
 }
 
 #[test]
@@ -372,4 +374,19 @@ fn a_steady_request_that_hits_a_very_short_mistake_is_no_question() {
         world.commit(time, [Delete((NOTES, id, 0)), Insert((SESSIONS, id, 0))]);
     }
     assert_eq!(ends_right(&world, records).first[1].label, Label::Kept);
+}
+
+#[test]
+fn a_second_usual_update_is_counted_if_it_has_most_of_the_same_rows() {
+    let touch =
+        |id, first| rows(first, 4, move |at| Set((NOTES, 500 + 10 * id + at, id), STATE, 1));
+    let steps = |id| [vec![Set((DOCUMENTS, id, 0), STATE, 1)], touch(id, 0)];
+    let (mut world, records) = with_accident(50, (1..=20).flat_map(steps));
+    for step in 0..100 {
+        world.commit(step * 6000 + step * step * 370 % 2500 + 1001, touch(100 + step as i64, 0));
+    }
+    world.commit(START + 1020, touch(3, 1));
+    let named = incident_of(records.into_iter().step_by(2));
+    let ending = answer_all(&world.timeline(LIMITS, range()), &named, &world.accident);
+    assert_eq!((ending.first[1].run.records.len(), ending.first[1].usual), (21, 1));
 }
