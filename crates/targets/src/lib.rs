@@ -18,6 +18,8 @@ mod labels;
 mod plan;
 mod target;
 mod targets;
+#[cfg(test)]
+mod tests;
 mod together;
 
 pub use facts::{Facts, PlanSet};

@@ -124,6 +124,20 @@ impl Lineage {
         })
     }
 
+    /// A FLASHBACK has brought the table `id` back beside its successor, with the mistakes in its
+    /// rows. So the kept DDL that has removed these rows no longer settles them.
+    fn doubt_removal_of(&mut self, id: TableId) {
+        for at in 1..self.versions.len() {
+            let had_id = self.versions[at - 1].table.table.id == id;
+            let step = &mut self.versions[at].step;
+            let is_kept = step.plans.is_empty() && !step.is_mistake;
+            if had_id && is_kept && matches!(step.effect, Effect::RemovesAll) {
+                step.effect =
+                    Effect::Unknown("was emptied, and FLASHBACK has brought its rows back");
+            }
+        }
+    }
+
     pub(crate) fn has_own_labels(&self) -> bool {
         self.first_own.is_some()
     }
@@ -394,7 +408,9 @@ impl Lineages {
     fn recover(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
         self.by_id.remove(&table.table.id);
         let is_same = |lineage: &Lineage| lineage.present().table.table.id == table.table.id;
-        let Some(at) = self.all.iter().rposition(is_same) else { return };
+        let Some(at) = self.all.iter().rposition(is_same) else {
+            return self.all.iter_mut().for_each(|one| one.doubt_removal_of(table.table.id));
+        };
         if let Some(last) = self.all[at].versions.last_mut() {
             last.step = Step::default();
         }

@@ -33,6 +33,8 @@ pub(super) struct Conversion {
     pub(super) has_other_key: bool,
     /// What the kept DDLs do to the values.
     pub(super) notes: BTreeSet<String>,
+    /// The names of each dropped column and of an added one that may have got its values first.
+    pub(super) replaced: Vec<[String; 2]>,
 }
 
 /// The versions through which images go.
@@ -87,6 +89,7 @@ impl Conversion {
             |(at, source): (usize, &Source)| matches!(source, Source::Image(old) if *old == at);
         conversion.is_identity =
             conversion.type_changes.is_empty() && conversion.sources.iter().enumerate().all(stays);
+        conversion.replaced = route.replaced_columns();
         conversion.has_other_key = !conversion.keeps_key(first, present);
         conversion
     }
@@ -181,6 +184,26 @@ impl Conversion {
 }
 
 impl<'a> Route<'a> {
+    /// A migration replaces a column in steps: it adds the new one, fills it in the rows that
+    /// exist, and drops the old one.
+    fn replaced_columns(&self) -> Vec<[String; 2]> {
+        let versions = &self.lineage.versions;
+        let (first, present) = (&versions[self.start], self.lineage.present());
+        let mut replaced = Vec::new();
+        for at in (self.start + 1..versions.len()).filter(|at| !self.skipped[*at]) {
+            let before = &versions[at - 1];
+            let numbers = before.numbers.iter().flatten();
+            let dropped = numbers.clone().filter(|number| versions[at].column(**number).is_none());
+            let added = numbers.filter(|number| first.column(**number).is_none());
+            let added = added.filter_map(|number| present.column(*number));
+            for old in dropped.filter_map(|number| first.column(*number)) {
+                let successors = added.clone().filter(|new| old.is_writable() && new.is_writable());
+                replaced.extend(successors.map(|new| [old.name.clone(), new.name.clone()]));
+            }
+        }
+        replaced
+    }
+
     /// Takes the value of a column through all later versions. `None`: it ends without one.
     fn follow(
         &self,

@@ -329,6 +329,13 @@ impl Labeller<'_> {
             remarks.notes.extend(lineages[*lineage].originals.iter().map(|original| {
                 format!("NOTE: {name} counts as a copy of {original}, so only the copy changes")
             }));
+            for [old, new] in &self.conversions[*at].replaced {
+                remarks.doubts.insert(format!(
+                    "a later migration has added {new} to {name}, and then dropped {old}. If it \
+                     has filled the new column from the old one, do that again for the rows of \
+                     this incident: `reparo look` shows their old values"
+                ));
+            }
             if !unjudged.contains(lineage) || first_delete.is_none_or(|at| at > last_ddl_undo) {
                 continue;
             }

@@ -30,6 +30,23 @@ pub(super) fn keyless_revert(site: &mut Site) -> Result<()> {
     case.expect("SELECT COUNT(*), SUM(n < 0), MAX(n) FROM t", "100 99 500")
 }
 
+pub(super) fn replaced_column(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, c INT); INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "DELETE FROM t WHERE id > 10")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("ALTER TABLE t ADD cents INT; UPDATE t SET cents = 100 * c; ALTER TABLE t DROP c")?;
+    case.run(&command, 1, "has added cents to shop.t, and then dropped c")?;
+    case.expect("SELECT COUNT(*), COUNT(cents) FROM t", "100 10")
+}
+
+pub(super) fn flashback(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, c INT); INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET c = 0")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("TRUNCATE t; FLASHBACK TABLE t TO t2; RENAME TABLE t TO old, t2 TO t")?;
+    case.run(&command, 1, "FLASHBACK has brought its rows back")
+}
+
 pub(super) fn one_database_from_tikv(site: &mut Site) -> Result<()> {
     let tables = "
         CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n;

@@ -114,6 +114,8 @@ pub(crate) const TESTS: [(&str, Test); 75] = [
     ("rescue_gives_new_ids_despite_a_comma", dead_ends::comma),
     ("rescue_of_a_keyless_update_is_reverted", dead_ends::keyless_revert),
     ("rescue_lists_one_database_from_tikv", dead_ends::one_database_from_tikv),
+    ("rescue_names_a_replaced_column", dead_ends::replaced_column),
+    ("rescue_doubts_a_flashback_after_a_truncate", dead_ends::flashback),
     ("a_stale_schema_gives_no_old_rows", dead_ends::stale_old_rows),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];
