@@ -7,7 +7,7 @@
 //! <https://github.com/pingcap/tidb/issues/61509>. TiDB 6.5 records no jobs at all. In both cases,
 //! the TTL may have deleted any number of expired rows until it was turned off.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -15,11 +15,12 @@ use binlog_accidents::incidents::{Effect, HarmfulDdl, Run, Verb};
 use binlog_catalog::internals::{QualifiedName, TtlRule};
 use binlog_catalog::{ChangeKind, Event, RowChange, TableFilter};
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
+use binlog_database::literal;
 use binlog_range::{CheckedRange, RangeFeed, Source};
 use binlog_task::Context;
 use binlog_task::bookkeeping::own_tables::{UNDO, mark_statement};
 use binlog_task::reading::read_events::read_events;
-use binlog_types::{Range, RecordId, Ts};
+use binlog_types::{Range, RecordId, TableId, Ts};
 
 use crate::cluster::Cluster;
 use crate::definitions::{Present, alter, present};
@@ -35,6 +36,8 @@ struct Job {
     deleted_rows: u64,
     /// Otherwise, `deleted_rows` is only a lower bound.
     is_counted: bool,
+    /// The name of the table at that time. `None`: TiDB has no history of jobs.
+    table: Option<QualifiedName>,
 }
 
 /// A transaction that has deleted only expired rows.
@@ -141,15 +144,19 @@ pub(crate) async fn find_deletes(
     context: &Context,
     verdict: &mut Verdict,
 ) -> Result<Run> {
-    let jobs = ended_jobs(cluster, harmful).await?;
-    let Some(first) = jobs.first() else { return Ok(Run::default()) };
     let table = QualifiedName::of(&harmful.tables[0]);
+    let mut names = BTreeSet::from([table.clone()]);
+    names.extend(present(cluster, &harmful.tables[0]).await?.map(|renamed| renamed.name));
+    let jobs = ended_jobs(cluster, harmful, &names).await?;
+    let Some(first) = jobs.first() else { return Ok(Run::default()) };
+    names.extend(jobs.iter().filter_map(|job| job.table.clone()));
     let column = &ttl_set_by(harmful).column;
     let range = Range {
         after: first.period.after.max(harmful.ddl.commit_ts),
         through: cluster.now().await?,
     };
-    let tables = TableFilter::new(&[], &table.lists().do_tables, &[], &[])?;
+    let do_tables = Vec::from_iter(names.iter().flat_map(|name| name.lists().do_tables));
+    let tables = TableFilter::new(&[], &do_tables, &[], &[])?;
     let source = Box::pin(CheckedRange::open(&cluster.range(range, tables))).await?;
     let mut reader = source.open_reader().await?;
     // `None`: a chunk of the transaction does something else.
@@ -209,9 +216,23 @@ fn compare_counts(
     Ok(found)
 }
 
+/// The SQL condition for the jobs of a table. It keeps its TTL through a RENAME, which changes its
+/// name, and through a TRUNCATE or an online schema change, which change its id.
+fn is_job_of(id: TableId, names: &BTreeSet<QualifiedName>) -> String {
+    let has_name = names.iter().map(|name| {
+        let [database, table] = [&name.database, &name.table].map(|part| literal::text(part));
+        format!(" OR (table_schema = {database} AND table_name = {table})")
+    });
+    format!("(parent_table_id = {}{})", id.0, String::from_iter(has_name))
+}
+
 /// Waits for the jobs that began between the DDL and [`stop`]. Returns the jobs that may have
 /// deleted rows. Without a history, one job stands for that whole time.
-async fn ended_jobs(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<Vec<Job>> {
+async fn ended_jobs(
+    cluster: &mut Cluster,
+    harmful: &HarmfulDdl,
+    names: &BTreeSet<QualifiedName>,
+) -> Result<Vec<Job>> {
     let start = harmful.ddl.commit_ts.ts().physical() / 1000;
     let marks = UNDO.quoted(&cluster.session);
     let stop = format!("(SELECT started_utc FROM {marks} WHERE id = '{}')", mark_id(harmful));
@@ -219,10 +240,10 @@ async fn ended_jobs(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<Vec<J
     let sql = if has_job_history(cluster).await {
         format!(
             "SELECT UNIX_TIMESTAMP(create_time), UNIX_TIMESTAMP(finish_time), ttl_expire + \
-             INTERVAL 14 HOUR, deleted_rows, summary_text, {stop_seconds} FROM \
-             mysql.tidb_ttl_job_history WHERE parent_table_id = {} AND create_time BETWEEN \
+             INTERVAL 14 HOUR, deleted_rows, summary_text, {stop_seconds}, table_schema, \
+             table_name FROM mysql.tidb_ttl_job_history WHERE {} AND create_time BETWEEN \
              FROM_UNIXTIME({start}) AND {stop} ORDER BY 1",
-            harmful.tables[0].table.id.0
+            is_job_of(harmful.tables[0].table.id, names)
         )
     } else {
         let rule = ttl_set_by(harmful).shown();
@@ -257,6 +278,10 @@ impl Job {
             period: Range { after: moment(number(0)?), through: moment(end + 1) },
             newest_expired: row.get(2)?.clone()?,
             deleted_rows: number(3)?,
+            table: match row.get(6..) {
+                Some([Some(database), Some(table)]) => Some(QualifiedName::new(database, table)),
+                _ => None,
+            },
         })
     }
 
@@ -285,6 +310,19 @@ mod tests {
         let ends = [Some("{}"), Some(cancelled), None]
             .map(|summary| job("0", summary).period.through.ts().physical());
         assert_eq!(ends, [21_000, 91_000, 91_000]);
+    }
+
+    #[test]
+    fn a_job_is_found_by_the_id_or_by_a_name_of_its_table() {
+        let names = ["it's", "t"].map(|table| QualifiedName::new("d", table));
+        assert_eq!(
+            is_job_of(TableId(7), &names.into()),
+            "(parent_table_id = 7 OR (table_schema = 'd' AND table_name = 'it\\'s') OR \
+             (table_schema = 'd' AND table_name = 't'))"
+        );
+        let row = ["10", "20", "2020-01-01", "5", "{}", "90", "d", "renamed"];
+        let job = Job::of_row(&row.map(|text| Some(text.to_owned()))).unwrap();
+        assert_eq!(job.table, Some(QualifiedName::new("d", "renamed")));
     }
 
     #[test]
