@@ -40,7 +40,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 75] = [
+pub(crate) const TESTS: [(&str, Test); 77] = [
     ("rescue_plans_the_blocked_rows_of_ddls", several::blocked_old_rows),
     ("rescue_finds_the_whole_accident", whole_actions::all),
     ("rescue_of_three_incidents_as_one", several::three_as_one),
