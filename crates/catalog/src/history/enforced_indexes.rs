@@ -17,7 +17,8 @@ pub(super) struct EnforcedHistory(HashMap<TableId, BTreeMap<SchemaVersion, Vec<S
 #[derive(Debug)]
 struct Step {
     enforced: EnforcedIndexes,
-    /// Roughly when the step became visible, as a TSO; 0 if unknown.
+    /// Roughly when the step became visible, as a TSO. If that is unknown, it is the end of time,
+    /// so that only the step's version counts. An index that goes too early lets rows double.
     finished_ts: u64,
 }
 
@@ -26,7 +27,7 @@ impl EnforcedHistory {
     pub(super) fn insert(&mut self, object: &SchemaObject) -> Result<(), Error> {
         let step = Step {
             enforced: EnforcedIndexes::parse(&object.json)?,
-            finished_ts: object.finished_ts,
+            finished_ts: if object.finished_ts == 0 { u64::MAX } else { object.finished_ts },
         };
         let version = SchemaVersion(object.schema_version);
         let steps = self.0.entry(TableId(object.id)).or_default().entry(version).or_default();

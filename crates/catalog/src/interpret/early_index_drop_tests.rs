@@ -173,6 +173,17 @@ fn a_start_during_an_index_drop_repeats_it() {
 }
 
 #[test]
+fn a_later_step_without_a_time_waits_for_its_version() {
+    let mut objects = vec![database()];
+    objects.extend(job(100, job_type::CREATE_TABLE, 10, INITIAL, Some(&table(INITIAL))));
+    objects.push(SchemaObject { finished_ts: 0, ..enforced_indexes(&without_index(5), 5) });
+    let mut interpreter = Interpreter::new(Start::At(CommitTs::new(30)));
+    interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
+    assert_eq!(index_count(&mut interpreter, 41, &insert(4, 1)), 2, "the index is still there");
+    assert!(early_drop(&mut interpreter, 51, &insert(5, 2)).early_index_drop);
+}
+
+#[test]
 fn filtered_tables_keep_their_indexes() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
     interpreter.set_table_filter(|_, table| table != "t");
