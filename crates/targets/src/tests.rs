@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{
-    ChangeKind, Chunk, Column, ColumnType, Ddl, Event, RowChange, SchemaChange, Table, TableRef,
-    Transaction, Value,
+    ChangeKind, Chunk, Column, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, Table,
+    TableRef, Transaction, Value,
 };
 use binlog_types::{CommitTs, JobId, RecordId, StartTs, TableId};
 
@@ -34,8 +34,16 @@ fn alter(before: &str, after: &str) -> SchemaChange {
     SchemaChange::AlterTable { before: table(1, "t", before), after: table(1, "t", after) }
 }
 
-/// A mistake deletes a row of `d.t (a, b)`, and these DDLs follow.
-fn targets_after(ddls: Vec<SchemaChange>) -> Targets {
+fn row(values: [i64; 2]) -> Row {
+    values.map(|value| Some(Value::Int(value))).into()
+}
+
+fn delete() -> ChangeKind {
+    ChangeKind::Delete(row([1, 2]))
+}
+
+/// A mistake changes a row of `d.t (a, b)`, and these DDLs follow.
+fn targets_after(kind: ChangeKind, ddls: Vec<SchemaChange>) -> Targets {
     let record = |ts| RecordId { commit_ts: CommitTs::new(ts), start_ts: StartTs::new(ts - 1) };
     let RecordId { commit_ts, start_ts } = record(10);
     let mut plan = Plan::new("mistake", commit_ts, None);
@@ -43,7 +51,6 @@ fn targets_after(ddls: Vec<SchemaChange>) -> Targets {
     let mut facts = Facts { plans: vec![plan], ..Facts::default() };
     facts.own.extend([0]);
     let mut history = History::new(facts);
-    let kind = ChangeKind::Delete(vec![Some(Value::Int(1)), Some(Value::Int(2))]);
     let mistake = Transaction {
         start_ts,
         commit_ts,
@@ -74,9 +81,11 @@ fn targets_after(ddls: Vec<SchemaChange>) -> Targets {
 
 #[test]
 fn a_column_that_may_have_been_filled_from_a_dropped_one_is_a_doubt() {
-    let doubts = |ddls| Vec::from_iter(targets_after(ddls).remarks.doubts);
+    let doubts = |ddls| Vec::from_iter(targets_after(delete(), ddls).remarks.doubts);
     let replaced = doubts(vec![alter("ab", "abc"), alter("abc", "ac")]);
     assert!(matches!(&*replaced, [one] if one.contains("added c to d.t, and then dropped b")));
+    let twice = [("ab", "abc"), ("abc", "ac"), ("ac", "acd"), ("acd", "ad")];
+    assert_eq!(doubts(twice.map(|(before, after)| alter(before, after)).into()), replaced);
 
     let never_together = [
         vec![alter("ab", "abc")],
@@ -89,10 +98,19 @@ fn a_column_that_may_have_been_filled_from_a_dropped_one_is_a_doubt() {
 }
 
 #[test]
+fn a_replaced_column_is_no_doubt_if_the_mistake_has_left_it_alone() {
+    let doubts = [[1, 0], [0, 2]].map(|wrong| {
+        let update = ChangeKind::Update { before: row([1, 2]), after: row(wrong) };
+        targets_after(update, vec![alter("ab", "abc"), alter("abc", "ac")]).remarks.doubts.len()
+    });
+    assert_eq!(doubts, [1, 0]);
+}
+
+#[test]
 fn a_truncate_settles_no_row_that_a_flashback_has_brought_back() {
     let reasons = |ddls| {
         let mut reasons = Vec::new();
-        let mut targets = targets_after(ddls);
+        let mut targets = targets_after(delete(), ddls);
         targets
             .for_each(|target| {
                 reasons.extend(target.why_left());

@@ -33,8 +33,16 @@ pub(super) struct Conversion {
     pub(super) has_other_key: bool,
     /// What the kept DDLs do to the values.
     pub(super) notes: BTreeSet<String>,
-    /// The names of each dropped column and of an added one that may have got its values first.
-    pub(super) replaced: Vec<[String; 2]>,
+    pub(super) replacements: Vec<Replacement>,
+}
+
+/// A dropped column, and an added one that may have got its values first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Replacement {
+    /// The position of the dropped column in the images.
+    pub(super) offset: usize,
+    pub(super) dropped: String,
+    pub(super) added: String,
 }
 
 /// The versions through which images go.
@@ -89,7 +97,7 @@ impl Conversion {
             |(at, source): (usize, &Source)| matches!(source, Source::Image(old) if *old == at);
         conversion.is_identity =
             conversion.type_changes.is_empty() && conversion.sources.iter().enumerate().all(stays);
-        conversion.replaced = route.replaced_columns();
+        conversion.replacements = route.replacements(&find);
         conversion.has_other_key = !conversion.keeps_key(first, present);
         conversion
     }
@@ -186,22 +194,25 @@ impl Conversion {
 impl<'a> Route<'a> {
     /// A migration replaces a column in steps: it adds the new one, fills it in the rows that
     /// exist, and drops the old one.
-    fn replaced_columns(&self) -> Vec<[String; 2]> {
+    fn replacements(&self, find: impl Fn(&Column) -> Option<&'a Column>) -> Vec<Replacement> {
         let versions = &self.lineage.versions;
-        let (first, present) = (&versions[self.start], self.lineage.present());
-        let mut replaced = Vec::new();
+        let first = &versions[self.start];
+        let mut replacements = Vec::new();
         for at in (self.start + 1..versions.len()).filter(|at| !self.skipped[*at]) {
-            let before = &versions[at - 1];
-            let numbers = before.numbers.iter().flatten();
-            let dropped = numbers.clone().filter(|number| versions[at].column(**number).is_none());
-            let added = numbers.filter(|number| first.column(**number).is_none());
-            let added = added.filter_map(|number| present.column(*number));
-            for old in dropped.filter_map(|number| first.column(*number)) {
+            let numbers = versions[at - 1].numbers.iter().flatten().copied();
+            let dropped = numbers.clone().filter(|number| versions[at].column(*number).is_none());
+            let added = numbers.filter(|number| first.column(*number).is_none());
+            let added = added.filter_map(|number| versions[at].column(number));
+            for old in dropped.filter_map(|number| find(first.column(number)?)) {
                 let successors = added.clone().filter(|new| old.is_writable() && new.is_writable());
-                replaced.extend(successors.map(|new| [old.name.clone(), new.name.clone()]));
+                replacements.extend(successors.map(|new| Replacement {
+                    offset: old.offset,
+                    dropped: old.name.clone(),
+                    added: new.name.clone(),
+                }));
             }
         }
-        replaced
+        replacements
     }
 
     /// Takes the value of a column through all later versions. `None`: it ends without one.

@@ -21,7 +21,7 @@ use binlog_types::RecordId;
 use binlog_undo::building_blocks::Identity;
 
 use self::change::{Change, Role, SortedChanges};
-use self::conversion::{Conversion, Route};
+use self::conversion::{Conversion, Replacement, Route};
 use self::halves::Halves;
 use self::parts::Choice;
 use self::sorting::{Place, Sorting, why_untraceable};
@@ -82,6 +82,8 @@ struct Labeller<'a> {
     members: (RecordId, PlanSet),
     /// The layouts with own mistakes, and the position of the first mistaken delete in each.
     own_layouts: BTreeMap<usize, Option<u64>>,
+    /// The replaced columns in which own mistakes have removed a value, each with its lineage.
+    harmed_replacements: BTreeSet<(usize, Replacement)>,
 }
 
 pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), Error> {
@@ -109,6 +111,7 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         choices,
         members: Default::default(),
         own_layouts: BTreeMap::new(),
+        harmed_replacements: BTreeSet::new(),
     };
     // First, so that each comes before all else at the position of its DDL.
     old_rows.for_each(|row| match readers.get(&row.place.copy) {
@@ -259,14 +262,20 @@ impl Labeller<'_> {
         }
         let layout = &self.layouts[spooled.layout];
         let (role, plans) = self.role_of(spooled, layout);
+        let conversion = &self.conversions[spooled.layout];
+        let [before, after] = images(kind);
         if role == Role::Mistake && facts.has_own(&plans) {
             let first_delete = self.own_layouts.entry(spooled.layout).or_default();
             if matches!(kind, ChangeKind::Delete(_)) {
                 first_delete.get_or_insert(origin.position);
             }
+            let is_harmed = |one: &&Replacement| {
+                let [old, new] = [before, after].map(|row| row?.get(one.offset));
+                old.is_some() && old != new
+            };
+            let harmed = conversion.replacements.iter().filter(is_harmed);
+            self.harmed_replacements.extend(harmed.map(|one| (layout.lineage, one.clone())));
         }
-        let conversion = &self.conversions[spooled.layout];
-        let [before, after] = images(kind);
         let is_left_out = role == Role::Kept && facts.any_counts(&self.members.1);
         let change = Change {
             lineage: layout.lineage,
@@ -317,6 +326,15 @@ impl Labeller<'_> {
         remarks.unjudged.extend(own.map(|one| QualifiedName::of(&one.present().table)));
         let unchecked = lineages.iter().filter(|one| one.may_hide_orphans());
         remarks.unchecked.extend(unchecked.map(|one| QualifiedName::of(&one.present().table)));
+        for (lineage, Replacement { dropped, added, .. }) in &self.harmed_replacements {
+            let name = QualifiedName::of(&lineages[*lineage].present().table);
+            remarks.doubts.insert(format!(
+                "a later migration has added {added} to {name}, and then dropped {dropped}. If it \
+                 has filled the new column from the old one, do that again for the rows of this \
+                 incident: `reparo look` shows their old values. Reparo cannot check that, so \
+                 each run repeats this line"
+            ));
+        }
         for (at, first_delete) in &self.own_layouts {
             let Layout { table, lineage, version, .. } = &self.layouts[*at];
             let notes = self.conversions[*at].notes.iter();
@@ -329,13 +347,6 @@ impl Labeller<'_> {
             remarks.notes.extend(lineages[*lineage].originals.iter().map(|original| {
                 format!("NOTE: {name} counts as a copy of {original}, so only the copy changes")
             }));
-            for [old, new] in &self.conversions[*at].replaced {
-                remarks.doubts.insert(format!(
-                    "a later migration has added {new} to {name}, and then dropped {old}. If it \
-                     has filled the new column from the old one, do that again for the rows of \
-                     this incident: `reparo look` shows their old values"
-                ));
-            }
             if !unjudged.contains(lineage) || first_delete.is_none_or(|at| at > last_ddl_undo) {
                 continue;
             }
