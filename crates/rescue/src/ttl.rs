@@ -145,11 +145,12 @@ pub(crate) async fn find_deletes(
     verdict: &mut Verdict,
 ) -> Result<Run> {
     let table = QualifiedName::of(&harmful.tables[0]);
-    let mut names = BTreeSet::from([table.clone()]);
-    names.extend(present(cluster, &harmful.tables[0]).await?.map(|renamed| renamed.name));
-    let jobs = ended_jobs(cluster, harmful, &names).await?;
+    // Another table may have taken the name, with a proper TTL of its own.
+    let heir = with_wrong_rule(cluster, harmful).await?.map(|present| present.name);
+    let jobs = ended_jobs(cluster, harmful, heir.as_ref()).await?;
     let Some(first) = jobs.first() else { return Ok(Run::default()) };
-    names.extend(jobs.iter().filter_map(|job| job.table.clone()));
+    let names_of_jobs = jobs.iter().filter_map(|job| job.table.clone());
+    let names = BTreeSet::from_iter(names_of_jobs.chain(heir).chain([table.clone()]));
     let column = &ttl_set_by(harmful).column;
     let range = Range {
         after: first.period.after.max(harmful.ddl.commit_ts),
@@ -218,12 +219,12 @@ fn compare_counts(
 
 /// The SQL condition for the jobs of a table. It keeps its TTL through a RENAME, which changes its
 /// name, and through a TRUNCATE or an online schema change, which change its id.
-fn is_job_of(id: TableId, names: &BTreeSet<QualifiedName>) -> String {
-    let has_name = names.iter().map(|name| {
+fn is_job_of(id: TableId, name: Option<&QualifiedName>) -> String {
+    let has_name = name.map(|name| {
         let [database, table] = [&name.database, &name.table].map(|part| literal::text(part));
         format!(" OR (table_schema = {database} AND table_name = {table})")
     });
-    format!("(parent_table_id = {}{})", id.0, String::from_iter(has_name))
+    format!("(parent_table_id = {}{})", id.0, has_name.unwrap_or_default())
 }
 
 /// Waits for the jobs that began between the DDL and [`stop`]. Returns the jobs that may have
@@ -231,7 +232,7 @@ fn is_job_of(id: TableId, names: &BTreeSet<QualifiedName>) -> String {
 async fn ended_jobs(
     cluster: &mut Cluster,
     harmful: &HarmfulDdl,
-    names: &BTreeSet<QualifiedName>,
+    name: Option<&QualifiedName>,
 ) -> Result<Vec<Job>> {
     let start = harmful.ddl.commit_ts.ts().physical() / 1000;
     let marks = UNDO.quoted(&cluster.session);
@@ -243,7 +244,7 @@ async fn ended_jobs(
              INTERVAL 14 HOUR, deleted_rows, summary_text, {stop_seconds}, table_schema, \
              table_name FROM mysql.tidb_ttl_job_history WHERE {} AND create_time BETWEEN \
              FROM_UNIXTIME({start}) AND {stop} ORDER BY 1",
-            is_job_of(harmful.tables[0].table.id, names)
+            is_job_of(harmful.tables[0].table.id, name)
         )
     } else {
         let rule = ttl_set_by(harmful).shown();
@@ -313,12 +314,11 @@ mod tests {
     }
 
     #[test]
-    fn a_job_is_found_by_the_id_or_by_a_name_of_its_table() {
-        let names = ["it's", "t"].map(|table| QualifiedName::new("d", table));
+    fn a_job_is_found_by_the_id_or_by_the_name_of_its_table() {
+        assert_eq!(is_job_of(TableId(7), None), "(parent_table_id = 7)");
         assert_eq!(
-            is_job_of(TableId(7), &names.into()),
-            "(parent_table_id = 7 OR (table_schema = 'd' AND table_name = 'it\\'s') OR \
-             (table_schema = 'd' AND table_name = 't'))"
+            is_job_of(TableId(7), Some(&QualifiedName::new("d", "it's"))),
+            r"(parent_table_id = 7 OR (table_schema = 'd' AND table_name = 'it\'s'))"
         );
         let row = ["10", "20", "2020-01-01", "5", "{}", "90", "d", "renamed"];
         let job = Job::of_row(&row.map(|text| Some(text.to_owned()))).unwrap();
