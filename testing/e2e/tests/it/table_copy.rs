@@ -114,12 +114,15 @@ async fn tables_are_copied_as_they_were() {
     let databases = ["bank", "churn"];
     // churn.hist has no key, and its columns change later. churn.bigtxn is created later.
     let tables = "-table=bank.*,churn.t0,churn.bigtxn";
+    // A later ALTER narrows bank.orders.payload, although it cuts no value.
+    let accept = "-allow-doubts";
     let mut expected = selected(fixtures::contents("txn", "t006").unwrap(), &databases);
     expected.tables.retain(|(schema, table), _| schema == "bank" || table == "t0");
     let restore = LiveRestore { system: Some(&system), live_port: live.port(), account: "reader" };
     let into = format!("mysql://root@127.0.0.1:{}", other.port());
 
-    let planned = restore.run(point("txn", "t006"), &[tables, "-into", &into, "-dry-run"]).unwrap();
+    let planned =
+        restore.run(point("txn", "t006"), &[tables, accept, "-into", &into, "-dry-run"]).unwrap();
     assert!(planned.contains("nothing was written"), "{planned}");
     assert!(!other.sql("SHOW DATABASES").unwrap().contains("bank"));
 
@@ -127,7 +130,7 @@ async fn tables_are_copied_as_they_were() {
     let name = expected.tables.keys().next().unwrap();
     let incomplete = format!("{}._reparo_incomplete_{}", name.0, name.1);
     other.sql(&format!("CREATE DATABASE {}; CREATE TABLE {incomplete} (x INT)", name.0)).unwrap();
-    let report = restore.run(point("txn", "t006"), &[tables, "-into", &into]).unwrap();
+    let report = restore.run(point("txn", "t006"), &[tables, accept, "-into", &into]).unwrap();
     assert!(
         report.contains("later row changes") && report.contains("imports leave no binlogs"),
         "{report}"
@@ -137,13 +140,13 @@ async fn tables_are_copied_as_they_were() {
     let keyless =
         restore.run(point("txn", "t006"), &["-table=churn.hist", "-into", &into, "-dry-run"]);
     assert!(keyless.unwrap_err().contains("churn.hist has no key"));
-    let again = restore.run(point("txn", "t006"), &[tables, "-into", &into]).unwrap_err();
+    let again = restore.run(point("txn", "t006"), &[tables, accept, "-into", &into]).unwrap_err();
     assert!(again.contains("already has the table"), "{again}");
 
     // Into a file.
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("copy.db");
-    restore.run(point("txn", "t006"), &[tables, "-into", &into_file(&file)]).unwrap();
+    restore.run(point("txn", "t006"), &[tables, accept, "-into", &into_file(&file)]).unwrap();
     let copied = selected(sqlite::contents(&file).await, &databases);
     assert_same(&expected, &with_columns_of(&expected, copied), &sqlite::comparison());
 
