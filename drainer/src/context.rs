@@ -59,8 +59,8 @@ pub(crate) struct Context {
     pub(crate) doubts: OnceLock<Doubts>,
     /// See [`binlog_sink::Sink::consistent_from`].
     pub(crate) consistent_from: OnceLock<CommitTs>,
-    /// See [`binlog_sink::Sink::begun_jobs`].
-    pub(crate) begun_jobs: OnceLock<Vec<binlog_types::JobId>>,
+    /// See [`binlog_sink::Sink::finished_jobs`].
+    pub(crate) finished_jobs: OnceLock<Vec<binlog_types::JobId>>,
     /// The commit_ts of the last DDL that the sink has received.
     pub(crate) last_ddl: Mutex<CommitTs>,
     /// The pumps that the stream reads.
@@ -138,7 +138,7 @@ impl Context {
             skipped_commits,
             doubts: OnceLock::new(),
             consistent_from: OnceLock::new(),
-            begun_jobs: OnceLock::new(),
+            finished_jobs: OnceLock::new(),
             last_ddl: Mutex::default(),
             checkpoint: AtomicU64::new(0),
             start_position: AtomicU64::new(0),

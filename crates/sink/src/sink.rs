@@ -190,6 +190,16 @@ impl Sink {
         &self.begun_jobs
     }
 
+    /// The jobs of [`Sink::begun_jobs`] whose result the destination has for certain. It may have
+    /// refused the others, so a user's skip must still be able to leave them out.
+    pub fn finished_jobs(&self) -> Vec<JobId> {
+        match &self.backend {
+            Backend::MySql(sink) => sink.finished_jobs(),
+            // SQLite saves a job in the transaction of its DDL.
+            _ => self.begun_jobs.clone(),
+        }
+    }
+
     /// The transaction of which an earlier run has applied only some rows.
     pub fn partly_applied(&self) -> Option<RecordId> {
         let (record, rows) = self.applied_keyless();

@@ -117,7 +117,7 @@ async fn fetch(
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
-        begun_jobs: context.begun_jobs.get().cloned().unwrap_or_default(),
+        begun_jobs: context.finished_jobs.get().cloned().unwrap_or_default(),
         // SQLite commits each submission, so a whole transaction has to be in memory there.
         spool_dir: (!is_sqlite || !settings.keeps_transactions_whole())
             .then(|| settings.data_dir.clone()),

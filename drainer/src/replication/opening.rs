@@ -65,7 +65,7 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         sink.repeat_after_checkpoint().await.map_err(Error::DestinationUnavailable)?;
     }
     context.consistent_from.get_or_init(|| sink.consistent_from());
-    context.begun_jobs.get_or_init(|| sink.begun_jobs().to_vec());
+    context.finished_jobs.get_or_init(|| sink.finished_jobs());
     let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) =
         (checkpoint, settings.initial_commit_ts)

@@ -103,10 +103,7 @@ impl EventStream {
             .with_stored_histories(options.stored_histories.clone());
         let mut interpreter = Interpreter::new(start);
         interpreter.move_ddls_early(options.after);
-        // The destination may have refused a begun job, and the user may have skipped it since.
-        if options.skipped_commits.next_above(options.after).is_none() {
-            interpreter.set_begun_jobs(options.begun_jobs.clone());
-        }
+        interpreter.set_begun_jobs(options.begun_jobs.clone());
         interpreter.set_unknown_ddl(options.unknown_ddl);
         interpreter.set_virtual_values(options.virtual_values);
         if options.passes_undecodable_rows {

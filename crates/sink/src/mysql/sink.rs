@@ -159,6 +159,11 @@ impl MySqlSink {
         self.saved_state.iter().flat_map(|state| state.begun_jobs.keys().copied()).collect()
     }
 
+    /// See [`Sink::finished_jobs`](crate::Sink::finished_jobs).
+    pub(crate) fn finished_jobs(&self) -> Vec<JobId> {
+        self.saved_state.iter().flat_map(SavedState::finished_jobs).collect()
+    }
+
     /// The row progress that earlier runs made beyond the checkpoint.
     pub(crate) fn earlier_progress(&self) -> RowProgress {
         self.saved_state.as_ref().map(|state| state.earlier_progress).unwrap_or_default()

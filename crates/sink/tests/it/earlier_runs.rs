@@ -36,12 +36,27 @@ async fn a_job_runs_once_at_whatever_position_it_comes() {
 
         let mut sink = database.open().await;
         assert!(sink.begun_jobs().contains(&JOB));
+        assert!(sink.finished_jobs().contains(&JOB));
         sink.apply(vec![alter_at(40)]).await.unwrap();
         assert_eq!(sink.doubts().list(), []);
         assert_eq!(database.rows("d", "t").await, ["1,7"]);
         let checkpoint = Checkpoint { commit_ts: CommitTs::new(40), ..Checkpoint::default() };
         sink.save_checkpoint(checkpoint).await.unwrap();
         assert_eq!(database.open().await.begun_jobs(), []);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_job_that_the_destination_has_refused_is_not_finished() {
+    let before = in_db(keyed().build());
+    let after = in_db(keyed().column("c", ColumnType::int()).build());
+    let change = SchemaChange::AlterTable { before, after };
+    for database in Database::servers() {
+        let alter = job_at(20, job_type::MULTI_SCHEMA_CHANGE, &change);
+        assert!(database.open().await.apply(vec![alter]).await.is_err(), "the table is missing");
+        let sink = database.open().await;
+        assert_eq!((sink.begun_jobs(), sink.finished_jobs()), (&[JOB][..], Vec::new()));
     }
 }
 

@@ -338,6 +338,12 @@ impl SavedState {
         }
         Ok(())
     }
+
+    /// The jobs of `begun_jobs` whose last statement has succeeded.
+    pub(crate) fn finished_jobs(&self) -> Vec<JobId> {
+        let is_done = |record| self.intents.get(record).is_some_and(|intent| intent.is_done);
+        self.begun_jobs.iter().filter(|(_, record)| is_done(*record)).map(|(job, _)| *job).collect()
+    }
 }
 
 /// Reads the current timestamp of a TiDB destination. Returns 0 if that fails, for example for lack
