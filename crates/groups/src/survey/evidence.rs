@@ -118,16 +118,6 @@ impl Class<'_> {
         self.timeline.sum_of_rows(&self.entries[positions.clone()])
     }
 
-    fn reason_of(&self, tie: Tie) -> Reason {
-        let [own, other] =
-            [tie.field, tie.other_field].map(|field| self.timeline.fields.name(field));
-        match tie.relation {
-            Relation::Same => Reason::SameRows,
-            Relation::Child => Reason::Reference { child: own, parent: other },
-            Relation::Parent => Reason::Reference { child: other, parent: own },
-        }
-    }
-
     /// The application does not usually do this around `span`.
     fn is_rare_shape(&self, span: &Span) -> bool {
         self.times_of_shape.calm_rate(span).count == 0
@@ -164,7 +154,7 @@ impl Class<'_> {
         let standing =
             if is_certain { Standing::Certain } else { tie.standing.max(Standing::Tied) };
         let weight = if is_likely { Weight::Likely(standing) } else { Weight::Doubtful };
-        self.finding(positions, weight, self.reason_of(tie))
+        self.finding(positions, weight, tie.reason(self.timeline))
     }
 
     /// Whoever has made the rows that the mistake has deleted is no part of it.
@@ -176,6 +166,13 @@ impl Class<'_> {
     pub(super) fn weigh_burst_of_ties(&self, tie: Tie, breadth: usize) -> Option<Finding> {
         let burst = self.times.burst(self.period)?;
         let attached = self.attached_part_of(&burst);
+        let all_in_the_core = self.times_of_shape.within(&self.period.core()).len();
+        if self.is_thin(&attached, breadth)
+            && !tie.removes_children()
+            && all_in_the_core > 2 * attached.len()
+        {
+            return None;
+        }
         // Visitors, too, stop using a row when it is gone. But they take their time before that.
         let is_slow = attached != self.attached(self.period.margin_millis())
             && slack_of(&self.times.all[attached.clone()]) > self.period.margin_millis();
@@ -188,9 +185,15 @@ impl Class<'_> {
         Some(Finding { usual: self.times.calm_rate(&burst).expected_in(&burst), ..finding })
     }
 
-    /// Others of its shape have become members by such a tie.
+    /// Others of its shape have become members by such a tie. One shape of a loop has longer
+    /// pauses than all of its shapes together.
     pub(super) fn weigh_confirmed_tie(&self, tie: Tie) -> Option<Finding> {
-        self.tied(tie, 1, self.running_in(&self.period.core()), true)
+        let core = self.period.core();
+        let positions = match self.is_rare_shape(&core) {
+            true => self.attached(self.period.margin_millis()),
+            false => self.running_in(&core),
+        };
+        self.tied(tie, 1, positions, true)
     }
 
     /// Without a burst, such a tie counts only in the very time of the mistake.
@@ -211,7 +214,7 @@ impl Class<'_> {
             |positions: &Range<usize>| self.is_thin(positions, breadth) && !tie.removes_children();
         let is_usual_shape = !self.is_rare_shape(&core);
         if let Some(rate) = times.steady_rate(&core) {
-            return self.beside_steady_work(rate, self.reason_of(tie));
+            return self.beside_steady_work(rate, tie.reason(self.timeline));
         }
         let attached = self.attached(period.slack);
         let near = self.running_in(&if tie.other_verb == Verb::Update && is_usual_shape {

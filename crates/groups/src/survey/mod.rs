@@ -2,8 +2,8 @@
 //!
 //! In each round, `ties` connects the open transactions with the newest members, and `evidence`
 //! weighs their `classes` by the `rates` around the `period`. The best findings become members.
-//! `odd_ones` and `bystanders` split the named groups, and `strangers` the others, also by the
-//! application's `habits`. `new_tables` says how much of the past is known.
+//! `odd_ones` and `bystanders` split the named groups, and `strangers` the others. `habits` tell
+//! whose next step a transaction is. `new_tables` says how much of the past is known.
 
 mod bystanders;
 mod classes;
@@ -24,8 +24,10 @@ use binlog_types::{Range, RecordId, Ts};
 
 use self::classes::Shapes;
 use self::evidence::{Finding, Weight};
+use self::habits::Habits;
 pub use self::period::REACH_MILLIS;
 use self::period::{Period, slack_of};
+use self::rates::MIN_BURST;
 use self::strangers::Strangers;
 use self::ties::{Standing, Ties, common_values};
 use crate::group::{Group, Label, Reason, digest};
@@ -331,6 +333,15 @@ impl<'a> Growth<'a> {
                 all.extend(uses);
                 continue;
             }
+            if standing.is_none()
+                && self.rounds < MAX_ROUNDS
+                && let steps = self.take_steps_of_members()
+                && !steps.is_empty()
+            {
+                self.adopt(&steps, Standing::Tied);
+                all.extend(steps);
+                continue;
+            }
             findings.retain(|finding| standing.is_none() || Some(rank(finding)) == best);
             findings.iter().for_each(|finding| self.close(&finding.entries));
             if let Some(standing) = standing {
@@ -363,6 +374,22 @@ impl<'a> Growth<'a> {
             reason: Reason::UsesInserts,
             usual: 0.0,
         }))
+    }
+
+    /// Closes what follows the members by habit.
+    fn take_steps_of_members(&mut self) -> Vec<Finding> {
+        let Growth { timeline, ref ties, period, ref open, ref members, .. } = *self;
+        if members.len() < MIN_BURST {
+            return Vec::new();
+        }
+        let steps = Habits { timeline, ties, period, members }.steps_of_members(open);
+        let steps = Vec::from_iter(steps.into_iter().filter_map(|entries| {
+            let tie = ties.of(entries[0])?;
+            let weight = Weight::Likely(tie.standing.max(Standing::Tied));
+            Some(Finding { entries, weight, reason: tie.reason(timeline), usual: 0.0 })
+        }));
+        steps.iter().for_each(|finding| self.close(&finding.entries));
+        steps
     }
 
     /// The transactions of the period for which there is no evidence.

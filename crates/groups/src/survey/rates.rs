@@ -122,17 +122,19 @@ impl Times {
 
     /// The span around `period` whose rate stands out most from both of its flanks, if any does.
     pub(super) fn burst(&self, period: Period) -> Option<Span> {
-        self.least_likely_span(period, f64::max)
+        self.least_likely_span(period, |before, after| [before, after])
     }
 
     /// Like [`Times::burst`], for one that is still running.
     pub(super) fn unfinished_burst(&self, period: Period) -> Option<Span> {
-        self.least_likely_span(period, |before, _| before)
+        self.least_likely_span(period, |before, _| [before; 2])
     }
 
-    /// `chance` gets the chances by the flank before, and by the one after.
-    fn least_likely_span(&self, period: Period, chance: fn(f64, f64) -> f64) -> Option<Span> {
-        let mut best = (BURST_CHANCE.ln(), None);
+    /// `counted` gets the chances by the flank before, and by the one after. Each that it returns
+    /// must be small. Their product ranks the spans: by the weaker flank alone, a span would lose
+    /// nothing if it left a part of the burst in the other one.
+    fn least_likely_span(&self, period: Period, counted: fn(f64, f64) -> [f64; 2]) -> Option<Span> {
+        let mut best = (0.0, None);
         let mut span = period.widened(0);
         let doubled = |pause: &i64| (*pause < REACH_MILLIS).then(|| REACH_MILLIS.min(2 * pause));
         for pause in [0].into_iter().chain(std::iter::successors(Some(period.slack), doubled)) {
@@ -144,8 +146,9 @@ impl Times {
             let [before, after] = self
                 .flanks_with_silence(&padded)
                 .map(|flank| self.rate(&flank).log_chance(count, &padded));
-            if count >= MIN_BURST && chance(before, after) < best.0 {
-                best = (chance(before, after), Some(span.clone()));
+            let [one, other] = counted(before, after);
+            if count >= MIN_BURST && one.max(other) < BURST_CHANCE.ln() && one + other < best.0 {
+                best = (one + other, Some(span.clone()));
             }
         }
         best.1

@@ -18,7 +18,9 @@ use crate::timeline::{EntryId, Timeline};
 /// More strangers of one kind form a single group.
 const MAX_SINGLE_GROUPS: usize = 5;
 /// A habit is good evidence, so up to one in so many may leave their group for it.
-const RARITY_OF_STEPS: usize = 3;
+const RARITY_OF_STEPS: usize = 2;
+/// If more than one in so many updates repeat a row, that is how the mistake works.
+const RARITY_OF_REPETITIONS: usize = 3;
 
 pub(super) struct Strangers<'a> {
     pub(super) timeline: &'a Timeline,
@@ -124,7 +126,7 @@ impl Strangers<'_> {
             2 * known > keys.len()
         };
         let repetitions = entries.iter().filter(repeats).count();
-        if RARITY_OF_STEPS * repetitions <= entries.len() { repetitions } else { 0 }
+        if RARITY_OF_REPETITIONS * repetitions <= entries.len() { repetitions } else { 0 }
     }
 
     /// Whether visitors may do the very same, as with a counter.

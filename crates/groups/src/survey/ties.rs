@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use binlog_accidents::incidents::Verb;
 
+use crate::group::Reason;
 use crate::names::{names_parent, names_table, words};
 use crate::timeline::fields::{FieldId, Fields, Trace};
 use crate::timeline::{EntryId, Timeline};
@@ -57,6 +58,15 @@ pub(super) struct Tie {
 }
 
 impl Tie {
+    pub(super) fn reason(&self, timeline: &Timeline) -> Reason {
+        let [own, other] = [self.field, self.other_field].map(|field| timeline.fields.name(field));
+        match self.relation {
+            Relation::Same => Reason::SameRows,
+            Relation::Child => Reason::Reference { child: own, parent: other },
+            Relation::Parent => Reason::Reference { child: other, parent: own },
+        }
+    }
+
     /// Other people's rows have the same parents, and small numbers are often equal.
     pub(super) fn is_weak(&self) -> bool {
         self.basis == Basis::Learnt || self.is_shared_parent()

@@ -9,8 +9,8 @@ use super::generator::generate;
 use super::operator::{Ending, answer_all};
 use super::world::Write::{Delete, Insert, Set};
 use super::world::{
-    ACCOUNTS, DETAILS, DOCUMENTS, END_MILLIS, LIMITS, NOTES, PROFILES, References, SESSIONS, STATE,
-    TAGS, TOTALS, World, Write, incident_of, range,
+    ACCOUNTS, COUNT, DETAILS, DOCUMENTS, END_MILLIS, LIMITS, NOTES, PROFILES, References, SESSIONS,
+    SLUG, STATE, TAGS, TOTALS, World, Write, incident_of, range,
 };
 use crate::{GroupId, Label, Limits, ListedGroup, Named, Reason, survey};
 
@@ -389,4 +389,64 @@ fn a_second_usual_update_is_counted_if_it_has_most_of_the_same_rows() {
     let named = incident_of(records.into_iter().step_by(2));
     let ending = answer_all(&world.timeline(LIMITS, range()), &named, &world.accident);
     assert_eq!((ending.first[1].run.records.len(), ending.first[1].usual), (21, 1));
+}
+
+#[test]
+fn a_long_loop_is_whole_despite_a_hiccup_and_a_plan_soon_after_it() {
+    let mut world = World::new(References::Hidden);
+    let end = END_MILLIS - 20_000;
+    for id in 1..=60 {
+        let time = end - 36_700 + 600 * id as u64 - if id <= 8 { 540 } else { 0 };
+        let details = (1..=8).map(|step| Insert((SESSIONS, 1000 + 10 * id + step, id)));
+        let writes = [Set((DOCUMENTS, id, 900), STATE, 1)].into_iter().chain(details);
+        for (write, step) in writes.zip(0..) {
+            let record = world.commit(time + 60 * step, [write]);
+            world.accident.insert(record);
+        }
+    }
+    add_daily_work(&mut world, |id| Insert((SESSIONS, id, id)));
+    let named = world.commit(end, [Delete((ACCOUNTS, 900, 0))]);
+    world.accident.insert(named);
+    assert_eq!(ends_right(&world, [named]).proposed(), world.accident);
+}
+
+#[test]
+fn the_next_steps_of_the_mistake_are_told_from_as_many_of_visitors_on_the_same_rows() {
+    let touch = |id| Set((NOTES, 500 + id, id), STATE, 1);
+    let closings = (1..=12).map(|id| vec![Set((DOCUMENTS, id, 0), STATE, 1)]);
+    let (mut world, records) = with_accident(1700, closings);
+    for id in 1..=12 {
+        let record = world.commit(START + 1700 * (id as u64 - 1) + 900, [touch(id)]);
+        world.accident.insert(record);
+    }
+    let visits = (0..290).map(|step| (step * 2000 + step * step * 370 % 900, step as i64 * 7 % 24));
+    // One visitor comes between a member and its next step.
+    for (time, id) in visits.chain([(START + 1700 * 4 + 300, 5)]) {
+        world.commit(time, [Set((DOCUMENTS, id, 0), COUNT, 2), Set((DOCUMENTS, id, 0), SLUG, 2)]);
+        let new_note = (id > 12).then_some(Insert((NOTES, 600 + id, id)));
+        world.commit(time + 900, [touch(id)].into_iter().chain(new_note));
+    }
+    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+}
+
+#[test]
+fn work_that_is_busy_with_the_rows_of_the_mistake_is_not_its_next_step() {
+    let closings = (1..=12).map(|id| vec![Set((DOCUMENTS, id, 0), STATE, 1)]);
+    let (mut world, records) = with_accident(1700, closings);
+    add_daily_work(&mut world, |id| Insert((NOTES, id, id % 12 + 1)));
+    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+}
+
+#[test]
+fn a_few_visitors_on_the_rows_of_a_long_loop_are_no_burst_after_a_silent_past() {
+    let closings = (1..=60).map(|id| vec![Set((DOCUMENTS, id, 0), STATE, 1)]);
+    let (mut world, records) = with_accident(500, closings);
+    for step in 0..120 {
+        let document = if matches!(step, 9 | 11 | 12 | 14) { 30 + step } else { 100 + step };
+        world.commit(
+            START - 20_100 + 2500 * step as u64 + (step * step * 370 % 1500) as u64,
+            [Insert((NOTES, step, document))],
+        );
+    }
+    assert_eq!(ends_right(&world, records).proposed(), world.accident);
 }
