@@ -2,7 +2,10 @@
 
 use std::ffi::OsString;
 
-use binlog_cli::{Flag, HostPort, Program, ServerUrl, TLS_OPTIONS, shell_word, without_password};
+use binlog_cli::{
+    Flag, HostPort, Program, ServerUrl, TLS_OPTIONS, option_file_hints, shell_word,
+    without_password,
+};
 
 use crate::command::shown_programs;
 use crate::settings::MYSQL_PORT;
@@ -142,7 +145,14 @@ pub(crate) fn for_client_options(args: &[OsString]) -> Option<String> {
 /// Returns the hints for a command that has failed with the text `error`.
 pub(crate) fn for_failure(args: &[OsString], error: &str) -> impl Iterator<Item = String> {
     let login = error.contains("1045 (28000)").then(|| LOGIN_HINT.to_owned());
-    login.into_iter().chain(for_missing_port(args, error))
+    let of_file = login.as_ref().and_then(|_| for_option_file(args)).unwrap_or_default();
+    login.into_iter().chain(of_file).chain(for_missing_port(args, error))
+}
+
+fn for_option_file(args: &[OsString]) -> Option<Vec<String>> {
+    let typed = Typed::parse(args)?;
+    let (_, path) = typed.flags.iter().rfind(|(flag, _)| flag.name == "defaults-file")?;
+    Some(option_file_hints(path.as_ref()?))
 }
 
 fn for_missing_port(args: &[OsString], error: &str) -> Option<String> {

@@ -66,7 +66,7 @@ pub use login::{Login, TLS_OPTIONS};
 pub use names::split_name;
 pub use open_files::raise_open_files;
 pub use operator::{hostname, new_action_entry, operator_name, shell_word};
-pub use option_file::read_option_file;
+pub use option_file::{option_file_hints, read_option_file};
 pub use program::Program;
 pub use progress::{Progress, time_left};
 pub use push::push_metrics;

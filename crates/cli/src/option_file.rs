@@ -4,6 +4,7 @@
 //! <https://github.com/mysql/mysql-server/blob/08f46b3c00ee/mysys/my_default.cc>. No error quotes a
 //! line, because it may have the password.
 
+use std::io::ErrorKind::{NotFound, PermissionDenied};
 use std::path::{Path, PathBuf};
 
 use binlog_types::SslMode;
@@ -28,9 +29,27 @@ pub fn read_option_file(path: &str) -> Result<Login, String> {
     reader.finish().map_err(|why| format!("-defaults-file {path}: {why}"))
 }
 
+/// Says what in the file of `-defaults-file` may explain a refused login.
+pub fn option_file_hints(path: &str) -> Vec<String> {
+    let mut reader = Reader::default();
+    if reader.file(&user_path(path), 0).is_err() {
+        return Vec::new();
+    }
+    let of_password = reader.cut_password.map(|place| {
+        format!("{place}: the password ends at the #, which begins a comment. Put it in quotes.")
+    });
+    reader.unread.into_iter().chain(of_password).collect()
+}
+
 #[derive(Default)]
 struct Reader {
     login: Login,
+    /// The file and the line that is being read.
+    place: String,
+    /// The place of the password, if a `#` may have cut it.
+    cut_password: Option<String>,
+    /// A sentence for each included file that cannot be opened.
+    unread: Vec<String>,
     has_options: bool,
     /// MariaDB's `ssl`.
     wants_tls: Option<bool>,
@@ -41,7 +60,15 @@ struct Reader {
 impl Reader {
     fn file(&mut self, path: &Path, depth: usize) -> Result<(), String> {
         let name = path.display();
-        let text = decode(&read_user_file(path).map_err(|error| format!("{name}: {error}"))?);
+        let text = match read_user_file(path) {
+            Ok(bytes) => decode(&bytes),
+            // The client goes on, too. Only a missing `!includedir` stops it.
+            Err(error) if depth > 0 && matches!(error.kind(), NotFound | PermissionDenied) => {
+                self.unread.push(format!("The included file {name} was not read: {error}."));
+                return Ok(());
+            }
+            Err(error) => return Err(format!("{name}: {error}")),
+        };
         if text.contains('\0') {
             return Err(format!(
                 "{name}: it is no text. Name a plain option file, and no encrypted .mylogin.cnf"
@@ -49,6 +76,7 @@ impl Reader {
         }
         let mut is_for_client = None;
         for (line, number) in text.replace("\r\n", "\n").split(['\n', '\r']).zip(1..) {
+            self.place = format!("{name}, line {number}");
             self.line(line.trim_start(), &mut is_for_client, depth)
                 .map_err(|why| format!("{name}, line {number}: {why}"))?;
         }
@@ -79,13 +107,19 @@ impl Reader {
         if !is_for_client.ok_or("write [client] above the first option")? {
             return Ok(());
         }
+        let whole_len = line.len();
         let line = without_comment(line);
+        let is_cut = line.len() < whole_len && !line.ends_with([' ', '\t', '"', '\'']);
         let (name, value) = line.split_once('=').unwrap_or((line, ""));
         let name = name.trim().to_lowercase().replace('_', "-");
         if name.contains([':', ' ', '\t']) {
             return Err("write NAME=VALUE".to_owned());
         }
-        Ok(self.option(name.trim_start_matches("loose-"), &unquote(value.trim_ascii()))?)
+        let name = name.trim_start_matches("loose-");
+        if matches!(name, "password" | "pass") {
+            self.cut_password = is_cut.then(|| self.place.clone());
+        }
+        Ok(self.option(name, &unquote(value.trim_ascii()))?)
     }
 
     fn option(&mut self, name: &str, value: &str) -> Result<(), &'static str> {
@@ -111,7 +145,11 @@ impl Reader {
 
     fn finish(self) -> Result<Login, String> {
         if !self.has_options {
-            return Err("it names no account. Write user and password under [client]".to_owned());
+            let advice = "it names no account. Write user and password under [client]".to_owned();
+            return Err(self
+                .unread
+                .iter()
+                .fold(advice, |text, note| format!("{}. {note}", text.trim_end_matches('.'))));
         }
         let mut login = self.login;
         login.ssl_mode = login.ssl_mode.or(match self.wants_tls {
@@ -241,6 +279,36 @@ mod tests {
         std::fs::write(format!("{dir}/b.old"), &circle).unwrap();
         assert_eq!(read(format!("!includedir {dir}")).unwrap().user, "anna");
         assert!(read(circle).unwrap_err().contains("include each other"));
+    }
+
+    #[test]
+    fn a_missing_included_file_is_skipped_but_a_missing_directory_is_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let missing = format!("{}/missing.cnf", folder.path().display());
+        assert_eq!(read(format!("!include {missing}\n[client]\nuser=anna")).unwrap().user, "anna");
+        let error = read(format!("!include {missing}")).unwrap_err();
+        assert!(error.contains("names no account") && error.contains(&missing), "{error}");
+        assert!(read(format!("!includedir {missing}\n[client]\nuser=anna")).is_err());
+        assert!(read_option_file(&missing).is_err());
+    }
+
+    #[test]
+    fn a_hint_names_the_file_with_the_cut_password() {
+        let folder = tempfile::tempdir().unwrap();
+        let [main, inner] =
+            ["main", "inner"].map(|name| format!("{}/{name}.cnf", folder.path().display()));
+        std::fs::write(&main, format!("!include {inner}")).unwrap();
+        assert!(option_file_hints(&main)[0].contains(&format!("{inner} was not read")));
+        let hints = |password: &str| {
+            std::fs::write(&inner, format!("[client]\npassword={password}")).unwrap();
+            option_file_hints(&main).concat()
+        };
+        let hint = hints("secret#7");
+        assert!(hint.starts_with(&format!("{inner}, line 2: ")), "{hint}");
+        assert!(!hint.contains("secret"), "{hint}");
+        for password in ["secret", "'secret#7'", "secret # old", "a#b\npassword=secret"] {
+            assert_eq!(hints(password), "");
+        }
     }
 
     #[test]

@@ -104,6 +104,10 @@ fn the_account_of_the_client_logs_in() -> Result<()> {
     std::fs::write(shell.path(".my.cnf"), file)?;
     shell.run(&format!("HOME=$PWD {} -defaults-file=~/.my.cnf", actions("")), 0)?;
     shell.run("cat .my.cnf | reparo backup -defaults-file /dev/stdin -out b", 0)?;
+    std::fs::write(shell.path("cut.cnf"), "!include gone.cnf\n[client]\npassword=hunter#2")?;
+    let cut = shell.run(&format!("{} -defaults-file cut.cnf", actions("anna@")), 1)?;
+    assert!(cut.contains("cut.cnf, line 3: the password ends at the #"), "{cut}");
+    assert!(cut.contains("gone.cnf was not read") && !cut.contains("hunter"), "{cut}");
 
     let plain = shell.run(&format!("{}'?ssl-mode=REQUIRED'", actions("root@")), 1)?;
     assert!(plain.contains("does not support TLS"), "{plain}");
