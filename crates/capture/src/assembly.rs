@@ -11,9 +11,11 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::io;
 
+use binlog_catalog::meta::MAX_GLOBAL_ID;
 use binlog_types::{CommitTs, RecordId};
 
 use crate::change::Change;
+use crate::key_range::split_row_key;
 use crate::spool::{SortedRun, SpoolFile};
 
 /// The memory that a transaction takes in addition to its changes.
@@ -26,6 +28,8 @@ pub(crate) struct Assembly {
     /// The spilled runs, as a min-heap by their first change.
     runs: BinaryHeap<Reverse<Run>>,
     last_run_number: u64,
+    /// See [`Capture::without_rows_after`](crate::Capture::without_rows_after).
+    pub(crate) rows_end: Option<CommitTs>,
 }
 
 /// The changes of a transaction, at least one. A region sends them mostly in the order of their
@@ -54,6 +58,9 @@ impl Transaction {
 impl Assembly {
     /// Adds a change. A new subscription repeats changes: these take room until they are read.
     pub(crate) fn add(&mut self, change: Change) {
+        if self.is_unwanted(change.transaction, &change.key) {
+            return;
+        }
         let transaction = match self.in_memory.last_entry() {
             Some(last) if *last.key() == change.transaction => last.into_mut(),
             _ => self.in_memory.entry(change.transaction).or_default(),
@@ -68,14 +75,23 @@ impl Assembly {
         self.memory += memory;
     }
 
+    fn is_unwanted(&self, transaction: RecordId, key: &[u8]) -> bool {
+        // The tables with higher ids have the DDL jobs.
+        self.rows_end.is_some_and(|end| transaction.commit_ts > end)
+            && split_row_key(key).is_some_and(|(id, _)| id <= MAX_GLOBAL_ID)
+    }
+
     /// Adds a sorted run. If an earlier run has the same change, the images of the new run win.
     pub(crate) fn add_run(&mut self, run: SortedRun) {
         self.last_run_number += 1;
         self.runs.push(Reverse(Run { run, number: self.last_run_number }));
     }
 
-    /// Whether a change is in memory. Does not search the spilled runs.
+    /// Whether a change is in memory, or is not needed. Does not search the spilled runs.
     pub(crate) fn contains(&mut self, transaction: RecordId, key: &[u8]) -> bool {
+        if self.is_unwanted(transaction, key) {
+            return true;
+        }
         let Some(transaction) = self.in_memory.get_mut(&transaction) else { return false };
         transaction.sorted().binary_search_by_key(&key, |change| &change.key).is_ok()
     }

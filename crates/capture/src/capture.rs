@@ -140,6 +140,14 @@ impl Capture {
         Capture { end, ..self }
     }
 
+    /// Drops the rows above `end` as they arrive, but goes on with the schema. TiKV sends them all
+    /// the same, because a subscription has no end. Read no rows above `end` from the batches.
+    #[must_use]
+    pub fn without_rows_after(mut self, end: CommitTs) -> Self {
+        self.subscriber.feed.drop_rows_after(end);
+        self
+    }
+
     fn with_schema(
         pd: PdClient,
         schema: Schema,

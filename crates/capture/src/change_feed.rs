@@ -186,6 +186,11 @@ impl ChangeFeed {
         self.coverage.add(ranges, after, now);
     }
 
+    /// See [`Capture::without_rows_after`](crate::Capture::without_rows_after).
+    pub(crate) fn drop_rows_after(&mut self, end: CommitTs) {
+        self.assembly.rows_end = Some(end);
+    }
+
     /// Returns the last result of [`next_change`](Self::next_change) to the queue.
     pub(crate) fn put_back(&mut self, change: Change) {
         self.assembly.add(change);

@@ -30,6 +30,12 @@ pub struct CheckedRange {
     renames: Renames,
 }
 
+/// What a capture from TiKV does with the rows after the range.
+enum LaterRows {
+    Kept,
+    Dropped,
+}
+
 impl CheckedRange {
     /// Opens the source, logs how the range was understood, and waits until the source has the
     /// whole range.
@@ -71,6 +77,17 @@ impl CheckedRange {
         Self::check_feed(feed, settings).await
     }
 
+    /// Like [`CheckedRange::open`], for a caller that reads no rows after the range. From TiKV,
+    /// `feed` lacks these, and so needs less room.
+    ///
+    /// # Errors
+    /// As [`CheckedRange::open`].
+    #[doc(hidden)]
+    pub async fn open_until_stop(settings: &RangeSettings) -> Result<Self, Error> {
+        log_bounds(settings);
+        Self::check_feed(RangeFeed::open_until_stop(settings).await?, settings).await
+    }
+
     /// Reads from TiKV, whatever the source, the rows under some ids of tables or partitions. The
     /// schema stays as it was at the range's start, so the rows of removed data are there, too.
     ///
@@ -104,11 +121,28 @@ impl CheckedRange {
     /// # Errors
     /// When there is nothing to read from.
     pub async fn open_with_gaps(settings: &RangeSettings) -> Result<Self, Error> {
+        Self::open_for_display(settings, LaterRows::Kept).await
+    }
+
+    /// Combines [`CheckedRange::open_with_gaps`] and [`CheckedRange::open_until_stop`].
+    ///
+    /// # Errors
+    /// When there is nothing to read from.
+    #[doc(hidden)]
+    pub async fn open_with_gaps_until_stop(settings: &RangeSettings) -> Result<Self, Error> {
+        Self::open_for_display(settings, LaterRows::Dropped).await
+    }
+
+    async fn open_for_display(settings: &RangeSettings, later: LaterRows) -> Result<Self, Error> {
         // With `allow_gaps`, every prewrite without an outcome in a store counts as missing,
         // because its pump may never start again. So do not set it for stores unless the user did.
         let allow_gaps = settings.allow_gaps || !settings.source.has_stores();
         log_bounds(settings);
-        let mut feed = RangeFeed::open(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
+        let lenient = RangeSettings { allow_gaps, ..settings.clone() };
+        let mut feed = match later {
+            LaterRows::Kept => RangeFeed::open(&lenient).await?,
+            LaterRows::Dropped => RangeFeed::open_until_stop(&lenient).await?,
+        };
         if let RangeFeed::Pumps(pumps) = &mut feed {
             pumps.is_display_only = true;
             pumps.allows_missing_tables = settings.allow_gaps;

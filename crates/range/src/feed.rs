@@ -74,6 +74,14 @@ impl RangeFeed {
         Self::open_reaching(settings, Reach::Cascades).await
     }
 
+    /// See [`CheckedRange::open_until_stop`](crate::CheckedRange::open_until_stop).
+    pub(crate) async fn open_until_stop(settings: &RangeSettings) -> Result<Self, Error> {
+        match settings.source {
+            Source::Tikv => Box::pin(Self::open_tikv(settings, Keys::TablesUntilStop)).await,
+            _ => Box::pin(Self::open(settings)).await,
+        }
+    }
+
     /// `reach` matters for TiKV, and for pumps that capture only some tables.
     pub(crate) async fn open_reaching(
         settings: &RangeSettings,

@@ -32,6 +32,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) enum Keys {
     /// The schema, and the selected tables.
     Tables(Reach),
+    /// The schema, and the rows of the selected tables up to the end of the range.
+    TablesUntilStop,
     /// Only the rows under these ids of tables or partitions. The capture sees no DDL, so it keeps
     /// the schema of its start. It stops at the end of the range.
     Ids(Vec<i64>),
@@ -40,7 +42,7 @@ pub(crate) enum Keys {
 /// Captures the selected tables from the start of the range until now. Returns the directory of the
 /// store.
 ///
-/// It does not stop at the end of the range, because an undo needs all later changes, too.
+/// Unless `keys` say so, it does not stop at the end of the range: an undo needs the later changes.
 pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Result<TempDir, Error> {
     let pd = settings.cluster.pd().await?;
     // Do this first: TiKV's GC may run at any moment.
@@ -109,7 +111,11 @@ async fn fill_store(
 ) -> Result<(), binlog_capture::Error> {
     let limit = MemoryLimit::new(settings.spool_dir.clone());
     let snapshot = Capture::read_schema(pd, range.after, binlog_cluster::ROLLBACK_AFTER).await?;
+    let rows_end = settings.bounds.through.filter(|_| matches!(keys, Keys::TablesUntilStop));
     let ranges = match keys {
+        Keys::TablesUntilStop => {
+            find_ranges(pd, settings, &snapshot, Reach::Named, range.through).await?
+        }
         Keys::Tables(reach) => find_ranges(pd, settings, &snapshot, reach, range.through).await?,
         Keys::Ids(mut ids) => {
             ids.sort_unstable();
@@ -123,6 +129,9 @@ async fn fill_store(
     let store = open()?;
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
     let mut capture = Capture::new(pd.clone(), &snapshot, ranges, limit)?;
+    if let Some(end) = rows_end {
+        capture = capture.without_rows_after(end);
+    }
     let mut reported_at = Instant::now();
     while writer.complete_through() < range.through {
         if let Ok(batch) = timeout(PROGRESS_INTERVAL, capture.next()).await {

@@ -4,3 +4,4 @@
 mod archives;
 mod counting;
 mod stores;
+mod tikv;

@@ -41,7 +41,7 @@ pub(super) async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
         required_names: asked.required_names.clone(),
         ..cluster.range(Range { after, through }, tables.with_undo_marks())
     };
-    let mut source = CheckedRange::open_with_gaps(&settings).await.map_err(explained)?;
+    let mut source = CheckedRange::open_with_gaps_until_stop(&settings).await.map_err(explained)?;
     // The DDLs of all databases are there, and a migration may span several.
     source.select_tables(all_tables()?);
     Ok(source)
@@ -58,7 +58,7 @@ pub(super) async fn add_other_tables(
         return Ok(());
     }
     let settings = cluster.range(incident.range(), all_tables()?);
-    let source = Box::pin(CheckedRange::open(&settings)).await?;
+    let source = Box::pin(CheckedRange::open_until_stop(&settings)).await?;
     let mut reader = source.open_reader().await?;
     let mut whole = ChosenRuns::default();
     read_events(source.range, &mut reader, "reading the other databases", context, |event| {

@@ -98,7 +98,7 @@ async fn read(
     let mut timeline = Timeline::new(Limits::OF_PLANS, keys);
     // All tables are read, because a transaction may reach into another database.
     let settings = RangeSettings { allow_gaps: true, ..cluster.range(range, all_tables()?) };
-    let source = Box::pin(CheckedRange::open_with_gaps(&settings)).await?;
+    let source = Box::pin(CheckedRange::open_with_gaps_until_stop(&settings)).await?;
 
     let is_near = |change: &RowChange| databases.contains(&*change.table.schema);
     let fits = |timeline: &Timeline| {
