@@ -9,6 +9,7 @@ pub use crate::dml::statement::{
 pub use crate::sql::generated::{computed, depends_on_zone, known, with_inputs};
 pub use crate::sql::json::{
     is_plain as json_is_plain, order_by_types as json_order_by_types, parsed as json_parsed,
+    with_exact_doubles as json_with_exact_doubles,
 };
 pub use crate::sql::layout::Layout;
 pub use crate::sql::pattern::{any_condition, key_of};

@@ -54,6 +54,9 @@ pub fn push_value(out: &mut String, layout: &Layout, offset: usize, row: &Row) {
         (Some(Some(Value::Json(value))), Some(_)) => out.push_str(&json::value(layout, value)),
         (Some(Some(Value::Text(bytes))), Some(column)) => {
             match stored_text(layout, bytes, column) {
+                Some(text) if column.ty.tp == tp::JSON => {
+                    out.push_str(&json::printed_value(layout, &text));
+                }
                 Some(text) => literal::push_text(out, &text),
                 None => literal::push_hex(out, bytes),
             }

@@ -1,8 +1,9 @@
 //! Writes and finds JSON values, with the types inside them.
 //!
 //! JSON text cannot express types such as dates. So the sink inserts such values with
-//! `JSON_REPLACE`. MariaDB has no JSON type, and gets only the text. A portable script hides the
-//! JSON functions from MariaDB in `/*!50700 … */`.
+//! `JSON_REPLACE`, and likewise the [doubles that MySQL may misread](super::json_doubles). MariaDB
+//! has no JSON type, and gets only the text. A portable script hides the JSON functions from MariaDB
+//! in `/*!50700 … */`.
 
 use std::fmt::Write as _;
 
@@ -11,6 +12,7 @@ use binlog_catalog::{JsonBinary, Row, Value, tp};
 use binlog_database::names::backtick;
 use binlog_database::{DbKind, literal};
 
+use super::json_doubles::{ExactPart, exact_parts};
 use super::layout::Layout;
 
 /// `same_types` looks at this many values of a row.
@@ -37,9 +39,40 @@ pub fn parsed(layout: &Layout, text: &str) -> String {
     format!("{}{text}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS JSON)"))
 }
 
-fn text_literal(layout: &Layout, json: &JsonBinary) -> String {
+fn text_of(layout: &Layout, json: &JsonBinary) -> String {
     let text = if layout.kind.has_json_type() { json.typed_text() } else { json.text() };
-    literal::text(&text.unwrap_or_else(|error| error.to_string()))
+    text.unwrap_or_else(|error| error.to_string())
+}
+
+fn may_misread_doubles(layout: &Layout) -> bool {
+    layout.is_portable || layout.kind == DbKind::MySql
+}
+
+/// Writes the arguments of `JSON_REPLACE` that make the doubles of `text` exact.
+fn double_replacements(layout: &Layout, text: &str) -> String {
+    if !may_misread_doubles(layout) {
+        return String::new();
+    }
+    arguments(text, if layout.is_portable { path_literal } else { literal::text })
+}
+
+fn arguments(text: &str, quote: fn(&str) -> String) -> String {
+    let mut arguments = String::new();
+    for ExactPart { path, sql } in exact_parts(text) {
+        let _ = write!(arguments, ",{},{sql}", quote(&path));
+    }
+    arguments
+}
+
+/// Wraps the expression `sql`, whose value is the JSON `text`, so that each MySQL stores its doubles
+/// exactly. `None`: it does so anyway.
+pub fn with_exact_doubles(sql: &str, text: &str) -> Option<String> {
+    let arguments = arguments(text, literal::text);
+    (!arguments.is_empty()).then(|| format!("JSON_REPLACE({sql}{arguments})"))
+}
+
+fn has_inexact_text(layout: &Layout, json: &JsonBinary) -> bool {
+    may_misread_doubles(layout) && !exact_parts(&text_of(layout, json)).is_empty()
 }
 
 /// The values to which the server would give another type if it got only the text.
@@ -52,14 +85,14 @@ fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
     })
 }
 
-/// Whether the server gets all types right from the JSON text alone.
+/// Whether the server gets all types and values right from the JSON text alone.
 pub fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
-    hidden_types(layout, json).is_empty()
+    hidden_types(layout, json).is_empty() && !has_inexact_text(layout, json)
 }
 
 /// Writes a JSON path in hexadecimal, because a user's key could contain `*/` and end a comment.
-fn path_literal(scalar: &JsonScalar) -> String {
-    format!("CONVERT({} USING utf8mb4)", literal::hex(scalar.path.as_bytes()))
+fn path_literal(path: &str) -> String {
+    format!("CONVERT({} USING utf8mb4)", literal::hex(path.as_bytes()))
 }
 
 /// Writes an expression with the scalar's value and type. Returns `None` if this server has no such
@@ -89,53 +122,83 @@ fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
     })
 }
 
-/// Writes the value for an INSERT or an UPDATE.
-pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
-    let text = text_literal(layout, json);
+/// Writes the arguments of `JSON_REPLACE` that restore the [`hidden_types`].
+fn type_replacements(layout: &Layout, json: &JsonBinary) -> String {
     let mut replacements = String::new();
     for scalar in hidden_types(layout, json) {
         if let Some(value) = scalar_literal(layout, &scalar) {
-            let _ = write!(replacements, ",{},{value}", path_literal(&scalar));
+            let _ = write!(replacements, ",{},{value}", path_literal(&scalar.path));
         }
     }
+    replacements
+}
+
+fn replaced(layout: &Layout, text: &str, replacements: &str) -> String {
+    let text = literal::text(text);
     if replacements.is_empty() {
         return text;
     }
     format!(
         "{}{text}{}",
         if_has_types(layout, "JSON_REPLACE("),
-        if_has_types(layout, &(replacements + ")"))
+        if_has_types(layout, &format!("{replacements})"))
     )
 }
 
-/// Writes the condition that the column `name` has this value. A row that came from a dump has lost
-/// the types inside its JSON, and matches, too.
-pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
-    let equality = format!("{name} <=> {}", parsed(layout, &value(layout, json)));
-    if is_plain(layout, json) {
-        return equality;
-    }
-    let found = parsed(
-        layout,
-        &format!("{}{name}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS CHAR)")),
-    );
-    format!("({equality} OR {found} <=> {})", parsed(layout, &text_literal(layout, json)))
+/// Writes the value for an INSERT or an UPDATE.
+pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
+    let text = text_of(layout, json);
+    let doubles = double_replacements(layout, &text);
+    replaced(layout, &text, &(type_replacements(layout, json) + &doubles))
 }
 
-/// Writes the condition that the JSON in a row has the same types as in `row`. Servers take `1` and
-/// `1.0` as equal, so [`condition`] alone can find another row of a keyless table. `None`: there is
-/// nothing to tell apart.
+/// Like [`value`], for JSON that a server has printed.
+pub(crate) fn printed_value(layout: &Layout, text: &str) -> String {
+    replaced(layout, text, &double_replacements(layout, text))
+}
+
+/// Writes the condition that the column `name` has this value. A row that came from a dump has lost
+/// the types inside its JSON, and matches, too. So does a row whose doubles MySQL has misread.
+pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
+    let text = text_of(layout, json);
+    let written = |replacements: &str| parsed(layout, &replaced(layout, &text, replacements));
+    let equals = |replacements: &str| format!("{name} <=> {}", written(replacements));
+    let types = type_replacements(layout, json);
+    let doubles = double_replacements(layout, &text);
+    let mut forms = vec![equals(&format!("{types}{doubles}"))];
+    if !doubles.is_empty() {
+        forms.push(equals(&types));
+        if !types.is_empty() {
+            forms.extend([equals(&doubles), equals("")]);
+        }
+    }
+    if !hidden_types(layout, json).is_empty() {
+        let printed =
+            format!("{}{name}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS CHAR)"));
+        forms.push(format!("{} <=> {}", parsed(layout, &printed), written("")));
+    }
+    if forms.len() == 1 { forms.concat() } else { format!("({})", forms.join(" OR ")) }
+}
+
+/// Writes the condition that the JSON in a row has the same types and doubles as in `row`. Servers
+/// take `1` and `1.0` as equal, so [`condition`] alone can find another row of a keyless table.
+/// `None`: there is nothing to tell apart.
 pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
     if !has_types(layout) {
         return None;
     }
     let mut conditions = Vec::new();
+    let mut exact_values = Vec::new();
     for &offset in &layout.written_columns {
         let (Some(Some(Value::Json(json))), Some(column)) =
             (row.get(offset), layout.column(offset))
         else {
             continue;
         };
+        let name = backtick(&column.name);
+        if has_inexact_text(layout, json) {
+            exact_values.push(format!("{name} <=> {}", parsed(layout, &value(layout, json))));
+        }
         let mut scalars = json.scalars(|_| true);
         scalars.sort_by_key(|scalar| scalar.ty == ScalarType::Integer);
         for scalar in scalars.iter().take(MAX_COMPARED_TYPES - conditions.len()) {
@@ -144,11 +207,11 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
                 ScalarType::WholeDouble => "= 'DOUBLE'",
                 _ => "<> 'STRING'",
             };
-            let name = backtick(&column.name);
-            let path = path_literal(scalar);
+            let path = path_literal(&scalar.path);
             conditions.push(format!("JSON_TYPE(JSON_EXTRACT({name}, {path})) {test}"));
         }
     }
+    conditions.extend(exact_values);
     (!conditions.is_empty()).then(|| conditions.join(" AND "))
 }
 

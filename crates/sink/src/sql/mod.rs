@@ -7,6 +7,7 @@
 pub(crate) mod fingerprints;
 pub(crate) mod generated;
 pub(crate) mod json;
+mod json_doubles;
 pub(crate) mod layout;
 pub(crate) mod names;
 pub(crate) mod pattern;

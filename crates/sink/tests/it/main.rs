@@ -12,6 +12,7 @@ mod earlier_runs;
 mod early_index_drop;
 mod fuzz;
 mod incomplete;
+mod json_doubles;
 mod keys;
 mod later_tidb;
 mod long_keys;

@@ -6,11 +6,13 @@
 //! them. Each batch commits together with a progress entry ([`table`]), so a later run can resume
 //! an interrupted load.
 
+mod json_doubles;
 mod reader;
 mod schema;
 mod selection;
 mod sequence_defaults;
 mod table;
+mod typed_columns;
 mod vectors;
 mod writer;
 
@@ -124,8 +126,9 @@ impl Load<'_> {
             columns.push(if has_csv { load_table.columns(name).await? } else { Vec::new() });
         }
         let committed = Arc::new(CommittedFiles::new(&loaded));
-        let files =
-            Arc::new(FilesToRead::new(Arc::clone(backup), columns, self.form.clone(), loaded));
+        let kind = load_table.session.kind();
+        let files = FilesToRead::new(Arc::clone(backup), columns, self.form.clone(), loaded, kind);
+        let files = Arc::new(files);
         // Earlier runs have loaded the first bytes, so they say nothing about the speed.
         let start = files.bytes_read.load(Ordering::Relaxed);
         let total = backup.bytes();

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use binlog_database::DbKind;
 use binlog_formats::backup::{Batch, BatchReader, DumpForm};
 use tokio::sync::mpsc::Sender;
 
+use super::json_doubles;
 use super::selection::SelectedBackup;
 use super::table::LoadedParts;
+use super::typed_columns::TypedColumns;
 use super::vectors::VectorColumns;
 use crate::error::Error;
 
@@ -28,6 +31,7 @@ pub(super) struct FilesToRead {
     /// The columns of each table in the destination.
     pub(super) columns: Vec<Vec<String>>,
     form: DumpForm,
+    destination: DbKind,
     pub(super) loaded: LoadedParts,
     /// The numbers of the files, in the order of reading.
     order: Vec<usize>,
@@ -42,6 +46,7 @@ impl FilesToRead {
         columns: Vec<Vec<String>>,
         form: DumpForm,
         loaded: LoadedParts,
+        destination: DbKind,
     ) -> Self {
         let files = backup.data_files();
         let mut order: Vec<usize> =
@@ -52,7 +57,8 @@ impl FilesToRead {
         let complete = loaded.files.keys().filter_map(|file| Some(files.get(*file)?.1.bytes)).sum();
         let bytes_read = Arc::new(AtomicU64::new(complete));
         drop(files);
-        FilesToRead { backup, columns, form, loaded, order, next: AtomicUsize::new(0), bytes_read }
+        let next = AtomicUsize::new(0);
+        FilesToRead { backup, columns, form, destination, loaded, order, next, bytes_read }
     }
 
     /// Reads files from the queue until it is empty or the writers stop. Runs on its own thread.
@@ -96,9 +102,14 @@ impl FilesToRead {
         let mut number = 0;
         let mut rows = 0;
         let vectors = VectorColumns::of(&definition.statement);
+        let json = TypedColumns::of(&definition.statement, "json")
+            .filter(|_| self.destination == DbKind::MySql);
         while let Some(mut batch) = reader.next_batch()? {
             if let Some(vectors) = &vectors {
                 vectors.convert(&mut batch);
+            }
+            if let Some(json) = &json {
+                json_doubles::keep_exact(json, &mut batch);
             }
             rows += batch.rows;
             if !loaded.contains_key(&number) {

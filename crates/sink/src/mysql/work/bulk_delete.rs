@@ -85,6 +85,7 @@ struct RowToDelete {
     condition: String,
     /// See [`json::order_by_types`].
     order: String,
+    has_json: bool,
     copies: u64,
     location: ErrorLocation,
 }
@@ -112,6 +113,7 @@ impl BulkDelete {
         let rows = rows.into_iter().map(|(row, condition)| RowToDelete {
             condition,
             order: json::order_by_types(layout, row.row),
+            has_json: row.row.iter().any(|value| matches!(value, Some(Value::Json(_)))),
             copies: row.difference.unsigned_abs(),
             location: layout.location_at(row.commit_ts),
         });
@@ -133,11 +135,11 @@ impl BulkDelete {
                 expected += found;
                 continue;
             }
-            let RowToDelete { condition, order, copies, .. } = row;
+            let RowToDelete { condition, order, has_json, copies, .. } = row;
             let sql = format!("DELETE FROM {} WHERE {condition}{order} LIMIT {copies}", self.table);
             // The copies may have been counted for another row that differs only in the types
-            // inside its JSON.
-            let is_missing = found < *copies && order.is_empty();
+            // or the last digits inside its JSON.
+            let is_missing = found < *copies && !has_json;
             let deleted = if is_missing { found } else { self.delete(connection, &sql).await? };
             let copies = Copies { expected: row.copies, found: deleted };
             connection

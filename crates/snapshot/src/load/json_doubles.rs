@@ -1,0 +1,73 @@
+//! Keeps the doubles in a backup's JSON exact, which MySQL 8.0 and 8.4 would round.
+
+use binlog_catalog::ddl::unquoted_text;
+use binlog_catalog::sql::TokenKind;
+use binlog_formats::backup::Batch;
+use binlog_sink::row_sql::json_with_exact_doubles;
+
+use super::typed_columns::TypedColumns;
+
+/// Rewrites the values of the JSON `columns` that have such doubles.
+pub(super) fn keep_exact(columns: &TypedColumns, batch: &mut Batch) {
+    columns.rewrite(batch, |value, sql| {
+        // mydumper puts the string into a CONVERT.
+        let text = value.iter().find(|word| word.kind == TokenKind::Text)?;
+        if value.iter().any(|word| word.is_word("x")) {
+            return None;
+        }
+        json_with_exact_doubles(sql, &unquoted_text(text.text))
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use binlog_catalog::TableFilter;
+    use binlog_database::{Destination, MySqlDestination};
+    use binlog_formats::backup::DumpForm;
+    use binlog_sink::Doubts;
+    use binlog_testkit::ServerKind;
+
+    use crate::{Load, LoadTable, SelectedBackup};
+
+    #[tokio::test]
+    #[ignore = "needs a server: ./dev test --all"]
+    async fn mysql_8_loads_doubles_in_json_exactly() {
+        let dir = tempfile::tempdir().unwrap();
+        let rows = r#"INSERT INTO `t` VALUES (1,'[123456789.12345679]','[123456789.12345679]'),
+            (2,NULL,CONVERT("{\"it's\": 123456789.12345679}" USING UTF8MB4)),(3,'',NULL);"#;
+        for (name, text) in [
+            ("d-schema-create.sql", "CREATE DATABASE `d`;"),
+            ("d.t-schema.sql", "CREATE TABLE `t` (`id` int PRIMARY KEY, `s` text, `j` json);"),
+            ("d.t.0.sql", rows),
+        ] {
+            std::fs::write(dir.path().join(name), format!("{text}\n")).unwrap();
+        }
+        let backup = SelectedBackup::read(dir.path(), &TableFilter::default(), "").unwrap();
+        let server = ServerKind::Mysql80.start(&[]).unwrap();
+        let destination = Destination::MySql(MySqlDestination {
+            host: "127.0.0.1".into(),
+            port: server.port(),
+            user: "root".into(),
+            ..MySqlDestination::default()
+        });
+        let mut load_table = LoadTable::connect(&destination).await.unwrap();
+        load_table.save_start("test").await.unwrap();
+        let load = Load {
+            backup: &Arc::new(backup),
+            form: DumpForm { has_escapes: Some(true), ..DumpForm::default() },
+            destination: &destination,
+            new_name: &|_| None,
+            workers: 1,
+            compares_bytes: false,
+            omissions: Doubts::default(),
+        };
+        Box::pin(load.run(&mut load_table)).await.unwrap();
+        assert_eq!(
+            server.sql("SELECT j FROM d.t WHERE j IS NOT NULL ORDER BY id").unwrap(),
+            "[123456789.12345679]\n{\"it's\": 123456789.12345679}\n"
+        );
+        assert_eq!(server.sql("SELECT s FROM d.t WHERE id = 1").unwrap(), "[123456789.12345679]\n");
+    }
+}
