@@ -69,7 +69,8 @@ impl PartitionInfo {
     fn partition_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
         match self.kind {
             HASH => self.hash_condition(table, index, syntax),
-            KEY => self.key_condition(table, index, syntax),
+            KEY if syntax == Syntax::Sqlite => None,
+            KEY => self.key_condition(table, index, false),
             _ if syntax == Syntax::Sqlite => {
                 self.for_sqlite(table)?.bounds_condition(index, syntax)
             }
@@ -202,11 +203,11 @@ impl PartitionInfo {
         is_safe_integer.then(|| format!("(coalesce(abs({expression} % {count}), 0) = {index})"))
     }
 
-    /// For KEY, TiDB computes the CRC-32 of the values as text. `None` for strings: TiDB first
-    /// converts them by the rules of their collation, which SQL cannot do.
-    fn key_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
+    /// For KEY, TiDB computes the CRC-32 of the values as text. For a string, it takes the sort key
+    /// of its collation, which a query can compute only `in_source`.
+    fn key_condition(&self, table: &Table, index: usize, in_source: bool) -> Option<String> {
         let count = self.num;
-        if count == 0 || syntax == Syntax::Sqlite {
+        if count == 0 {
             return None;
         }
         let named = self.columns.as_deref().unwrap_or_default();
@@ -220,6 +221,10 @@ impl PartitionInfo {
             let name = backtick(&column.name);
             let shown = match column.ty.tp {
                 tp::DATE | tp::DATETIME | tp::DURATION => name,
+                _ if in_source && column.ty.is_string() => {
+                    let key = format!("CAST(WEIGHT_STRING({name}) AS BINARY)");
+                    return Some(format!("COALESCE({key}, CHAR(0))"));
+                }
                 // Adding 0 removes the zeros of ZEROFILL.
                 _ if column.ty.is_integer() || column.ty.tp == tp::NEW_DECIMAL => {
                     format!("{name} + 0")
@@ -294,21 +299,23 @@ pub(super) fn exchanged_condition(
 }
 
 /// Writes a query for each partition of a table in TiDB. It returns a row if the partition has one
-/// that belongs elsewhere. Leaves out the partitions whose rows SQL cannot select.
+/// that belongs elsewhere. If SQL cannot select the partition's rows, each of them may be one.
 pub fn misplaced_row_queries(TableRef { schema, table }: &TableRef) -> Vec<String> {
     let Some(partitions) = PartitionInfo::of(table).filter(|_| table.partitioned) else {
         return Vec::new();
     };
     let name = mysql_table(schema, &table.name);
     let query = |(index, definition): (usize, &PartitionDefinition)| {
-        let belongs = partitions.partition_condition(table, index, Syntax::MySql)?;
+        let belongs = match partitions.kind {
+            KEY => partitions.key_condition(table, index, true),
+            _ => partitions.partition_condition(table, index, Syntax::MySql),
+        };
+        let belongs = belongs.unwrap_or_else(|| "FALSE".to_owned());
         let partition = backtick(&definition.name.original);
         // With a plain NOT, TiDB would prune the partition, and read nothing.
-        Some(format!(
-            "SELECT 1 FROM {name} PARTITION ({partition}) WHERE IF({belongs}, 0, 1) LIMIT 1"
-        ))
+        format!("SELECT 1 FROM {name} PARTITION ({partition}) WHERE IF({belongs}, 0, 1) LIMIT 1")
     };
-    partitions.definitions().iter().enumerate().filter_map(query).collect()
+    partitions.definitions().iter().enumerate().map(query).collect()
 }
 
 /// The name after EXCHANGE PARTITION.

@@ -152,3 +152,23 @@ fn sqlite_gets_a_bound_as_it_stores_that_value() {
         assert_eq!(found, expected.map(|value| format!("(\"b\" IN ({value}))")), "{bound}");
     }
 }
+
+#[test]
+fn each_key_partition_is_searched_for_misplaced_rows() {
+    let json = r#"{"partition":{"type":4,"num":2,"expr":"","columns":[{"O":"k"}],"definitions":[{"id":1,"name":{"O":"p0"}}]}}"#;
+    let queries = |ty| {
+        let table = TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("k", ty).build();
+        let table = Table { json: json.into(), partitioned: true, ..table };
+        misplaced_row_queries(&TableRef { schema: "d".into(), table: Arc::new(table) })
+    };
+    let search = |belongs| {
+        [format!("SELECT 1 FROM `d`.`p` PARTITION (`p0`) WHERE IF({belongs}, 0, 1) LIMIT 1")]
+    };
+    assert_eq!(
+        queries(ColumnType::varchar(9)),
+        search(
+            "(MOD(CRC32(CONCAT(COALESCE(CAST(WEIGHT_STRING(`k`) AS BINARY), CHAR(0)))), 2) = 0)"
+        )
+    );
+    assert_eq!(queries(ColumnType::enumeration(["a"])), search("FALSE"));
+}
