@@ -54,6 +54,7 @@ pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
 /// A run after a crash either finds that record, or finds the rows untouched and copies them again.
 pub(crate) struct NewTable {
     pub(crate) name: TableName,
+    pub(crate) source: TableRef,
     /// False for a RENAME from outside the filter. Each online schema change ends with one, and the
     /// replication would wait for a copy of the whole table.
     pub(crate) must_be_saved: bool,
@@ -81,6 +82,7 @@ impl NewTable {
             {
                 tables.push(NewTable {
                     name: TableName::of(table),
+                    source: table.clone(),
                     must_be_saved: !is_rename,
                     query: format!("SELECT 1 FROM {} LIMIT 1", TableName::of(table).quoted(syntax)),
                     doubt: doubt_about(table, ddl.commit_ts, DoubtCause::Differs, reason),

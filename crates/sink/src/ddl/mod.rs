@@ -17,6 +17,7 @@ mod create;
 pub(crate) mod dialect;
 pub(crate) mod doubts;
 mod dropped_indexes;
+pub(crate) mod existing_table;
 mod expression;
 pub(crate) mod hidden_key;
 mod index_diff;

@@ -389,6 +389,7 @@ impl MySqlSink {
             unsure,
             skip_missing_objects: self.options.skip_ddl_of_missing_objects,
             is_for_tidb: dialect.is_tidb(),
+            compares_bytes: dialect.compares_bytes && !dialect.is_tidb(),
             unchecked_exchange: UncheckedExchange::of(ddl, dialect.kind),
         };
         if let Some(state) = &mut self.saved_state {

@@ -59,6 +59,45 @@ async fn an_empty_view_or_outdated_table_is_not_the_new_table() {
     assert_eq!(doubts(&sink), ["hit Differs", "shown Differs"]);
 }
 
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn an_empty_table_is_in_doubt_if_it_would_change_rows_without_an_error() {
+    let fitting = "k varchar(9) COLLATE utf8mb4_bin PRIMARY KEY, at datetime(3), \
+                   e enum('a','b'), x double, s varchar(9)";
+    let cases = [
+        ("same", "", ""),
+        ("wider", "(3), e enum('a','b'", "(6), own int, e enum('a','b','c'"),
+        ("short", "s varchar(9)", "s varchar(2)"),
+        ("bad_case", "utf8mb4_bin", "utf8mb4_general_ci"),
+        ("bad_digits", "double", "float"),
+        ("bad_key", "PRIMARY KEY", ""),
+        ("bad_members", "'a','b'", "'b','a'"),
+        ("bad_spaces", "s varchar", "s char"),
+        ("bad_time", "datetime(3)", "datetime"),
+    ];
+    for database in Database::servers() {
+        let Database::Server(server) = &database else { continue };
+        server.sql("CREATE DATABASE d CHARACTER SET utf8mb4").unwrap();
+        let mut tables = Vec::new();
+        for (id, (name, old, new)) in (1..).zip(cases) {
+            server.sql(&format!("CREATE TABLE d.{name} ({})", fitting.replace(old, new))).unwrap();
+            let table = builder(id, name)
+                .column("k", ColumnType::varchar(9).not_null())
+                .column("at", ColumnType::datetime(3))
+                .column("e", ColumnType::enumeration(["a", "b"]))
+                .column("x", ColumnType::double())
+                .column("s", ColumnType::varchar(9));
+            tables.push(in_db(table.primary_key(&["k"]).build()));
+        }
+        let event = created(10, &Vec::from_iter(&tables));
+        database.open().await.apply(vec![event]).await.unwrap();
+        let mut found = doubts(&database.open().await);
+        found.sort();
+        let expected = cases[3..].iter().map(|(name, ..)| format!("{name} Definition"));
+        assert_eq!(found, Vec::from_iter(expected), "{}", database.name());
+    }
+}
+
 /// Each run gets further before it is killed, and none saves a checkpoint.
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]

@@ -38,6 +38,8 @@ pub(crate) struct DdlRun {
     pub(crate) skip_missing_objects: bool,
     /// A TiDB gets the user's text, so the new definitions are compared with the source's.
     pub(crate) is_for_tidb: bool,
+    /// A new table needs collations that compare bytes.
+    pub(crate) compares_bytes: bool,
     pub(crate) unchecked_exchange: Option<UncheckedExchange>,
 }
 
@@ -58,7 +60,9 @@ impl DdlRun {
                 && !connection.doubts.may_be_inherited(&self.ddl)
                 && let Some(tables) = sink_tables
             {
-                Box::pin(earlier_rows::protect(connection, &self.ddl, &tables.schema)).await?;
+                let DdlRun { ddl, compares_bytes, .. } = self;
+                Box::pin(earlier_rows::protect(connection, ddl, &tables.schema, *compares_bytes))
+                    .await?;
             }
             // After a crash, the intent means that all earlier rows of these tables are applied.
             self.save_intent(connection, sink_tables, intent).await?;

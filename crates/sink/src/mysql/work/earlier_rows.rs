@@ -1,12 +1,16 @@
-//! Notes and saves the rows that a server already has under the name of a [`NewTable`].
+//! Notes and saves the rows that a server already has under the name of a [`NewTable`]. Notes an
+//! empty table, too, if it would change the new rows.
 
 use binlog_catalog::Ddl;
 use binlog_database::connection::Retries;
 use binlog_database::definitions;
+use binlog_database::describe::table_definition;
 use binlog_database::error_class::{ErrorClass, classify, server_code};
 use binlog_database::names::{backtick, mysql_table};
+use binlog_types::DoubtCause;
 
 use crate::ddl::doubts::NewTable;
+use crate::ddl::existing_table::silent_difference;
 use crate::mysql::session::sink_connection::Connection;
 use crate::sql::names::{Syntax, TableName};
 use crate::{Error, saved_tables};
@@ -21,6 +25,7 @@ pub(super) async fn protect(
     connection: &mut Connection,
     ddl: &Ddl,
     schema: &str,
+    compares_bytes: bool,
 ) -> Result<(), Error> {
     for table in NewTable::all_of(ddl, Syntax::MySql) {
         match connection.fetch(&table.query).await {
@@ -29,6 +34,14 @@ pub(super) async fn protect(
                 if connection.read(query).await.map_err(Error::cannot("look for a view"))? {
                     let mut doubt = table.doubt;
                     doubt.reason = VIEW_HAS_NAME.to_owned();
+                    connection.doubts.add(doubt);
+                } else if let Some(how) = difference(connection, &table, compares_bytes)
+                    .await
+                    .map_err(Error::cannot("read a definition in the destination"))?
+                {
+                    let mut doubt = table.doubt;
+                    doubt.cause = DoubtCause::Definition;
+                    doubt.reason = format!("the destination already had this table, which {how}");
                     connection.doubts.add(doubt);
                 }
             }
@@ -44,6 +57,17 @@ pub(super) async fn protect(
         }
     }
     connection.doubts.save().await
+}
+
+async fn difference(
+    connection: &mut Connection,
+    NewTable { name, source, .. }: &NewTable,
+    compares_bytes: bool,
+) -> sqlx::Result<Option<String>> {
+    let columns = connection.read(definitions::columns(&name.schema, &name.table)).await?;
+    let indexes = connection.read(definitions::index_parts(&name.schema, &name.table)).await?;
+    let found = table_definition(&name.table, columns, indexes);
+    Ok(found.and_then(|found| silent_difference(&source.table, &found, compares_bytes)))
 }
 
 async fn save(connection: &mut Connection, table: &NewTable, schema: &str) -> sqlx::Result<()> {

@@ -1,0 +1,95 @@
+//! Tells whether a table that the destination already has would change the source's rows without an
+//! error.
+//!
+//! A column that is missing or too short needs no check here: the server refuses its value.
+
+use binlog_catalog::{Column, ColumnType, Index, Table, tp};
+
+use crate::sql::generated::is_zoned;
+
+/// Describes the first such difference of the table `found`. `compares_bytes`: the source tells all
+/// texts apart, whatever their collation.
+pub(crate) fn silent_difference(
+    source: &Table,
+    found: &Table,
+    compares_bytes: bool,
+) -> Option<String> {
+    for column in source.columns.iter().filter(|column| column.is_visible()) {
+        let Some(own) = found.column(&column.name).filter(|own| !own.is_generated()) else {
+            continue;
+        };
+        let name = &column.name;
+        if column.is_generated() && !is_zoned(source, column) {
+            return Some(format!("does not compute the column `{name}`"));
+        }
+        if !keeps_values(&column.ty, &own.ty) {
+            return Some(format!("may change the values of the column `{name}`"));
+        }
+        if own.ty.is_text()
+            && column.ty.is_text()
+            && unique_indexes(found).any(|index| has_column(index, own))
+            && !tells_apart(&column.ty.collate, &own.ty.collate, compares_bytes)
+        {
+            return Some(format!("takes different values of the column `{name}` for equal"));
+        }
+    }
+    // Without the key, an update or a repeated insert adds a second row.
+    let key = source
+        .key_columns_among(|offset| source.columns.get(offset).is_some_and(Column::is_writable))?;
+    let key = Vec::from_iter(key.iter().filter_map(|at| found.column(&source.columns[*at].name)));
+    let is_within_key = |index: &Index| {
+        index.columns.iter().all(|part| key.iter().any(|column| column.offset == part.offset))
+    };
+    (!unique_indexes(found).any(is_within_key)).then(|| "lacks the source's key".to_owned())
+}
+
+fn unique_indexes(table: &Table) -> impl Iterator<Item = &Index> {
+    table.indexes.iter().filter(|index| index.unique || index.primary)
+}
+
+fn has_column(index: &Index, column: &Column) -> bool {
+    index.columns.iter().any(|part| part.offset == column.offset)
+}
+
+/// Whether a column of the type `own` either stores a value unchanged, or refuses it.
+fn keeps_values(source: &ColumnType, own: &ColumnType) -> bool {
+    // CHAR strips spaces, and BINARY adds zeros.
+    let pads = own.tp == tp::STRING;
+    let is_plain_text = own.is_text() && !pads;
+    match source.tp {
+        _ if source.is_integer() => own.is_integer() || own.tp == tp::NEW_DECIMAL || own.is_text(),
+        tp::NEW_DECIMAL => own.is_text() || own.tp == source.tp && own.decimal >= source.decimal,
+        tp::FLOAT | tp::DOUBLE => {
+            let rounds = own.decimal >= 0 && own.decimal != source.decimal;
+            (own.tp == source.tp || own.tp == tp::DOUBLE) && !rounds
+        }
+        tp::DATE | tp::NEW_DATE => matches!(own.tp, tp::DATE | tp::DATETIME),
+        tp::DATETIME | tp::TIMESTAMP => {
+            matches!(own.tp, tp::DATETIME | tp::TIMESTAMP) && own.fsp() >= source.fsp()
+        }
+        tp::DURATION => own.tp == source.tp && own.fsp() >= source.fsp(),
+        // The sink writes the numbers of the members.
+        tp::ENUM | tp::SET => own.tp == source.tp && own.elems.starts_with(&source.elems),
+        tp::JSON | tp::VECTOR_FLOAT32 => own.tp == source.tp || is_plain_text,
+        _ if source.is_text() => is_plain_text || own.is_text() && source.tp == tp::STRING,
+        _ if source.is_bytes() => {
+            own.is_bytes() && (!pads || source.tp == tp::STRING && own.flen == source.flen)
+        }
+        _ => own.tp == source.tp,
+    }
+}
+
+/// Whether the collation `own` tells apart the texts that `source` does, or is the substitute that
+/// the sink would choose.
+fn tells_apart(source: &str, own: &str, compares_bytes: bool) -> bool {
+    let rules = |name: &str| name.split_once('_').unwrap_or_default().1.to_ascii_lowercase();
+    let (source, own) = (rules(source), rules(own));
+    match (source.as_str(), own.as_str()) {
+        (_, "0900_bin" | "nopad_bin") => true,
+        _ if compares_bytes => false,
+        ("0900_ai_ci", "uca1400_nopad_ai_ci" | "unicode_520_nopad_ci") => true,
+        // The 0900 collations count trailing spaces.
+        (_, "bin") => !source.starts_with("0900_"),
+        _ => own == source,
+    }
+}
