@@ -1,29 +1,62 @@
 //! Finds the place of each doubt in binlog files, so that a restore from them raises it, too.
+//!
+//! A gap or an import lasts for a period, in which a restore may begin and end. So its record also
+//! stands at the end of the period, and among the events in between. The reader looks a little
+//! beyond its range, and so meets one of these.
 
 use std::collections::BTreeSet;
 
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
+/// How often the record of a doubt is repeated among the events of its period. The reader in
+/// `binlog_range` looks further ahead than this.
+const REPEAT_MILLIS: u64 = 10_000;
+
 /// A doubt, and the commit_ts after whose events its record belongs.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct PlacedDoubt {
     pub(crate) commit_ts: CommitTs,
     pub(crate) doubt: Doubt,
 }
 
+/// A doubt whose cause lasts `through` a commit_ts.
+#[derive(Debug)]
+struct Period {
+    doubt: Doubt,
+    through: CommitTs,
+    repeated_at: CommitTs,
+}
+
 /// The doubts that the files do not have yet.
 #[derive(Debug)]
 pub(crate) struct FileDoubts {
-    waiting: Vec<Doubt>,
+    /// Each has its earliest place.
+    waiting: Vec<PlacedDoubt>,
+    periods: Vec<Period>,
     /// The origins of the doubts that are waiting or written.
     known: BTreeSet<(CommitTs, DoubtCause)>,
     /// The files take no more records at or below this.
     complete_through: CommitTs,
+    /// The first place after the records of earlier runs. The writer takes an earlier record for a
+    /// repeated one, and drops it.
+    after_existing: CommitTs,
 }
 
 impl FileDoubts {
     pub(crate) fn after(checkpoint: CommitTs) -> Self {
-        FileDoubts { waiting: Vec::new(), known: BTreeSet::new(), complete_through: checkpoint }
+        FileDoubts {
+            waiting: Vec::new(),
+            periods: Vec::new(),
+            known: BTreeSet::new(),
+            complete_through: checkpoint,
+            after_existing: CommitTs::ZERO,
+        }
+    }
+
+    /// `last` is the last record of an earlier run. After a crash, it lies beyond the checkpoint.
+    pub(crate) fn with_existing(self, last: Option<CommitTs>) -> Self {
+        let after_existing = last.map_or(CommitTs::ZERO, |last| last.ts().next().into());
+        FileDoubts { after_existing, ..self }
     }
 
     /// Takes the doubts up to the checkpoint for written by an earlier run.
@@ -32,18 +65,44 @@ impl FileDoubts {
         self.known.extend(written.map(|doubt| (doubt.since, doubt.cause)));
     }
 
+    /// Adds a doubt of the stream. After a crash, it comes again at the same place.
     pub(crate) fn add(&mut self, doubt: Doubt) {
         self.known.insert((doubt.since, doubt.cause));
-        self.waiting.push(doubt);
+        self.waiting.push(PlacedDoubt { commit_ts: doubt.since, doubt });
     }
 
     /// Adds the new gaps and imports in the sink's `list`. They come with no record.
-    pub(crate) fn add_listed(&mut self, mut list: Vec<Doubt>) {
-        list.retain(|doubt| {
-            matches!(doubt.cause, DoubtCause::Gap | DoubtCause::Import)
-                && !self.known.contains(&(doubt.since, doubt.cause))
-        });
-        list.into_iter().for_each(|doubt| self.add(doubt));
+    pub(crate) fn add_listed(&mut self, list: Vec<Doubt>) {
+        for doubt in list {
+            if matches!(doubt.cause, DoubtCause::Gap | DoubtCause::Import)
+                && self.known.insert((doubt.since, doubt.cause))
+            {
+                let commit_ts = doubt.since.max(self.after_existing);
+                self.waiting.push(PlacedDoubt { commit_ts, doubt });
+            }
+        }
+    }
+
+    /// See [`Doubts::add_period`](crate::Doubts::add_period).
+    pub(crate) fn add_period(&mut self, doubt: Doubt, through: CommitTs) {
+        self.add_listed(vec![doubt.clone()]);
+        let commit_ts = through.max(self.after_existing);
+        self.waiting.push(PlacedDoubt { commit_ts, doubt: doubt.clone() });
+        // A running import comes again, with a later end.
+        self.periods.retain(|known| known.doubt != doubt);
+        self.periods.push(Period { repeated_at: doubt.since, doubt, through });
+    }
+
+    /// Repeats the doubts in whose period the next event lies, if that is due.
+    pub(crate) fn repeat_before(&mut self, event: CommitTs) {
+        self.periods.retain(|period| event <= period.through);
+        for Period { doubt, repeated_at, .. } in &mut self.periods {
+            if event.ts().minus_millis(REPEAT_MILLIS) > repeated_at.ts() {
+                *repeated_at = event;
+                let commit_ts = event.ts().prev().into();
+                self.waiting.push(PlacedDoubt { commit_ts, doubt: doubt.clone() });
+            }
+        }
     }
 
     /// Removes the doubts up to `complete_through`, in order. `last_written` is the commit_ts of
@@ -55,10 +114,12 @@ impl FileDoubts {
     ) -> Vec<PlacedDoubt> {
         let first_free = last_written.max(self.complete_through.ts().next().into());
         self.complete_through = self.complete_through.max(complete_through);
-        let place = |doubt: &Doubt| doubt.since.max(first_free);
-        self.waiting.sort_by_key(place);
-        let due = self.waiting.extract_if(.., |doubt| place(doubt) <= complete_through);
-        due.map(|doubt| PlacedDoubt { commit_ts: place(&doubt), doubt }).collect()
+        for placed in &mut self.waiting {
+            placed.commit_ts = placed.commit_ts.max(first_free);
+        }
+        self.waiting.sort_by_key(|placed| placed.commit_ts);
+        self.waiting.dedup();
+        self.waiting.extract_if(.., |placed| placed.commit_ts <= complete_through).collect()
     }
 }
 

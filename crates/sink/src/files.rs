@@ -15,7 +15,7 @@ use crate::file_ages::{self, FileAges};
 use crate::file_doubts::FileDoubts;
 use crate::file_writer::FileWriter;
 use crate::mysql_binlog::{self, BinlogWriter};
-use crate::{Checkpoint, Error};
+use crate::{Checkpoint, Doubts, Error};
 
 /// The size at which the next file begins, as in the Go version.
 const MAX_FILE_BYTES: u64 = 512 << 20;
@@ -96,6 +96,8 @@ impl FileSink {
             let ages = destination
                 .retention
                 .map(|retention| FileAges::open(ages_path, retention, writer.index()));
+            let doubts = FileDoubts::after(checkpoint.unwrap_or(NO_CHECKPOINT).commit_ts)
+                .with_existing(writer.last_existing());
             Ok(FileSink {
                 writer: Some(writer),
                 destination,
@@ -103,7 +105,7 @@ impl FileSink {
                 last_ticket: 0,
                 check_retention_at,
                 ages,
-                doubts: FileDoubts::after(checkpoint.unwrap_or(NO_CHECKPOINT).commit_ts),
+                doubts,
                 last_written: CommitTs::ZERO,
             })
         };
@@ -128,11 +130,20 @@ impl FileSink {
         self.with_writer(add).await
     }
 
+    /// Takes the doubts that come with no record, for the next [`FileSink::submit`].
+    pub(crate) fn collect_doubts(&mut self, doubts: &Doubts) {
+        self.doubts.add_listed(doubts.list());
+        for (doubt, through) in doubts.take_periods() {
+            self.doubts.add_period(doubt, through);
+        }
+    }
+
     pub(crate) async fn submit(
         &mut self,
         events: Vec<Event>,
         complete_through: CommitTs,
     ) -> Result<u64, Error> {
+        events.iter().for_each(|event| self.doubts.repeat_before(event.commit_ts()));
         let mut doubts =
             self.doubts.take_due(self.last_written, complete_through).into_iter().peekable();
         self.last_written = events.last().map_or(self.last_written, Event::commit_ts);

@@ -40,8 +40,6 @@ pub struct Sink {
     /// Whether the sink continues no interrupted run. A backup, a copy or a restore may then have
     /// left the destination in the middle of a DDL.
     starts_afresh: bool,
-    /// The tables that have left the filter of a restore, and stay under their old names.
-    outdated: Vec<Doubt>,
 }
 
 #[derive(Debug)]
@@ -101,7 +99,6 @@ impl Sink {
             miscounted: None,
             begun_jobs: Vec::new(),
             starts_afresh: false,
-            outdated: Vec::new(),
         })
     }
 
@@ -341,7 +338,7 @@ impl Sink {
             Backend::MySql(sink) => sink.submit(events, complete_through).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
             Backend::Files(sink) => {
-                sink.doubts.add_listed(self.doubts.list());
+                sink.collect_doubts(&self.doubts);
                 sink.submit(events, complete_through).await
             }
             Backend::Topic(sink) => sink.submit(events, complete_through).await,
@@ -431,7 +428,14 @@ impl Sink {
         match &mut self.backend {
             Backend::MySql(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
             Backend::Sqlite(sink) => sink.save_checkpoint(checkpoint).await,
-            Backend::Files(sink) => sink.save_checkpoint(checkpoint).await,
+            Backend::Files(sink) => {
+                // The position also moves without events, and no later run writes these doubts.
+                if !sink.is_mysql_binlog() {
+                    sink.collect_doubts(&self.doubts);
+                    sink.submit(Vec::new(), checkpoint.commit_ts).await?;
+                }
+                sink.save_checkpoint(checkpoint).await
+            }
             Backend::Topic(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
         }
     }

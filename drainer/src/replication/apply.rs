@@ -369,19 +369,25 @@ impl Applier {
     fn doubt_missing_binlogs(&mut self, saved: CommitTs) -> Vec<Doubt> {
         let state = &self.context.reader_state;
         let gaps = state.accepted_gaps().into_iter().filter(|gap| gap.gap.range.through > saved);
-        let gaps = gaps
-            .map(|gap| (gap.gap.range.after, format!("an operator has accepted the gap {gap}")));
-        let stores = state.accepted_stores().into_iter().map(|(pump, watermark)| {
-            (watermark, format!("an operator has accepted that pump {pump} has lost its store"))
+        let gaps = gaps.map(|gap| {
+            let range = gap.gap.range;
+            (range.after, range.through, format!("an operator has accepted the gap {gap}"))
         });
-        let doubts = Vec::from_iter(
-            gaps.chain(stores)
-                .map(|(since, reason)| Doubt::about_all(since, DoubtCause::Gap, reason)),
-        );
-        for doubt in &doubts {
+        let stores = state.accepted_stores().into_iter().map(|(pump, watermark)| {
+            let reason = format!("an operator has accepted that pump {pump} has lost its store");
+            (watermark, watermark, reason)
+        });
+        let writes_files = matches!(self.context.settings.destination, Output::Files(_));
+        let mut doubts = Vec::new();
+        for (since, through, reason) in gaps.chain(stores) {
+            let doubt = Doubt::about_all(since, DoubtCause::Gap, reason);
             if self.reported_gaps.insert(doubt.reason.clone()) {
                 self.queue.sink.doubts().add(doubt.clone());
+                if writes_files {
+                    self.queue.sink.doubts().add_period(doubt.clone(), through);
+                }
             }
+            doubts.push(doubt);
         }
         doubts
     }

@@ -29,6 +29,11 @@ pub struct Import {
 }
 
 impl Import {
+    /// When a pump last saw it running.
+    pub fn last_seen(&self) -> CommitTs {
+        self.last_seen
+    }
+
     /// Returns the doubt for a reader of `range`. Returns `None` if the import ran outside the
     /// range.
     pub fn doubt_in(&self, range: Range) -> Option<Doubt> {

@@ -123,6 +123,10 @@ impl BinlogFiles {
     }
 
     pub(super) fn reader(&self, range: Range, filter: TableFilter) -> FileReader {
-        FileReader::new(self.archive.clone(), range, &self.decoding, filter, self.allow_corrupt)
+        let archive = self.archive.clone();
+        let mut reader =
+            FileReader::new(archive, range, &self.decoding, filter, self.allow_corrupt);
+        reader.looks_ahead = self.has_details && range.through < self.last_commit_ts;
+        reader
     }
 }

@@ -14,6 +14,9 @@ use crate::settings::FileDecoding;
 
 /// The payload of a batch has about this size.
 pub(super) const BATCH_BYTES: usize = 4 << 20;
+/// How far beyond its range a reader looks for doubts. The drainer repeats the doubt of a gap every
+/// 10 seconds, and by default learns of an import within 5.
+const DOUBT_LOOKAHEAD_MILLIS: u64 = 30_000;
 
 /// Reads and decodes records, with blocking I/O.
 pub(super) struct FileReader {
@@ -27,6 +30,8 @@ pub(super) struct FileReader {
     filter: TableFilter,
     allow_corrupt: bool,
     through: CommitTs,
+    /// Whether the files go on after the range, and may have doubts there.
+    pub(super) looks_ahead: bool,
     /// A gap because of a corrupt part of a file. It ends before the next record.
     corrupt_gap: Option<SourceGap>,
     /// An error that waits until the events before it are delivered.
@@ -50,6 +55,7 @@ impl FileReader {
             filter,
             allow_corrupt,
             through: range.through,
+            looks_ahead: false,
             corrupt_gap: None,
             error: None,
         }
@@ -74,6 +80,12 @@ impl FileReader {
         while bytes < BATCH_BYTES {
             let Some(part) = self.next_part()? else {
                 gaps.extend(self.corrupt_gap.take());
+                // Damage after the range must not keep a user from restoring up to it.
+                if self.looks_ahead
+                    && let Err(error) = self.add_later_doubts(&mut batch.remarks.doubts)
+                {
+                    tracing::warn!(%error, "cannot look for doubts after the end of the range");
+                }
                 batch.complete_through = self.through;
                 batch.is_last = true;
                 break;
@@ -87,14 +99,8 @@ impl FileReader {
                 gaps.push(corrupt);
             }
             batch.complete_through = complete_through;
-            if let Some(mut doubt) = part.doubt {
-                // A restore takes a skip for its user's wish, but this one was the drainer's.
-                if doubt.cause == DoubtCause::Skip {
-                    doubt.cause = DoubtCause::Other;
-                }
-                if doubt.table == Doubt::ANY || self.filter.allows(&doubt.database, &doubt.table) {
-                    batch.remarks.doubts.push(doubt);
-                }
+            if let Some(doubt) = part.doubt {
+                batch.remarks.doubts.extend(self.select_doubt(doubt));
                 continue;
             }
             for event in self.decoder.events(part)? {
@@ -102,6 +108,31 @@ impl FileReader {
                     Some(event) => batch.events.push(event),
                     None => batch.skipped_count += 1,
                 }
+            }
+        }
+        Ok(())
+    }
+
+    fn select_doubt(&self, mut doubt: Doubt) -> Option<Doubt> {
+        // A restore takes a skip for its user's wish, but this one was the drainer's.
+        if doubt.cause == DoubtCause::Skip {
+            doubt.cause = DoubtCause::Other;
+        }
+        (doubt.table == Doubt::ANY || self.filter.allows(&doubt.database, &doubt.table))
+            .then_some(doubt)
+    }
+
+    /// Adds the doubts that concern the range, although their records follow it: the range may end
+    /// in a gap, or before the drainer has learnt of an import.
+    fn add_later_doubts(&self, doubts: &mut Vec<Doubt>) -> Result<(), ArchiveError> {
+        let end = self.through;
+        let mut records = self.archive.records(Range { after: end, through: CommitTs::MAX });
+        while let Some(part) = records.next_intact()? {
+            let is_far = part.commit_ts().ts().minus_millis(DOUBT_LOOKAHEAD_MILLIS) > end.ts();
+            match part.doubt {
+                Some(doubt) if doubt.since <= end => doubts.extend(self.select_doubt(doubt)),
+                None if is_far => break,
+                _ => {}
             }
         }
         Ok(())

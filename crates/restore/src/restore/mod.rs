@@ -18,6 +18,8 @@
 
 pub(crate) mod database;
 pub(crate) mod destination;
+#[cfg(test)]
+mod file_doubt_tests;
 mod foreign_keys;
 pub(crate) mod live;
 pub(crate) mod load;

@@ -53,8 +53,8 @@ struct Entry {
     /// The id of the table, if it was dropped or truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     dropped_table: Option<i64>,
-    /// The entry is not a doubt, but marks a table with misplaced rows. Each DDL that removes a
-    /// partition of that table adds a doubt.
+    /// The entry is not a doubt, but marks a table with misplaced rows, or an outdated one. A DDL
+    /// adds the doubt if it removes a partition of the first, or needs the name of the second.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_standing: bool,
 }
@@ -136,6 +136,21 @@ impl Entry {
             let mut entry = self.clone();
             entry.doubt.after_job = None;
             return Some(vec![entry]);
+        }
+        if self.doubt.cause == DoubtCause::Outdated && self.is_standing {
+            return ddl.changes.iter().find_map(|change| match change {
+                SchemaChange::DropDatabase { database, .. } => {
+                    database.name.is_same_name(&self.doubt.database).then(Vec::new)
+                }
+                SchemaChange::CreateTable(new) | SchemaChange::RecoverTable(new)
+                    if self.is_about(new) =>
+                {
+                    let reason = &self.doubt.reason;
+                    let doubt = doubt_about(new, ddl.commit_ts, DoubtCause::Differs, reason);
+                    Some(vec![Entry::new(doubt)])
+                }
+                _ => None,
+            });
         }
         if self.doubt.cause == DoubtCause::Outdated {
             let ends = ddl.changes.iter().any(|change| match change {
@@ -223,14 +238,30 @@ impl List {
         self.add(doubt);
     }
 
-    pub(super) fn has_standing(&self, database: &str, table: &str) -> bool {
-        self.entries.iter().any(|entry| entry.is_standing && entry.has_name(database, table))
+    /// Adds a standing entry for an outdated table. A full list doubts all tables instead.
+    pub(super) fn mark_outdated(&mut self, doubt: Doubt) {
+        let entry = Entry { is_standing: true, ..Entry::new(doubt) };
+        if self.entries.len() < MAX_ENTRIES || self.has_duplicate_of(&entry) {
+            self.add_entry(entry);
+        } else {
+            let reason = "more tables have left the filter than the list can name";
+            self.add(Doubt::about_all(entry.doubt.since, DoubtCause::Other, reason));
+        }
     }
 
-    /// Whether an outdated table has had the name of `table` since before `commit_ts`.
+    pub(super) fn has_misplaced_rows(&self, database: &str, table: &str) -> bool {
+        self.entries.iter().any(|entry| {
+            entry.is_standing
+                && entry.doubt.cause == DoubtCause::MisplacedRows
+                && entry.has_name(database, table)
+        })
+    }
+
+    /// Whether an outdated table in doubt has had the name of `table` since before `commit_ts`.
     pub(super) fn is_outdated(&self, table: &TableRef, commit_ts: CommitTs) -> bool {
         self.entries.iter().any(|entry| {
             entry.doubt.cause == DoubtCause::Outdated
+                && !entry.is_standing
                 && entry.doubt.since < commit_ts
                 && entry.is_about(table)
         })

@@ -53,6 +53,8 @@ struct Shared {
     /// DELETE.
     suspects: Mutex<BTreeMap<(String, String), CommitTs>>,
     omissions: Mutex<BTreeSet<String>>,
+    /// See [`Doubts::add_period`].
+    periods: Mutex<Vec<(Doubt, CommitTs)>>,
     /// Where the list is saved, and its last saved version. `None` if the list is only in memory.
     saved: tokio::sync::Mutex<Option<(Place, List)>>,
 }
@@ -252,6 +254,18 @@ impl Doubts {
         lock(&self.0.list).add(doubt);
     }
 
+    /// Tells a sink for files that the cause of `doubt`, a gap or an import, lasts `through` this
+    /// commit_ts. The list cannot tell it, because it keeps only the first doubt of each cause.
+    ///
+    /// A period is not saved. After a restart, add those again that may not be in the files.
+    pub fn add_period(&self, doubt: Doubt, through: CommitTs) {
+        lock(&self.0.periods).push((doubt, through));
+    }
+
+    pub(crate) fn take_periods(&self) -> Vec<(Doubt, CommitTs)> {
+        std::mem::take(&mut *lock(&self.0.periods))
+    }
+
     pub(crate) fn add_at(&self, location: &ErrorLocation, cause: DoubtCause, reason: String) {
         let table = if location.table.is_empty() { Doubt::ANY } else { &location.table };
         self.add(Doubt::new((&location.schema, table), location.commit_ts, cause, reason));
@@ -274,7 +288,7 @@ impl Doubts {
 
     /// Whether the source may have rows of this table in the wrong partition.
     pub fn may_have_misplaced_rows(&self, database: &str, table: &str) -> bool {
-        lock(&self.0.list).has_standing(database, table)
+        lock(&self.0.list).has_misplaced_rows(database, table)
     }
 
     /// Ends the doubts about a table, named as [`Doubt::name`] does. Returns whether there was one.

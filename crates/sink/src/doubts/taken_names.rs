@@ -63,6 +63,17 @@ impl Doubts {
         self.add(Doubt::new(name, commit_ts, DoubtCause::Differs, SKIPPED));
     }
 
+    /// Notes that a table has left the filter of a restore, and stays under its old name. That is
+    /// no doubt until a new table gets the name. The destination alone does not show the conflict:
+    /// the old table may be empty, or pass for the result of an earlier restore.
+    pub(crate) fn mark_outdated(&self, mut doubt: Doubt) {
+        doubt.reason =
+            "the destination still has an earlier table with its name, which the source \
+                        has renamed to a name outside the filter"
+                .to_owned();
+        lock(&self.0.list).mark_outdated(doubt);
+    }
+
     /// Whether the doubt is about a table that the user's event rules may keep on purpose.
     pub(crate) fn is_kept_on_purpose(&self, doubt: &Doubt) -> bool {
         doubt.cause == DoubtCause::Outdated

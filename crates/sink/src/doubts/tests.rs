@@ -296,3 +296,17 @@ fn a_doubt_that_has_come_again_stays_after_a_restart_and_a_rename() {
     doubts.settle("d.b", CommitTs::new(30), |_| true);
     assert_eq!(names(&doubts), [""; 0]);
 }
+
+#[test]
+fn an_outdated_table_is_no_doubt_until_a_new_one_gets_its_name() {
+    let frozen = include_str!("../../../../testdata/formats/doubts-1-outdated.json");
+    let doubts = Doubts::default();
+    doubts.mark_outdated(doubt("a", DoubtCause::Outdated));
+    assert_eq!(store::parse(frozen).unwrap(), *lock(&doubts.0.list));
+    assert!(!doubts.may_have_misplaced_rows("d", "a"));
+
+    doubts.follow(&ddl(20, vec![SchemaChange::CreateTable(table(2, "b"))]));
+    assert_eq!(names(&doubts), [""; 0]);
+    doubts.follow(&ddl(30, vec![SchemaChange::CreateTable(table(3, "a"))]));
+    assert_eq!(names(&doubts), ["d.a"]);
+}

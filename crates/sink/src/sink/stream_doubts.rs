@@ -1,8 +1,7 @@
 //! Adds the doubts that follow from the stream, before the destination sees its events.
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_catalog::{Ddl, Event, Remarks, SchemaChange, TableRef, doubt_about};
-use binlog_types::{Doubt, DoubtCause};
+use binlog_catalog::{Ddl, Event, Remarks, TableRef, doubt_about};
+use binlog_types::DoubtCause;
 
 use super::{Backend, Sink};
 use crate::ddl::conversion_doubts::conversion_doubts;
@@ -17,8 +16,11 @@ impl Sink {
             self.doubts.inherit(remarks.jobs_across_start);
         }
         if self.writes_database() {
-            let is_outdated = |doubt: &Doubt| doubt.cause == DoubtCause::Outdated;
-            self.outdated.extend(remarks.replica_doubts.into_iter().filter(is_outdated));
+            for doubt in remarks.replica_doubts {
+                if doubt.cause == DoubtCause::Outdated {
+                    self.doubts.mark_outdated(doubt);
+                }
+            }
         }
         for doubt in remarks.doubts {
             if self.doubts.is_kept_on_purpose(&doubt) {
@@ -76,7 +78,6 @@ impl Sink {
         if !self.writes_database() {
             return;
         }
-        self.doubt_reused_names(ddl);
         let kind = self.destination_kind();
         if self.doubts.expects_repairs() {
             for doubt in unknown_rows(ddl, kind) {
@@ -92,34 +93,6 @@ impl Sink {
             self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
         }
         self.doubts.ddl_submitted(ddl);
-    }
-
-    /// Doubts a new table whose name an outdated one still has. The destination alone does not show
-    /// that: the old table may be empty, or pass for the result of an earlier restore.
-    fn doubt_reused_names(&mut self, ddl: &Ddl) {
-        const REASON: &str = "the destination still has an earlier table with its name, which the \
-                              source has renamed to a name outside the filter";
-        let is_earlier = |old: &Doubt| old.since < ddl.commit_ts;
-        for change in &ddl.changes {
-            match change {
-                SchemaChange::DropDatabase { database, .. } => self
-                    .outdated
-                    .retain(|old| !(is_earlier(old) && database.name.is_same_name(&old.database))),
-                SchemaChange::CreateTable(new) | SchemaChange::RecoverTable(new) => {
-                    let name = QualifiedName::of(new);
-                    let has_name = |old: &mut Doubt| is_earlier(old) && name.is_affected_by(old);
-                    if self.outdated.extract_if(.., has_name).count() > 0 {
-                        self.doubts.add(doubt_about(
-                            new,
-                            ddl.commit_ts,
-                            DoubtCause::Differs,
-                            REASON,
-                        ));
-                    }
-                }
-                _ => {}
-            }
-        }
     }
 
     fn writes_database(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{ColumnType, SchemaChange, TableRef, flag};
+use binlog_catalog::{ColumnType, Remarks, SchemaChange, TableRef, doubt_about, flag};
 use binlog_sink::{ChangeFilter, Checkpoint, Sink, SinkOptions};
 use binlog_testkit::SqlServer;
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
@@ -42,6 +42,28 @@ async fn doubts_are_saved_with_the_checkpoint() {
 
         let expected = Doubt::new(("d", "u"), CommitTs::new(110), DoubtCause::Import, reason);
         assert_eq!(database.open().await.doubts().list(), [expected], "{}", database.name());
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn the_next_run_knows_the_tables_that_have_left_the_filter() {
+    for database in Database::all_if_long() {
+        let mut sink = database.open().await;
+        let old = table("t");
+        sink.apply(vec![created(10, &[&old])]).await.unwrap();
+        let mut remarks = Remarks::default();
+        remarks.replica_doubts.push(doubt_about(&old, CommitTs::new(19), DoubtCause::Outdated, ""));
+        sink.add_remarks(remarks);
+        let checkpoint = Checkpoint { commit_ts: CommitTs::new(20), ..Checkpoint::default() };
+        sink.save_checkpoint(checkpoint).await.unwrap();
+        drop(sink);
+
+        let mut sink = database.open().await;
+        assert!(causes(&sink).is_empty());
+        let new = SchemaChange::CreateTable(old);
+        sink.apply(vec![ddl(30, "", vec![new])]).await.unwrap();
+        assert_eq!(causes(&sink), [("d.t".into(), DoubtCause::Differs)], "{}", database.name());
     }
 }
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use binlog_cluster::Registry;
+use binlog_formats::files::Archive;
 use binlog_testkit::Mariadb;
-use binlog_types::TlsConfig;
+use binlog_types::{CommitTs, Range, TlsConfig};
 
 use crate::full_backup::{replayed, tso};
 
@@ -37,4 +38,22 @@ async fn readers_learn_of_an_import_by_lightning_after_its_end() {
     let folder = tempfile::tempdir().unwrap();
     system.start_drainer_to_files(folder.path()).unwrap();
     system.drainer().wait_for_output("a table is in doubt: *.*", Duration::from_secs(60)).unwrap();
+
+    // The checkpoint passes a second import, and the drainer dies before it learns of that one.
+    let passed = system.cluster.now();
+    system.wait_for_savepoint(passed.raw(), Duration::from_secs(60)).unwrap();
+    system.kill_drainer();
+    let task = "/tidb/brie/import/lightning/lightning-short";
+    let imported_at = CommitTs::new(system.savepoint().unwrap());
+    etcd.put(task, "", None).await.unwrap();
+    registry.note_imports(imported_at, false).await.unwrap();
+    etcd.delete(task, None).await.unwrap();
+    system.start_drainer_to_files(folder.path()).unwrap();
+    let has_doubt = || {
+        let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
+        let mut records = Archive::open(folder.path()).unwrap().records(all);
+        let parts = std::iter::from_fn(|| records.next().unwrap());
+        parts.filter_map(|part| part.doubt).any(|doubt| doubt.since >= imported_at)
+    };
+    system.drainer().wait_for(Duration::from_secs(60), "the doubt", |_| has_doubt()).unwrap();
 }

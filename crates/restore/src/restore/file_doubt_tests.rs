@@ -1,0 +1,125 @@
+//! A restore from binlog files reports each gap and import that touches its range.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
+};
+use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
+use binlog_sink::{Checkpoint, FileDestination, Sink};
+use binlog_task::Context;
+use binlog_task::bookkeeping::action_log::ActionLog;
+use binlog_task::output::text::Format;
+use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId, Ts};
+
+use super::run::restore;
+use super::settings::{DestinationSettings, RestoreSettings};
+
+fn at(second: u64) -> CommitTs {
+    Ts::compose(1_700_000_000_000 + second * 1000, 0).into()
+}
+
+async fn open(folder: &Path) -> Sink {
+    let dir = folder.join("files");
+    std::fs::create_dir_all(&dir).unwrap();
+    let savepoint = folder.join("savepoint");
+    let destination = FileDestination { dir, upload: None, savepoint, retention: None };
+    Sink::open_files(destination).await.unwrap()
+}
+
+/// Submits a transaction for each of the `seconds`.
+async fn write(sink: &mut Sink, seconds: &[u64]) {
+    let table =
+        TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
+    let table = TableRef { schema: "d".into(), table: Arc::new(table.build()) };
+    let insert = |second: &u64| {
+        let kind = ChangeKind::Insert(vec![Some(Value::Int(1))]);
+        Event::Transaction(Transaction {
+            start_ts: StartTs::new(at(*second).raw() - 1),
+            commit_ts: at(*second),
+            schema_version: SchemaVersion(1),
+            chunk: Chunk::WHOLE,
+            changes: vec![RowChange { table: table.clone(), kind }],
+        })
+    };
+    let through = at(*seconds.last().unwrap());
+    sink.submit_through(seconds.iter().map(insert).collect(), through).await.unwrap();
+}
+
+async fn save(sink: &mut Sink, second: u64) {
+    let checkpoint = Checkpoint { commit_ts: at(second), ..Checkpoint::default() };
+    sink.save_checkpoint(checkpoint).await.unwrap();
+}
+
+/// Does what the drainer does when it learns of a gap or an import.
+fn note(sink: &Sink, cause: DoubtCause, since: u64, through: u64) {
+    let doubt = Doubt::about_all(at(since), cause, "why");
+    sink.doubts().add(doubt.clone());
+    sink.doubts().add_period(doubt, at(through));
+}
+
+async fn is_in_doubt(folder: &Path, after: u64, through: u64) -> bool {
+    let source = Source::Files { dir: folder.join("files"), decoding: Default::default() };
+    let bounds = Bounds { after: at(after), through: Some(at(through)), ..Bounds::default() };
+    let range = RangeSettings::new(source, ClusterAccess::default(), bounds);
+    let out = tempfile::tempdir().unwrap();
+    let text = DestinationSettings::Text { format: Format::Print, path: out.path().join("out") };
+    let settings = RestoreSettings::new(range, text);
+    let summary = restore(&settings, &Context::default(), &mut ActionLog::new(None)).await.unwrap();
+    summary.tables_in_doubt().count() > 0
+}
+
+#[tokio::test]
+async fn a_range_is_in_doubt_wherever_it_touches_a_gap() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut sink = open(folder.path()).await;
+    // Another pump has transactions in the first gap. The second one is empty.
+    note(&sink, DoubtCause::Gap, 100, 300);
+    note(&sink, DoubtCause::Gap, 1000, 5000);
+    write(&mut sink, &Vec::from_iter((0..500).chain([6000, 7000]))).await;
+    save(&mut sink, 7000).await;
+    sink.close().await.unwrap();
+
+    for (after, through) in [(50, 150), (150, 400), (150, 151), (900, 1100), (2000, 3000)] {
+        assert!(is_in_doubt(folder.path(), after, through).await, "{after} {through}");
+    }
+    for (after, through) in [(0, 99), (300, 999), (5000, 7000)] {
+        assert!(!is_in_doubt(folder.path(), after, through).await, "{after} {through}");
+    }
+}
+
+#[tokio::test]
+async fn a_late_import_reaches_files_that_go_beyond_the_checkpoint() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut sink = open(folder.path()).await;
+    write(&mut sink, &[1, 10]).await;
+    save(&mut sink, 10).await;
+    write(&mut sink, &[11, 12, 13]).await;
+    sink.close().await.unwrap();
+
+    let mut sink = open(folder.path()).await;
+    note(&sink, DoubtCause::Import, 8, 9);
+    write(&mut sink, &[11, 12, 13, 100]).await;
+    save(&mut sink, 100).await;
+    sink.close().await.unwrap();
+    assert!(is_in_doubt(folder.path(), 1, 100).await);
+    assert!(is_in_doubt(folder.path(), 1, 9).await, "the record follows this range");
+    assert!(!is_in_doubt(folder.path(), 1, 7).await);
+}
+
+#[tokio::test]
+async fn a_checkpoint_without_events_leaves_no_doubt_behind() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut sink = open(folder.path()).await;
+    write(&mut sink, &[1]).await;
+    sink.doubts().add(Doubt::about_all(at(5), DoubtCause::Import, "why"));
+    save(&mut sink, 10).await;
+    drop(sink);
+
+    let mut sink = open(folder.path()).await;
+    write(&mut sink, &[20]).await;
+    save(&mut sink, 20).await;
+    sink.close().await.unwrap();
+    assert!(is_in_doubt(folder.path(), 1, 20).await);
+}
