@@ -10,10 +10,10 @@ use crate::context::SharedContext;
 
 /// Reads a range with a scan. Disk work runs on the blocking pool.
 #[derive(Debug)]
-pub(super) struct RangeReader<S = Scan> {
+pub(super) struct RangeReader {
     /// `None` while `run` has moved the scan to the blocking pool. Stays `None` if that call is
     /// cancelled.
-    scan: Option<S>,
+    scan: Option<Scan>,
     /// The end of the range.
     pub(super) through: CommitTs,
 }
@@ -91,20 +91,13 @@ impl RangeReader {
     /// because later records may still arrive.
     pub(super) async fn open(snapshot: Snapshot, range: Range) -> Result<Self, ReadError> {
         let scan = run_blocking(move || snapshot.scan_first_part(range)).await??;
-        Ok(RangeReader::new(scan.through(), scan))
-    }
-}
-
-impl<S: Send + 'static> RangeReader<S> {
-    /// Reads a range that ends at `through`.
-    pub(super) fn new(through: CommitTs, scan: S) -> Self {
-        RangeReader { scan: Some(scan), through }
+        Ok(RangeReader { through: scan.through(), scan: Some(scan) })
     }
 
     /// Runs `work` with the scan, on the blocking pool.
     pub(super) async fn run<T: Send + 'static>(
         &mut self,
-        work: impl FnOnce(&mut S) -> T + Send + 'static,
+        work: impl FnOnce(&mut Scan) -> T + Send + 'static,
     ) -> Result<T, ReadError> {
         let Some(mut scan) = self.scan.take() else {
             return Err(ReadError::Other(Status::internal("the reader was used after it failed")));

@@ -5,23 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_archive::{Error, HistoryScan, Snapshot};
-use binlog_index::Selection;
+use binlog_index::{ScanBatch, Selection};
 use binlog_proto::store as wire;
 use binlog_types::{CommitTs, Gap, Range};
 use futures::stream::{Stream, try_unfold};
+use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
-use super::reader::{self, RangeReader, ReadError};
+use super::reader::{self, ReadError, run_blocking};
 use super::status;
 use super::tables::TableMatcher;
 use crate::context::{CountedPuller, SharedContext};
 
-const DEFAULT_BATCH_BYTES: usize = 1 << 20;
-/// The largest batch that a client can ask for, in bytes. The pump keeps two batches in memory for
-/// each client that has stopped reading.
-const MAX_BATCH_BYTES: usize = 4 << 20;
+/// The largest batch. Writes on the same service thread wait while it is encoded.
+const MAX_BATCH_BYTES: usize = 1 << 20;
+/// So many batches wait for the connection, or are being read. With only one, the thread that reads
+/// would sleep after each batch.
+const QUEUED_BATCHES: usize = 2;
 
 /// The stream of one client.
 #[derive(Debug)]
@@ -35,7 +37,7 @@ pub(super) struct ScanStream {
     /// How much longer the stream may wait until the watermark reaches `through`.
     remaining_wait: Duration,
     batch_bytes: usize,
-    table_filter: Option<Arc<TableMatcher>>,
+    table_filter: Option<TableMatcher>,
     /// The tables and rows that the client wants. The index uses this to skip parts of the log.
     selection: Option<Arc<Selection>>,
     /// The ranges in which the client accepts missing binlogs (gaps). Sorted, with adjacent ranges
@@ -44,7 +46,8 @@ pub(super) struct ScanStream {
     /// Whether the stream skips the current transaction, because the client does not want its
     /// tables.
     skips_transaction: bool,
-    reader: Option<RangeReader<HistoryScan>>,
+    /// The open scan, and the end of its range.
+    scan: Option<(HistoryScan, CommitTs)>,
     has_ended: bool,
     _counted: CountedPuller,
 }
@@ -75,13 +78,11 @@ impl ScanStream {
         }
         let selection = request.selection.as_ref().map(Selection::from_wire).transpose();
         let selection = selection.map_err(Status::invalid_argument)?;
-        let table_filter = selection
-            .as_ref()
-            .map(|selection| Arc::new(TableMatcher::new(selection.tables.clone())));
+        let table_filter =
+            selection.as_ref().map(|selection| TableMatcher::new(selection.tables.clone()));
         let batch_bytes = match usize::try_from(request.max_batch_bytes) {
-            Ok(0) => DEFAULT_BATCH_BYTES,
+            Ok(0) | Err(_) => MAX_BATCH_BYTES,
             Ok(bytes) => bytes.min(MAX_BATCH_BYTES),
-            Err(_) => MAX_BATCH_BYTES,
         };
         let mut accepted_gaps =
             request.accepted_gaps.iter().map(|gap| Gap::from(gap).range).collect();
@@ -98,51 +99,61 @@ impl ScanStream {
             table_filter,
             selection: selection.map(Arc::new),
             skips_transaction: false,
-            reader: None,
+            scan: None,
             has_ended: false,
         })
     }
 
-    /// Reads the next batch while the connection sends the last one.
+    /// Reads the next batches while the connection sends the last one.
     pub(super) fn into_responses(self) -> impl Stream<Item = Result<wire::ScanResponse, Status>> {
-        let read = |mut scan: Self| async move { (scan.next().await, scan) };
-        // The set ends its task when the client goes away.
-        try_unfold(JoinSet::from_iter([read(self)]), move |mut reading| async move {
-            let Some(Ok((response, scan))) = reading.join_next().await else {
-                return Err(status::stopping());
-            };
-            let Some(response) = response? else { return Ok(None) };
-            reading.spawn(read(scan));
-            Ok(Some((response, reading)))
+        let (queue, queued) = mpsc::channel(QUEUED_BATCHES);
+        let reading = AbortOnDropHandle::new(tokio::spawn(self.read_all(queue)));
+        try_unfold((queued, reading), |(mut queued, reading)| async move {
+            match queued.recv().await {
+                Some(response) => Ok(Some((response, (queued, reading)))),
+                None => reading.await.map_err(|_| status::stopping())?.map(|()| None),
+            }
         })
     }
 
-    /// Returns the next batch. None after the end.
-    async fn next(&mut self) -> Result<Option<wire::ScanResponse>, Status> {
-        loop {
-            if self.has_ended {
-                return Ok(None);
-            }
+    /// Keeps `queue` full until the range ends, or the client goes away.
+    async fn read_all(mut self, queue: mpsc::Sender<wire::ScanResponse>) -> Result<(), Status> {
+        while !self.has_ended
+            && let Ok(place) = queue.clone().reserve_owned().await
+        {
             if self.context.stop.is_cancelled() {
                 return Err(status::stopping());
             }
-            if self.reader.is_none() && !self.open_reader()? {
-                if self.through.is_some_and(|through| self.complete_through >= through) {
-                    self.has_ended = true;
-                    return Ok(Some(self.empty_response()));
-                }
+            if self.scan.is_some() || self.open_scan()? {
+                let read = move || self.read_while_there_is_room(place).map(|()| self);
+                self = run_blocking(read).await.map_err(ReadError::into_status)??;
+            } else if self.through.is_some_and(|through| self.complete_through >= through) {
+                self.has_ended = true;
+                place.send(self.empty_response());
+            } else {
                 self.wait_for_watermark().await?;
-                continue;
-            }
-            if let Some(response) = self.read_batch().await? {
-                return Ok(Some(response));
             }
         }
+        Ok(())
     }
 
-    /// Opens a reader. It ends at `through`, at the watermark or at the first gap that the client
+    /// Never waits for the client, so a client that has stopped reading holds no thread.
+    fn read_while_there_is_room(
+        &mut self,
+        mut place: OwnedPermit<wire::ScanResponse>,
+    ) -> Result<(), Status> {
+        while let Some(response) = self.read_batch()?
+            && let Ok(next_place) = place.send(response).try_reserve_owned()
+            && !self.context.stop.is_cancelled()
+        {
+            place = next_place;
+        }
+        Ok(())
+    }
+
+    /// Opens a scan. It ends at `through`, at the watermark or at the first gap that the client
     /// has not accepted, whichever comes first. False if there is nothing to read.
-    fn open_reader(&mut self) -> Result<bool, Status> {
+    fn open_scan(&mut self) -> Result<bool, Status> {
         let watermark = *self.watermark.borrow_and_update();
         let through = self.through.map_or(watermark, |through| through.min(watermark));
         if through <= self.complete_through {
@@ -155,8 +166,7 @@ impl ScanStream {
             None => through,
         };
         let range = Range { after: self.complete_through, through };
-        self.reader =
-            Some(RangeReader::new(through, snapshot.scan(range, self.selection.clone(), true)));
+        self.scan = Some((snapshot.scan(range, self.selection.clone(), true), through));
         Ok(true)
     }
 
@@ -171,40 +181,22 @@ impl ScanStream {
         snapshot.first_gap(Range { after: self.complete_through, through }, is_accepted)
     }
 
-    /// Reads one batch. None if no reader is open.
-    async fn read_batch(&mut self) -> Result<Option<wire::ScanResponse>, Status> {
-        let Some(reader) = &mut self.reader else { return Ok(None) };
-        let through = reader.through;
-        let max_bytes = self.batch_bytes;
-        let table_filter = self.table_filter.clone();
-        let store = self.context.store.clone();
-        let mut skips_transaction = self.skips_transaction;
-        let read = move |scan: &mut HistoryScan| {
-            let mut batch = scan.next_batch(max_bytes)?;
-            let mut selected = Vec::with_capacity(batch.fragments.len());
-            for fragment in batch.fragments.drain(..) {
-                if let Some(filter) = &table_filter
-                    && fragment.sequence == 0
-                {
-                    skips_transaction = !filter.wants(&store, &fragment)?;
-                }
-                if !skips_transaction {
-                    selected.push(fragment.into());
-                }
-            }
-            Ok::<_, Error>((batch, selected, skips_transaction))
-        };
-        let batch = reader.run(read).await.and_then(|batch| batch.map_err(ReadError::from));
-        let batch =
-            batch.map_err(|error| error.unless_archived(&self.context, self.complete_through));
-        let batch = batch.map_err(|e| reader::count_error(&self.context, e).into_status())?;
-        let (batch, fragments, skips_transaction) = batch;
+    /// Reads one batch. None if no scan is open.
+    fn read_batch(&mut self) -> Result<Option<wire::ScanResponse>, Status> {
+        let Some((ref mut scan, through)) = self.scan else { return Ok(None) };
+        let read = scan
+            .next_batch(self.batch_bytes)
+            .and_then(|mut batch| Ok((self.take_wanted_fragments(&mut batch)?, batch)));
+        let (fragments, batch) = read.map_err(|error| {
+            let error =
+                ReadError::from(error).unless_archived(&self.context, self.complete_through);
+            reader::count_error(&self.context, error).into_status()
+        })?;
         if batch.is_last {
-            self.reader = None;
+            self.scan = None;
             self.complete_through = through;
             self.has_ended = self.through.is_some_and(|end| through >= end);
         } else {
-            self.skips_transaction = skips_transaction;
             self.complete_through = self.complete_through.max(batch.complete_through);
         }
         let (read_bytes, skipped_bytes) = match self.selection {
@@ -219,6 +211,24 @@ impl ScanStream {
             counts: batch.counts,
             ..response
         }))
+    }
+
+    fn take_wanted_fragments(
+        &mut self,
+        batch: &mut ScanBatch,
+    ) -> Result<Vec<wire::Fragment>, Error> {
+        let mut wanted = Vec::with_capacity(batch.fragments.len());
+        for fragment in batch.fragments.drain(..) {
+            if let Some(filter) = &self.table_filter
+                && fragment.sequence == 0
+            {
+                self.skips_transaction = !filter.wants(&self.context.store, &fragment)?;
+            }
+            if !self.skips_transaction {
+                wanted.push(fragment.into());
+            }
+        }
+        Ok(wanted)
     }
 
     /// A response with the stream's position, and without fragments.
