@@ -48,6 +48,8 @@ fn run() -> anyhow::Result<()> {
         return bare::serve();
     }
     let benchmarks = benchmarks::select(&options.benchmarks)?;
+    // A store in this process gets its memory as in a pump.
+    binlog_server::internals::keep_freed_pages();
     let mut session = Session::new(options);
     session.print(&session.options.headline());
     for benchmark in benchmarks {

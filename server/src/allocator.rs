@@ -10,7 +10,7 @@ use std::hint::black_box;
 const OVERSIZE_BYTES: usize = 8 << 20;
 
 /// Makes jemalloc keep freed pages for a few seconds, except the pages of very large allocations.
-pub(crate) fn keep_freed_pages() {
+pub fn keep_freed_pages() {
     // If the separate arena exists before the threads, it still frees a large request at once.
     drop(black_box(Vec::<u8>::with_capacity(OVERSIZE_BYTES)));
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {

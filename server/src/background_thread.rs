@@ -1,5 +1,6 @@
 //! Runs work that must leave the processors to the writes, and starts it again after a panic.
 
+use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -13,21 +14,38 @@ use tokio_util::sync::CancellationToken;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// The nice value of a thread.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Priority {
+/// How far a thread gives way to the writes. The number is its nice value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Priority {
     /// Keeps a tenth of a busy processor. For work that somebody waits for.
     Low = 10,
-    /// Uses only spare time.
+    /// Uses only spare time, and leaves its processor as soon as another thread wakes up.
     Lowest = 19,
 }
 
 impl Priority {
     /// Gives it to the calling thread, and to the threads that this one starts.
-    pub(crate) fn apply(self) {
-        if let Err(error) = rustix::process::nice(self as i32) {
+    pub fn apply(self) {
+        let mut result = rustix::process::nice(self as i32).map(drop).map_err(io::Error::from);
+        if self == Priority::Lowest {
+            result = result.and(use_idle_policy());
+        }
+        if let Err(error) = result {
             tracing::warn!(%error, "cannot lower the priority of a thread; it competes with writes");
         }
+    }
+}
+
+/// With any nice value, a running thread may finish its time slice of some milliseconds. A write
+/// would wait for that at each of its threads. See `SCHED_IDLE` in
+/// <https://man7.org/linux/man-pages/man7/sched.7.html>.
+#[allow(unsafe_code, reason = "rustix lacks this call")]
+fn use_idle_policy() -> io::Result<()> {
+    let parameters = libc::sched_param { sched_priority: 0 };
+    // SAFETY: The call only reads `parameters`, which outlives it.
+    match unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &raw const parameters) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
     }
 }
 
@@ -68,7 +86,7 @@ impl BackgroundThread {
         self,
         stop: &CancellationToken,
         work: impl Fn(&Stop) + Send + 'static,
-    ) -> std::io::Result<()> {
+    ) -> io::Result<()> {
         let (ended, has_ended) = oneshot::channel::<()>();
         let stop = Stop { token: stop.child_token(), runtime: Handle::current() };
         let _stop_guard = stop.token.clone().drop_guard();
@@ -87,7 +105,7 @@ impl BackgroundThread {
             drop(work);
             let _ = ended.send(());
         })?;
-        has_ended.await.map_err(|_| std::io::Error::other("its thread has panicked"))
+        has_ended.await.map_err(|_| io::Error::other("its thread has panicked"))
     }
 }
 
@@ -100,12 +118,15 @@ mod tests {
         let panics = IntCounter::new("panics", "-").unwrap();
         let thread =
             BackgroundThread { name: "test", priority: Priority::Lowest, panics: panics.clone() };
-        let (send, nice_values) = std::sync::mpsc::channel();
+        let (send, priorities) = std::sync::mpsc::channel();
         let work = move |_: &Stop| {
-            send.send(rustix::process::getpriority_process(None).unwrap()).unwrap();
+            // Fields 19 and 41 in proc_pid_stat(5): the nice value and the policy.
+            let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+            let field = |number: usize| stat.split(' ').nth(number - 1).unwrap().parse::<i32>();
+            send.send((field(19).unwrap(), field(41).unwrap())).unwrap();
             assert!(panics.get() > 0, "the first attempt fails");
         };
         thread.run(&CancellationToken::new(), work).await.unwrap();
-        assert_eq!(Vec::from_iter(nice_values), [19, 19]);
+        assert_eq!(Vec::from_iter(priorities), [(19, libc::SCHED_IDLE); 2]);
     }
 }

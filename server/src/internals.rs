@@ -1,7 +1,10 @@
-//! Exports the parts of the resolver that do no I/O. Only `testing/simulation` may use this module.
+//! Exports the parts of the resolver that do no I/O for `testing/simulation`, and the pump's use of
+//! memory and processors for `benches`.
 //!
 //! This module is internal: its items may change in any release.
 
+pub use crate::allocator::keep_freed_pages;
+pub use crate::background_thread::Priority;
 pub use crate::writing::resolver::outcome_client::{may_be_lost, needs_gc_safe_point, read_status};
 pub use crate::writing::resolver::schedule::{
     HOPELESS_AFTER, OutcomeQuery, OutcomeReply, Schedule,

@@ -12,6 +12,7 @@ use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Pos, PullBinlogReq};
 use binlog_proto::store::store_client::StoreClient;
 use binlog_proto::store::{PutSchemaRequest, ScanRequest};
+use binlog_server::internals::Priority;
 use binlog_testkit::S3Server;
 use binlog_types::Ts;
 use rustix::fs::{Advice, fadvise};
@@ -48,9 +49,11 @@ pub(super) struct Position {
 /// Runs what would have a machine of its own. It gets the lowest priority, and so do its threads
 /// and processes.
 pub(super) fn elsewhere<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
-    let lowered = || rustix::process::nice(19).map_err(Into::into).and_then(|_| work());
-    // The caller may ask for the result only at the end of the run.
-    let lowered = || lowered().inspect_err(|error| report::print_error(&format!("{error:#}")));
+    let lowered = || {
+        Priority::Lowest.apply();
+        // The caller may ask for the result only at the end of the run.
+        work().inspect_err(|error| report::print_error(&format!("{error:#}")))
+    };
     std::thread::scope(|scope| scope.spawn(lowered).join())
         .map_err(|_| anyhow!("a thread panicked"))?
 }
