@@ -1,9 +1,11 @@
 //! Tells whether a table that the destination already has would change the source's rows without an
 //! error.
 //!
-//! A column that is missing or too short needs no check here: the server refuses its value.
+//! A missing column, or a value that is too large, needs no check here: the server refuses that
+//! value, or warns of it.
 
-use binlog_catalog::{Column, ColumnType, Index, Table, tp};
+use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 
 use crate::sql::generated::is_zoned;
 
@@ -25,6 +27,11 @@ pub(crate) fn silent_difference(
         if !keeps_values(&column.ty, &own.ty) {
             return Some(format!("may change the values of the column `{name}`"));
         }
+        // A TIMESTAMP gets the current time, and an AUTO_INCREMENT column the next number.
+        let may_be_null = column.ty.flag & (flag::NOT_NULL | flag::AUTO_INCREMENT) == 0;
+        if may_be_null && own.ty.is_not_null() {
+            return Some(format!("may replace NULL in the column `{name}`"));
+        }
         if own.ty.is_text()
             && column.ty.is_text()
             && unique_indexes(found).any(|index| has_column(index, own))
@@ -33,14 +40,25 @@ pub(crate) fn silent_difference(
             return Some(format!("takes different values of the column `{name}` for equal"));
         }
     }
-    // Without the key, an update or a repeated insert adds a second row.
+    // Without the key, a repeated insert adds a second row. With a part of it, rows replace others.
     let key = source
         .key_columns_among(|offset| source.columns.get(offset).is_some_and(Column::is_writable))?;
-    let key = Vec::from_iter(key.iter().filter_map(|at| found.column(&source.columns[*at].name)));
-    let is_within_key = |index: &Index| {
-        index.columns.iter().all(|part| key.iter().any(|column| column.offset == part.offset))
+    let is_key = |index: &&Index| index.columns.iter().map(|part| &part.offset).eq(&key);
+    let key = &unique_indexes(source).find(is_key)?.columns;
+    let has_part = |index: &Index, part: &IndexColumn| {
+        let length = |part: &IndexColumn| part.prefix.unwrap_or(u32::MAX);
+        let name = &source.columns[part.offset].name;
+        index.columns.iter().any(|own| own.name.is_same_name(name) && length(own) >= length(part))
     };
-    (!unique_indexes(found).any(is_within_key)).then(|| "lacks the source's key".to_owned())
+    let is_same_key = |index: &Index| {
+        index.columns.len() == key.len() && key.iter().all(|part| has_part(index, part))
+    };
+    (!unique_indexes(found).any(is_same_key)).then(|| "lacks the source's key".to_owned())
+}
+
+/// A member of an ENUM or a SET as MySQL and MariaDB list it. Their `information_schema` has utf8mb3.
+pub(crate) fn listed_member(member: &str) -> String {
+    member.replace(|letter: char| letter.len_utf8() > 3, "?")
 }
 
 fn unique_indexes(table: &Table) -> impl Iterator<Item = &Index> {
@@ -69,9 +87,17 @@ fn keeps_values(source: &ColumnType, own: &ColumnType) -> bool {
         }
         tp::DURATION => own.tp == source.tp && own.fsp() >= source.fsp(),
         // The sink writes the numbers of the members.
-        tp::ENUM | tp::SET => own.tp == source.tp && own.elems.starts_with(&source.elems),
+        tp::ENUM | tp::SET => {
+            let members =
+                |ty: &ColumnType| Vec::from_iter(ty.elems.iter().map(|one| listed_member(one)));
+            own.tp == source.tp && members(own).starts_with(&members(source))
+        }
         tp::JSON | tp::VECTOR_FLOAT32 => own.tp == source.tp || is_plain_text,
-        _ if source.is_text() => is_plain_text || own.is_text() && source.tp == tp::STRING,
+        tp::STRING if source.is_text() => own.is_text(),
+        // A shorter VARCHAR cuts spaces without a warning.
+        _ if source.is_text() => {
+            is_plain_text && (own.tp != tp::VARCHAR || own.flen >= source.flen)
+        }
         _ if source.is_bytes() => {
             own.is_bytes() && (!pads || source.tp == tp::STRING && own.flen == source.flen)
         }

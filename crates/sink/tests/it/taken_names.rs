@@ -62,16 +62,20 @@ async fn an_empty_view_or_outdated_table_is_not_the_new_table() {
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]
 async fn an_empty_table_is_in_doubt_if_it_would_change_rows_without_an_error() {
-    let fitting = "k varchar(9) COLLATE utf8mb4_bin PRIMARY KEY, at datetime(3), \
-                   e enum('a','b'), x double, s varchar(9)";
+    let fitting = "k varchar(9) COLLATE utf8mb4_bin NOT NULL, n bigint NOT NULL, PRIMARY KEY (k, n), \
+                   at datetime(3), e enum('a','👍'), x double, s varchar(9)";
     let cases = [
         ("same", "", ""),
-        ("wider", "(3), e enum('a','b'", "(6), own int, e enum('a','b','c'"),
-        ("short", "s varchar(9)", "s varchar(2)"),
+        ("wider", "(3), e enum('a','👍'", "(6), own int, e enum('a','👍','c'"),
+        ("turned", "(k, n)", "(n, k)"),
         ("bad_case", "utf8mb4_bin", "utf8mb4_general_ci"),
         ("bad_digits", "double", "float"),
-        ("bad_key", "PRIMARY KEY", ""),
-        ("bad_members", "'a','b'", "'b','a'"),
+        ("bad_key", "PRIMARY KEY", "KEY"),
+        ("bad_length", "s varchar(9)", "s varchar(8)"),
+        ("bad_members", "'a','👍'", "'👍','a'"),
+        ("bad_null", "datetime(3)", "timestamp(3) NOT NULL DEFAULT now(3)"),
+        ("bad_part", "(k, n)", "(k)"),
+        ("bad_prefix", "(k, n)", "(k(3), n)"),
         ("bad_spaces", "s varchar", "s char"),
         ("bad_time", "datetime(3)", "datetime"),
     ];
@@ -83,11 +87,12 @@ async fn an_empty_table_is_in_doubt_if_it_would_change_rows_without_an_error() {
             server.sql(&format!("CREATE TABLE d.{name} ({})", fitting.replace(old, new))).unwrap();
             let table = builder(id, name)
                 .column("k", ColumnType::varchar(9).not_null())
+                .column("n", ColumnType::bigint().not_null())
                 .column("at", ColumnType::datetime(3))
-                .column("e", ColumnType::enumeration(["a", "b"]))
+                .column("e", ColumnType::enumeration(["a", "👍"]))
                 .column("x", ColumnType::double())
                 .column("s", ColumnType::varchar(9));
-            tables.push(in_db(table.primary_key(&["k"]).build()));
+            tables.push(in_db(table.primary_key(&["k", "n"]).build()));
         }
         let event = created(10, &Vec::from_iter(&tables));
         database.open().await.apply(vec![event]).await.unwrap();

@@ -3,6 +3,8 @@
 use binlog_catalog::{Column, tp};
 use binlog_database::describe::{type_arguments, type_code};
 
+use crate::ddl::existing_table::listed_member;
+
 /// The type of a column, as the destination's server describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DestinationType {
@@ -48,7 +50,9 @@ pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> boo
             // The sink writes ENUM and SET values as numbers, so the destination must have the same
             // labels in the same order.
             let (_, names) = type_arguments(&destination.column_type);
-            let is_same = |(name, elem): (&String, &String)| *name == elem.to_lowercase();
+            let is_same = |(name, elem): (&String, &String)| {
+                listed_member(name) == listed_member(&elem.to_lowercase())
+            };
             names.len() < ty.elems.len() || !names.iter().zip(&ty.elems).all(is_same)
         }
         tp::DOUBLE => name == "float",
