@@ -4,7 +4,7 @@
 //! <https://github.com/mysql/mysql-server/blob/08f46b3c00ee/mysys/my_default.cc>. No error quotes a
 //! line, because it may have the password.
 
-use std::io::ErrorKind::{NotFound, PermissionDenied};
+use std::io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
 use std::path::{Path, PathBuf};
 
 use binlog_types::SslMode;
@@ -63,7 +63,13 @@ impl Reader {
         let text = match read_user_file(path) {
             Ok(bytes) => decode(&bytes),
             // The client goes on, too. Only a missing `!includedir` stops it.
-            Err(error) if depth > 0 && matches!(error.kind(), NotFound | PermissionDenied) => {
+            Err(error)
+                if depth > 0
+                    && matches!(
+                        error.kind(),
+                        NotFound | PermissionDenied | IsADirectory | NotADirectory
+                    ) =>
+            {
                 self.unread.push(format!("The included file {name} was not read: {error}."));
                 return Ok(());
             }
@@ -109,8 +115,9 @@ impl Reader {
         }
         let whole_len = line.len();
         let line = without_comment(line);
-        let is_cut = line.len() < whole_len && !line.ends_with([' ', '\t', '"', '\'']);
         let (name, value) = line.split_once('=').unwrap_or((line, ""));
+        let has_ended = line.ends_with([' ', '\t', '"', '\'']) && !value.trim_ascii().is_empty();
+        let is_cut = line.len() < whole_len && !has_ended;
         let name = name.trim().to_lowercase().replace('_', "-");
         if name.contains([':', ' ', '\t']) {
             return Err("write NAME=VALUE".to_owned());
@@ -286,6 +293,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let missing = format!("{}/missing.cnf", folder.path().display());
         assert_eq!(read(format!("!include {missing}\n[client]\nuser=anna")).unwrap().user, "anna");
+        let directory = folder.path().display();
+        assert_eq!(read(format!("!include {directory}\n[client]\nuser=bo")).unwrap().user, "bo");
         let error = read(format!("!include {missing}")).unwrap_err();
         assert!(error.contains("names no account") && error.contains(&missing), "{error}");
         assert!(read(format!("!includedir {missing}\n[client]\nuser=anna")).is_err());
@@ -306,6 +315,7 @@ mod tests {
         let hint = hints("secret#7");
         assert!(hint.starts_with(&format!("{inner}, line 2: ")), "{hint}");
         assert!(!hint.contains("secret"), "{hint}");
+        assert_eq!(hints(" #7"), hint);
         for password in ["secret", "'secret#7'", "secret # old", "a#b\npassword=secret"] {
             assert_eq!(hints(password), "");
         }
