@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, ClassVar, Literal, Sequence
 
-from database import Server
+from database import Server, Table
 
 DRIVERS = Path(__file__).resolve().parent / "drivers"
 
@@ -62,6 +62,12 @@ class Application(ABC):
     @abstractmethod
     def cause(self, accident: Accident) -> None:
         """Lets the administrator's process make this mistake."""
+
+    def recount(self, tables: dict[str, Table]) -> None:
+        """Sets the counters that the application computes anew at each change.
+
+        The difference that a visitor writes into such a counter may stem from the accident.
+        """
 
     def run(self, command: Sequence[str | Path], **options: Any) -> None:
         subprocess.run(command, stdout=self.log, stderr=self.log, check=True, **options)

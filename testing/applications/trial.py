@@ -93,6 +93,7 @@ class Trial:
             if faults := differences(replay(before.tables, history, counters), damaged.tables):
                 raise RuntimeError(f"the history does not lead to the live rows: {faults}")
         expected = replay(before.tables, (t for t in history if not t.is_accident), counters)
+        self._app.recount(expected)
         if not differences(expected, damaged.tables, self._app.audit_logs):
             raise RuntimeError("the oracle sees no damage before the rescue")
         return differences(expected, rescued.tables, self._app.audit_logs)

@@ -1,9 +1,10 @@
 """WordPress and PHP, unpacked from Debian 12's packages."""
 
+from collections import Counter
 from pathlib import Path
 
 from application import DRIVERS, Accident, Application, Driver
-from database import Server
+from database import Server, Table
 
 PHP = ["php8.2-cli", "php8.2-common", "php8.2-mysql", "libsodium23", "libargon2-1"]
 
@@ -43,6 +44,20 @@ class WordPress(Application):
 
     def cause(self, accident: Accident) -> None:
         self._administrator.ask(accident.name)
+
+    def recount(self, tables: dict[str, Table]) -> None:
+        published = {
+            post["ID"]
+            for post in tables["wp_posts"].rows
+            if (post["post_type"], post["post_status"]) == ("post", "publish")
+        }
+        posts = Counter(
+            link["term_taxonomy_id"]
+            for link in tables["wp_term_relationships"].rows
+            if link["object_id"] in published
+        )
+        for term in tables["wp_term_taxonomy"].rows:
+            term["count"] = str(posts[term["term_taxonomy_id"]])
 
     def _driver(self, server: Server, *arguments: str) -> Driver:
         usr = self.home / "usr"
