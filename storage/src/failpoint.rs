@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// A point between two steps of the write path. All but the last are in order of execution.
+/// A point between two steps of the write path. All but the last two are in order of execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FailPoint {
@@ -36,6 +36,8 @@ pub enum FailPoint {
     AfterSafePoint,
     /// Between two batches of deletions, if a flush has covered many records.
     BetweenDeletions,
+    /// Before a fragment of a large prewrite is compressed, on the thread that does so.
+    BeforePacking,
 }
 
 /// A function that the store calls at every point. If it returns a reason, the step fails with this

@@ -1,13 +1,38 @@
 //! Frees the space of deleted entries. The keys of a store rise with time, so its files do not
 //! overlap, and RocksDB by itself only moves them to the last level.
 
+use std::sync::atomic::Ordering;
+
+use rocksdb::properties::num_files_at_level;
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 
 use super::error::db_error;
 use super::{Cf, Db};
 use crate::Error;
 
+/// A lookup may read a block of each file in level 0, so compactions wait for at most so many.
+const MAX_POSTPONED_FILES: u64 = 16;
+
 impl Db {
+    /// Stops or resumes RocksDB's own compactions of the `families`, which must be the same in each
+    /// call. They resume in any case once level 0 has many files.
+    pub(crate) fn postpone_compactions(&self, families: &[Cf], wanted: bool) -> Result<(), Error> {
+        let error = db_error("postpone or resume compactions", &self.dir);
+        let mut postpones = wanted;
+        for &cf in families {
+            let files = self.db.property_int_value_cf(self.family(cf), &num_files_at_level(0));
+            postpones &= files.map_err(&error)?.unwrap_or(0) < MAX_POSTPONED_FILES;
+        }
+        // RocksDB writes a file for each change of an option.
+        if self.postpones_compactions.swap(postpones, Ordering::Relaxed) == postpones {
+            return Ok(());
+        }
+        let option = [("disable_auto_compactions", if postpones { "true" } else { "false" })];
+        families
+            .iter()
+            .try_for_each(|&cf| self.db.set_options_cf(self.family(cf), &option).map_err(&error))
+    }
+
     /// Deletes the files whose keys are all at or below `last_key`. The compaction filter must
     /// remove these keys, too. A file that also has later keys is rewritten if its first key
     /// `is_overdue`.
@@ -82,5 +107,35 @@ impl Db {
 
     fn live_files(&self) -> Result<Vec<LiveFile>, Error> {
         self.db.live_files().map_err(db_error("list its files", &self.dir))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use super::*;
+    use crate::rocks::{DbSettings, Durability};
+
+    #[test]
+    fn compactions_wait_until_level_0_has_many_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let db = Db::open(dir.path(), &DbSettings::small()).unwrap();
+        let file_count = || db.file_bounds(Cf::Bundle).unwrap().count() as u64 / 2;
+        for files in 1..=MAX_POSTPONED_FILES {
+            db.postpone_compactions(&[Cf::Bundle], true).unwrap();
+            let mut batch = db.batch(0);
+            batch.put(Cf::Bundle, b"first", b"value");
+            batch.put(Cf::Bundle, b"last", b"value");
+            db.write(batch, Durability::Memory).unwrap();
+            db.flush(Cf::Bundle).unwrap();
+            assert_eq!(file_count(), files);
+        }
+        db.postpone_compactions(&[Cf::Bundle], true).unwrap();
+        let begun = Instant::now();
+        while file_count() > 1 {
+            assert!(begun.elapsed() < Duration::from_secs(60), "no compaction");
+            std::thread::sleep(Duration::from_millis(5));
+        }
     }
 }

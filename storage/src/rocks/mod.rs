@@ -24,6 +24,7 @@ mod sorted_file;
 mod trailer;
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 
 use rocksdb::{ColumnFamily, DB, FlushOptions, Options, WriteBatch, WriteOptions};
 use tempfile::TempDir;
@@ -57,6 +58,8 @@ pub(crate) struct Db {
     /// Whether reads of `meta` go to its copy, because `meta` is damaged. Only a read-only database
     /// sets this.
     reads_meta_copy: bool,
+    /// See [`Db::postpone_compactions`].
+    postpones_compactions: AtomicBool,
     /// The directory that a read-only database reads in place of `dir`. This field is declared
     /// after `db`, so that the directory outlives the database.
     _mended_copy: Option<TempDir>,
@@ -98,6 +101,7 @@ impl Db {
             options,
             dir: dir.to_owned(),
             reads_meta_copy: false,
+            postpones_compactions: AtomicBool::new(false),
             _mended_copy: None,
             _lock: Some(lock),
         })
@@ -260,6 +264,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let db = Db::open(dir.path(), &DbSettings::small()).unwrap();
         assert!(!db.has_room_to_recover(0) && db.has_room_to_recover(1));
+    }
+
+    #[test]
+    fn a_flush_waits_for_the_disk_after_each_mebibyte() {
+        let dir = tempfile::tempdir().unwrap();
+        let _db = Db::open(dir.path(), &DbSettings::small()).unwrap();
+        let files = log_files::list(dir.path(), |name| name.starts_with("OPTIONS-")).unwrap();
+        let options = std::fs::read_to_string(&files[0]).unwrap();
+        for option in ["strict_bytes_per_sync=true", "bytes_per_sync=1048576"] {
+            assert!(options.lines().any(|line| line.trim() == option), "{option}");
+        }
     }
 
     #[test]

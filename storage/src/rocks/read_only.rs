@@ -1,6 +1,7 @@
 //! Opens a database only for reading, even if some of its files are damaged.
 
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 
 use rocksdb::{DB, Options};
 
@@ -61,6 +62,7 @@ impl Db {
             options,
             dir: dir.to_owned(),
             reads_meta_copy: false,
+            postpones_compactions: AtomicBool::new(false),
             _mended_copy: mended_copy,
             _lock: None,
         };

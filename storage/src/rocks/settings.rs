@@ -45,7 +45,12 @@ impl DbSettings {
     }
 
     pub(super) fn db_options(&self) -> Options {
-        let mut options = Options::default();
+        // A flush or a compaction waits for each of its `bytes_per_sync`. Otherwise it can fill the
+        // disk's queue with a whole file, and the next commit waits behind that file. The `rocksdb`
+        // crate has no setter for this.
+        let mut options = Options::default()
+            .get_options_from_string("strict_bytes_per_sync=true")
+            .expect("RocksDB has this option");
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         // After a crash, the last write can be incomplete. It was never acknowledged, so ignore it.

@@ -10,7 +10,7 @@ use crate::format::keys::{BundleId, LogKey, PendingKey, bundle_key, commit_key};
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 use crate::format::marker::{self, MarkerKind};
 use crate::format::packed::Compressor;
-use crate::format::record::{self, Header};
+use crate::format::record;
 use crate::pairing::actions::{
     CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
 };
@@ -19,6 +19,7 @@ use crate::pairing::{Pairing, record as pairing_record};
 use crate::rocks::{Batch, Cf, Db};
 use crate::shared::Shared;
 use crate::write::bundles;
+use crate::write::fragments::{PreparedFragments, PrewriteFragment};
 use crate::{Commit, Error, Prewrite, Write, WriteResult};
 
 /// The longest primary key, in bytes. This is four times TiKV's limit.
@@ -56,13 +57,6 @@ pub(crate) struct BuiltBatch<'db> {
     pub(crate) duplicates: usize,
     /// Whether to sync the batch even if it is empty.
     pub(crate) must_sync: bool,
-}
-
-/// A part of a prewrite's payload, with its checksum.
-#[derive(Clone, Copy)]
-pub(crate) struct PrewriteFragment<'p> {
-    header: Header,
-    payload: &'p [u8],
 }
 
 /// What to do with a late commit, besides refusing it.
@@ -160,7 +154,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
 
     fn add_new_prewrite(&mut self, prewrite: Prewrite) -> WriteResult {
         self.check_transaction_limit()?;
-        self.add_prewrite(prewrite, 0)
+        self.add_prewrite(prewrite, &PreparedFragments::default())
     }
 
     /// Whether any binlog of the transaction is known.
@@ -175,11 +169,11 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         count_fragments(prewrite, self.shared.tuning.fragment_bytes)
     }
 
-    /// Adds a prewrite. Its first `written_fragments` are already in the column family `pending`.
+    /// Adds a prewrite without checking the limit on tracked transactions.
     pub(crate) fn add_prewrite(
         &mut self,
         prewrite: Prewrite,
-        written_fragments: u32,
+        prepared: &PreparedFragments,
     ) -> WriteResult {
         let fragment_bytes = self.shared.tuning.fragment_bytes.max(1);
         let fragments = count_fragments(&prewrite, fragment_bytes)?;
@@ -191,7 +185,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         } else {
             PrewriteLocation::Fragments(fragments)
         };
-        let first = self.fragment_of(&prewrite, 0);
+        let first = PrewriteFragment::cut(&prewrite, fragment_bytes, 0);
         let info = PrewriteInfo {
             schema_version: *schema_version,
             ddl: *ddl,
@@ -209,7 +203,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
                 return Ok(());
             }
             Err(error) => {
-                bundles::delete_fragments(*start_ts, written_fragments, &mut self.batch);
+                bundles::delete_fragments(*start_ts, prepared.written, &mut self.batch);
                 return Err(error);
             }
         }
@@ -220,10 +214,18 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
             self.shared.bundles.lock().count_entry(id);
             return Ok(());
         }
-        for sequence in written_fragments..fragments {
-            let fragment =
-                if sequence == 0 { first } else { self.fragment_of(&prewrite, sequence) };
-            self.put_fragment(&prewrite, fragment);
+        if let Some(value) = &prepared.last_value {
+            let key = PendingKey { start_ts: *start_ts, fragment: prepared.written };
+            self.prewrite_bytes += value.len();
+            self.batch.put(Cf::Pending, &key.encode(), value);
+            return Ok(());
+        }
+        self.put_fragment(*start_ts, first);
+        for sequence in 1..fragments {
+            self.put_fragment(
+                *start_ts,
+                PrewriteFragment::cut(&prewrite, fragment_bytes, sequence),
+            );
         }
         Ok(())
     }
@@ -252,34 +254,11 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         *self.open_bundle.get_or_insert_with(|| self.shared.bundles.lock().begin())
     }
 
-    pub(crate) fn put_fragment(&mut self, prewrite: &Prewrite, fragment: PrewriteFragment<'_>) {
-        let PrewriteFragment { header, payload } = fragment;
-        let attachment: &[u8] = if header.sequence == 0 { &prewrite.key } else { &[] };
-        record::encode(&header, attachment, payload, &mut self.buffers.value);
-        let value = self.buffers.compressor.pack(&self.buffers.value);
+    fn put_fragment(&mut self, start_ts: StartTs, fragment: PrewriteFragment<'_>) {
+        let value = fragment.pack(&mut self.buffers.value, &mut self.buffers.compressor);
         self.prewrite_bytes += value.len();
-        let key = PendingKey { start_ts: prewrite.start_ts, fragment: header.sequence };
+        let key = PendingKey { start_ts, fragment: fragment.header.sequence };
         self.batch.put(Cf::Pending, &key.encode(), value);
-    }
-
-    /// Cuts a fragment out of a prewrite, and computes its checksum.
-    pub(crate) fn fragment_of<'p>(
-        &self,
-        prewrite: &'p Prewrite,
-        sequence: u32,
-    ) -> PrewriteFragment<'p> {
-        let fragment_bytes = self.shared.tuning.fragment_bytes.max(1);
-        let rest = &prewrite.payload[sequence as usize * fragment_bytes..];
-        let payload = &rest[..rest.len().min(fragment_bytes)];
-        let header = Header {
-            ddl: prewrite.ddl,
-            fake: false,
-            last: payload.len() == rest.len(),
-            schema_version: prewrite.schema_version,
-            sequence,
-            payload_checksum: record::payload_checksum(payload),
-        };
-        PrewriteFragment { header, payload }
     }
 
     /// Fails if the store tracks too many transactions: the transactions above the watermark, plus

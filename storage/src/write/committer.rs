@@ -1,8 +1,8 @@
 //! Stores batches of writes: checks them, syncs them, and acknowledges them.
 //!
 //! The store writes large prewrites one fragment at a time, and later copies large records into the
-//! column family `log` one fragment at a time. Between two fragments, it commits small writes
-//! ([`Committer::commit_small_writes`]).
+//! column family `log` one fragment at a time. Between two fragments, and while the packer compresses
+//! one, it commits small writes ([`Committer::commit_small_writes`]).
 //!
 //! A large prewrite is acknowledged after its last fragment is synced. If the process dies before
 //! that, recovery deletes the fragments. Until then, other writes of the same transaction wait, but
@@ -11,19 +11,25 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::mpsc::TryRecvError;
 use std::time::Duration;
 
 use binlog_types::{CommitTs, StartTs};
 
 use crate::failpoint::FailPoint;
+use crate::format::keys::PendingKey;
 use crate::format::{checked, meta};
 use crate::observer::BatchReport;
 use crate::rocks::{Batch, Cf, Db, Durability};
 use crate::shared::Shared;
 use crate::write::acks::{PendingAck, Results, WriteGroup};
 use crate::write::batch_builder::{BatchBuilder, Buffers, BuiltBatch};
+use crate::write::fragments::{self, PackedFragments, PreparedFragments};
 use crate::write::queue::WriterCommand;
 use crate::{Error, Prewrite, Write};
+
+/// How soon an idle writer notices a panic of the packer. A finished fragment wakes it at once.
+const PACKER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) enum BatchEntry {
     Write(PendingAck, Write),
@@ -31,7 +37,7 @@ pub(crate) enum BatchEntry {
     PartlyWritten {
         ack: PendingAck,
         prewrite: Prewrite,
-        written_fragments: u32,
+        prepared: PreparedFragments,
     },
 }
 
@@ -85,10 +91,11 @@ impl Committer {
         self.deferred.iter().any(|command| matches!(command, WriterCommand::Writes(_)))
     }
 
-    /// Whether a prewrite is written one fragment at a time.
-    pub(crate) fn is_large(&self, prewrite: &Prewrite) -> bool {
+    /// Whether this is a prewrite that is written one fragment at a time.
+    pub(crate) fn is_large(&self, write: &Write) -> bool {
         let tuning = &self.shared.tuning;
-        prewrite.payload.len() > (tuning.batch_bytes / 2).max(tuning.fragment_bytes)
+        let limit = (tuning.batch_bytes / 2).max(tuning.fragment_bytes);
+        matches!(write, Write::Prewrite(prewrite) if prewrite.payload.len() > limit)
     }
 
     /// Stores and syncs one batch, and delivers the results to the callers. An error poisons the
@@ -115,35 +122,66 @@ impl Committer {
         result
     }
 
-    /// Writes all fragments of a large prewrite except the last one. Returns the number of written
-    /// fragments.
-    pub(crate) fn write_fragments(&mut self, prewrite: &Prewrite) -> Result<u32, Error> {
+    /// Writes all fragments of a large prewrite except the last one, which goes into its batch.
+    pub(crate) fn write_fragments(
+        &mut self,
+        prewrite: &Prewrite,
+    ) -> Result<PreparedFragments, Error> {
         self.shared.health.check()?;
-        let db = Arc::clone(&self.db);
         let shared = Arc::clone(&self.shared);
-        let fragments = {
-            let builder = BatchBuilder::new(&shared, &db, &mut self.buffers, 0);
+        let count = {
+            let builder = BatchBuilder::new(&shared, &self.db, &mut self.buffers, 0);
             if builder.knows(prewrite.start_ts) {
                 // A repeated prewrite is rare. Let `commit_batch` compare it with the earlier one.
-                return Ok(0);
+                return Ok(PreparedFragments::default());
             }
             builder.check_large(prewrite)?
         };
-        let write_fragment = |committer: &mut Self, fragment| {
-            let mut builder = BatchBuilder::new(&shared, &db, &mut committer.buffers, 64 << 10);
-            builder.put_fragment(prewrite, builder.fragment_of(prewrite, fragment));
-            let BuiltBatch { batch, prewrite_bytes, .. } = builder.finish();
-            committer.prewrite_bytes += prewrite_bytes;
+        std::thread::scope(|scope| {
+            let packed = fragments::start_packer(scope, &shared, prewrite, count)?;
+            self.write_packed(prewrite.start_ts, &packed, count - 1)
+                .map_err(|error| shared.health.poison(&error))
+        })
+    }
+
+    /// Writes the fragments before `last`, and waits for the value of `last`.
+    fn write_packed(
+        &mut self,
+        start_ts: StartTs,
+        packed: &PackedFragments,
+        last: u32,
+    ) -> Result<PreparedFragments, Error> {
+        for fragment in 0..last {
+            let value = self.commit_until_packed(start_ts, packed)?;
+            let mut batch = self.db.batch(value.len() + 64);
+            batch.put(Cf::Pending, &PendingKey { start_ts, fragment }.encode(), &value);
+            self.prewrite_bytes += value.len();
             // The sync of the last fragment covers all fragments, so do not sync here.
-            db.write(batch, Durability::Logged)?;
-            shared.failpoints().hit(FailPoint::AfterFragment)?;
-            committer.commit_small_writes(Some(prewrite.start_ts))
-        };
-        for fragment in 0..fragments.saturating_sub(1) {
-            self.passed_bytes +=
-                write_fragment(self, fragment).map_err(|error| shared.health.poison(&error))?;
+            self.db.write(batch, Durability::Logged)?;
+            self.shared.failpoints().hit(FailPoint::AfterFragment)?;
+            self.passed_bytes += self.commit_small_writes(Some(start_ts))?;
         }
-        Ok(fragments.saturating_sub(1))
+        let last_value = Some(self.commit_until_packed(start_ts, packed)?);
+        Ok(PreparedFragments { written: last, last_value })
+    }
+
+    /// Commits small writes until the packer has the next fragment, and returns its value.
+    fn commit_until_packed(
+        &mut self,
+        start_ts: StartTs,
+        packed: &PackedFragments,
+    ) -> Result<Vec<u8>, Error> {
+        loop {
+            match packed.try_recv() {
+                Ok(value) => return value,
+                Err(TryRecvError::Empty) => self.shared.queue.wait_for_write(PACKER_POLL_INTERVAL),
+                Err(TryRecvError::Disconnected) => {
+                    let message = "the packer thread panicked".to_owned();
+                    return Err(Error::Internal { action: "write", message });
+                }
+            }
+            self.passed_bytes += self.commit_small_writes(Some(start_ts))?;
+        }
     }
 
     /// Commits the small writes that have arrived while the writer handles a large one. Defers
@@ -184,14 +222,13 @@ impl Committer {
 
     /// Whether a write is large, or comes after a deferred write of the same transaction.
     fn must_wait(&self, write: &Write) -> bool {
-        let is_large = matches!(write, Write::Prewrite(prewrite) if self.is_large(prewrite));
         let same_transaction = |command: &WriterCommand| match command {
             WriterCommand::Writes(earlier) => {
                 earlier.writes().any(|earlier| start_ts_of(earlier) == start_ts_of(write))
             }
             _ => false,
         };
-        is_large || self.deferred.iter().any(same_transaction)
+        self.is_large(write) || self.deferred.iter().any(same_transaction)
     }
 
     fn write_batch(
@@ -204,8 +241,8 @@ impl Committer {
         for entry in entries.drain(..) {
             match entry {
                 BatchEntry::Write(ack, write) => results.push(ack, builder.add_write(write)),
-                BatchEntry::PartlyWritten { ack, prewrite, written_fragments } => {
-                    results.push(ack, builder.add_prewrite(prewrite, written_fragments));
+                BatchEntry::PartlyWritten { ack, prewrite, prepared } => {
+                    results.push(ack, builder.add_prewrite(prewrite, &prepared));
                 }
             }
         }
@@ -267,7 +304,7 @@ impl Committer {
     }
 }
 
-fn start_ts_of(write: &Write) -> StartTs {
+pub(super) fn start_ts_of(write: &Write) -> StartTs {
     match write {
         Write::Prewrite(prewrite) => prewrite.start_ts,
         Write::Commit(commit) | Write::CommitUnlessLate(commit) => commit.start_ts,

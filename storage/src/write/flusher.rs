@@ -55,11 +55,13 @@ pub(crate) struct Cycle {
     pub(crate) flush_others: bool,
     /// The watermark to store after `log` is flushed, if the store has captured records.
     pub(crate) captured_through: Option<CommitTs>,
+    /// Whether the writer is copying a backlog.
+    pub(crate) has_backlog: bool,
 }
 
 /// Runs a cycle on the calling thread.
 pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), Error> {
-    let Cycle { deletions, flush_others, captured_through } = cycle;
+    let Cycle { deletions, flush_others, captured_through, has_backlog } = cycle;
     let failpoints = shared.failpoints();
     failpoints.hit(FailPoint::BeforeLogFlush)?;
     db.flush(Cf::Log)?;
@@ -77,6 +79,9 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
         shared.set_stored_watermark(*watermark);
     }
     delete_prewrites_and_markers(shared, db, deletions)?;
+    // During a backlog, each new file has deletions of its oldest entries, and new entries. So the
+    // file overlaps all others, and a compaction would rewrite the backlog just before its deletion.
+    db.postpone_compactions(&[Cf::Bundle, Cf::Pending], *has_backlog)?;
     if *flush_others {
         failpoints.hit(FailPoint::BeforeOtherFlushes)?;
         for cf in [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Meta, Cf::MetaCopy, Cf::Schema] {

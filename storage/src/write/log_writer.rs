@@ -174,6 +174,11 @@ impl LogWriter {
         Ok(stats)
     }
 
+    /// Whether the copy needs more than one batch to make up for the last turn of the small writes.
+    pub(super) fn is_behind_writes(&self) -> bool {
+        self.owed_bytes as u64 > READ_BACK_BYTES
+    }
+
     /// Writes a full batch, and then lets the small writes pass if it is their turn.
     fn end_batch<'db>(
         &mut self,

@@ -9,14 +9,17 @@
 //!    `log`. Then `writer` advances the watermark.
 //!
 //! A second thread, the `flusher`, writes memtables to files, and then deletes prewrites and
-//! commits.
+//! commits. A third one compresses the `fragments` of a large prewrite, and ends with it.
 
 pub(crate) mod acks;
+mod backlog_pause;
 pub(crate) mod batch_builder;
 pub(crate) mod bundles;
 pub(crate) mod committer;
 pub(crate) mod flusher;
+pub(crate) mod fragments;
 pub(crate) mod log_writer;
 mod pace;
 pub(crate) mod queue;
+mod round;
 pub(crate) mod writer;

@@ -31,6 +31,17 @@ pub(super) struct Arrivals {
 }
 
 impl Pace {
+    /// Whether clients write, so that the copy must not run at full speed.
+    pub(super) fn has_writers(&self) -> bool {
+        self.last_write_at.is_some_and(|at| at.elapsed() < IDLE_AFTER)
+    }
+
+    pub(super) fn note_writes(&mut self, committed_bytes: usize) {
+        if committed_bytes > 0 {
+            self.last_write_at = Some(Instant::now());
+        }
+    }
+
     /// Gives the writes their turn after a slice that took `slice`, and returns their size.
     ///
     /// `commit` waits up to the given time for writes, and commits the small ones.
@@ -44,11 +55,9 @@ impl Pace {
         let mut timeout = Duration::ZERO;
         loop {
             let Arrivals { committed_bytes, has_deferred_writes } = commit(timeout)?;
+            self.note_writes(committed_bytes);
+            bytes += committed_bytes;
             let now = Instant::now();
-            if committed_bytes > 0 {
-                bytes += committed_bytes;
-                self.last_write_at = Some(now);
-            }
             let end = self.last_write_at.map_or(now, |at| latest_end.min(at + IDLE_AFTER));
             timeout = end.saturating_duration_since(now);
             if timeout.is_zero() || bytes >= TURN_BYTES || has_deferred_writes {

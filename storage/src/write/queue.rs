@@ -37,6 +37,8 @@ struct State {
     /// The number of writes in `commands`.
     writes: usize,
     is_closed: bool,
+    /// Ends the running or the next [`Queue::wait_for_write`].
+    is_interrupted: bool,
     /// Set while the writer sleeps. Wake the writer once this many writes are queued, or for an
     /// urgent command. Waking it earlier would waste a system call.
     wake_at_writes: Option<usize>,
@@ -106,15 +108,22 @@ impl Queue {
         std::mem::take(&mut state.commands)
     }
 
-    /// Returns when there is a write, or after `timeout`.
+    /// Returns when there is a write, after [`Queue::interrupt_wait`], or after `timeout`.
     pub(crate) fn wait_for_write(&self, timeout: Duration) {
         let end = Instant::now() + timeout;
         let mut state = self.state.lock();
-        while state.writes == 0 && Instant::now() < end {
+        while state.writes == 0 && !state.is_interrupted && Instant::now() < end {
             state.wake_at_writes = Some(1);
             self.ready.wait_until(&mut state, end);
         }
         state.wake_at_writes = None;
+        state.is_interrupted = false;
+    }
+
+    /// Tells the writer that it has other work than writes.
+    pub(crate) fn interrupt_wait(&self) {
+        self.state.lock().is_interrupted = true;
+        self.ready.notify_one();
     }
 
     /// Takes all commands without waiting.
@@ -197,6 +206,16 @@ impl std::fmt::Debug for Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_interruption_ends_one_wait_even_if_it_comes_first() {
+        let queue = Queue::default();
+        queue.interrupt_wait();
+        queue.wait_for_write(Duration::from_secs(3600));
+        let begun = Instant::now();
+        queue.wait_for_write(Duration::from_millis(5));
+        assert!(begun.elapsed() >= Duration::from_millis(5));
+    }
 
     #[test]
     fn large_batches_wait_longer_and_repeated_timeouts_stop_the_waits() {

@@ -7,7 +7,7 @@
 //!
 //! After a stall, the watermark can cover gigabytes at once. The writer copies such a backlog in
 //! small steps. Small writes are committed during a step, and large prewrites between two steps.
-//! If the copy is faster than the flusher, the copy waits, and the writes go on.
+//! The copy gives way to the flusher, and the writes go on meanwhile.
 //!
 //! The writer stores the watermark with the next batch. So after a crash, the store may start with
 //! a lower watermark than readers saw. That is safe:
@@ -28,12 +28,14 @@ use crate::pairing::record::{FinishedRecord, RecordKind};
 use crate::rocks::{Cf, Db, Durability};
 use crate::shared::Shared;
 use crate::write::acks::{PendingAck, Results, WRITER_PANICKED};
+use crate::write::backlog_pause::BacklogPause;
 use crate::write::bundles;
-use crate::write::committer::{self, BatchEntry, Committer};
+use crate::write::committer::{BatchEntry, Committer};
 use crate::write::flusher::{self, Cycle, Flusher};
 use crate::write::log_writer::{LogWriteStats, LogWriter};
 use crate::write::pace::{Arrivals, Pace};
 use crate::write::queue::{GroupCommitWait, WriterCommand};
+use crate::write::round::Round;
 use crate::{Error, Prewrite, Write};
 
 /// Even in an idle store, watermark updates slowly fill the write-ahead log. Once they add up to
@@ -41,8 +43,6 @@ use crate::{Error, Prewrite, Write};
 /// can delete the old log. By default, this happens after 5 MiB, or about 70,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
 
-/// How much of a backlog the writer copies while a large prewrite waits.
-const STEP_BYTES: usize = 2 << 20;
 /// How often an idle writer with a backlog looks whether the flusher is done.
 const FLUSHER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -58,29 +58,6 @@ pub(crate) struct Writer {
     /// Set if the last step has left a backlog.
     backlog_pause: Option<BacklogPause>,
     pace: Pace,
-}
-
-/// The time between two steps of a backlog.
-#[derive(Default)]
-struct BacklogPause {
-    /// The writes during the last step, and the large prewrites after it.
-    written_bytes: usize,
-    /// The writes while the copy has waited for the flusher.
-    small_write_bytes: usize,
-}
-
-impl BacklogPause {
-    /// Whether the writes alone are faster than the flusher.
-    fn has_filled(&self, file_bytes: usize) -> bool {
-        self.written_bytes + self.small_write_bytes >= file_bytes
-    }
-
-    /// The next step makes up for the writes, so they cannot make the backlog grow. Writes during a
-    /// wait for the flusher count only if they alone are faster than the flusher.
-    fn next_step_bytes(&self, file_bytes: usize) -> usize {
-        let small = if self.has_filled(file_bytes) { self.small_write_bytes } else { 0 };
-        file_bytes.min(STEP_BYTES) + self.written_bytes + small
-    }
 }
 
 impl Writer {
@@ -134,63 +111,21 @@ impl Writer {
 
     /// Executes commands until the queue is closed and empty, then flushes everything.
     fn execute_commands(mut self) {
-        let shared = Arc::clone(&self.shared);
-        let mut entries = Vec::new();
+        let mut round = Round::default();
         loop {
             // Deferred commands arrived before the commands in the queue.
             let mut commands = self.committer.take_deferred();
             if commands.is_empty() {
-                commands = shared.queue.take(&mut self.group_wait);
+                commands = self.shared.queue.take(&mut self.group_wait);
             }
             if commands.is_empty() {
                 break;
             }
-            let mut bytes = 0;
             for command in commands {
-                match command {
-                    WriterCommand::Writes(group) => {
-                        for (ack, write) in group {
-                            let write = match write {
-                                Write::Prewrite(prewrite) if self.committer.is_large(&prewrite) => {
-                                    self.commit_batch(&mut entries);
-                                    bytes = 0;
-                                    self.write_large(ack, prewrite);
-                                    continue;
-                                }
-                                write => write,
-                            };
-                            bytes += committer::write_size(&write);
-                            entries.push(BatchEntry::Write(ack, write));
-                            if bytes >= shared.tuning.batch_bytes {
-                                self.commit_batch(&mut entries);
-                                bytes = 0;
-                            }
-                        }
-                    }
-                    WriterCommand::Captured { fragments, complete_through, reply } => {
-                        let result = self.write_captured(&fragments, complete_through);
-                        let _ = reply.send(result.map_err(|error| shared.health.poison(&error)));
-                    }
-                    // The writer advances the watermark below, even if there is no batch.
-                    WriterCommand::Advance => {}
-                    WriterCommand::ForgetGaps(safe_point) => {
-                        self.commit_batch(&mut entries);
-                        self.poison_on_error(|writer| writer.forget_gaps(safe_point));
-                    }
-                    WriterCommand::Flush(reply) => {
-                        self.commit_batch(&mut entries);
-                        self.advance_between_commands();
-                        if self.backlog_pause.is_some() && shared.health.check().is_ok() {
-                            // After a flush, the caller expects to see the whole backlog.
-                            self.committer.defer(WriterCommand::Flush(reply));
-                        } else {
-                            // Sending fails if the caller no longer waits, which does no harm.
-                            let _ = reply.send(self.flush_all());
-                        }
-                    }
-                }
+                self.execute(command, &mut round);
             }
-            let has_stored = self.store_batch(&mut entries);
+            self.write_held(&mut round);
+            let has_stored = self.store_batch(round.take_batch());
             self.poison_on_error(Self::advance);
             if has_stored {
                 self.poison_on_error(Self::flush_if_due);
@@ -202,6 +137,63 @@ impl Writer {
         }
     }
 
+    fn execute(&mut self, command: WriterCommand, round: &mut Round) {
+        match command {
+            WriterCommand::Writes(group) => {
+                for (ack, write) in group {
+                    if self.committer.is_large(&write) || round.holds_transaction_of(&write) {
+                        round.hold(ack, write);
+                    } else {
+                        self.add_to_batch(round, ack, write);
+                    }
+                }
+            }
+            WriterCommand::Captured { fragments, complete_through, reply } => {
+                let result = self.write_captured(&fragments, complete_through);
+                let _ = reply.send(result.map_err(|error| self.shared.health.poison(&error)));
+            }
+            // The writer advances the watermark after the round, even if there is no batch.
+            WriterCommand::Advance => {}
+            WriterCommand::ForgetGaps(safe_point) => {
+                self.commit_batch(round.take_batch());
+                self.poison_on_error(|writer| writer.forget_gaps(safe_point));
+            }
+            WriterCommand::Flush(reply) => {
+                self.write_held(round);
+                self.commit_batch(round.take_batch());
+                self.advance_between_commands();
+                if self.backlog_pause.is_some() && self.shared.health.check().is_ok() {
+                    // After a flush, the caller expects to see the whole backlog.
+                    self.committer.defer(WriterCommand::Flush(reply));
+                } else {
+                    // Sending fails if the caller no longer waits, which does no harm.
+                    let _ = reply.send(self.flush_all());
+                }
+            }
+        }
+    }
+
+    /// Adds a small write to the batch, and commits the batch if it is full.
+    fn add_to_batch(&mut self, round: &mut Round, ack: PendingAck, write: Write) {
+        if round.add_to_batch(ack, write) >= self.shared.tuning.batch_bytes {
+            self.commit_batch(round.take_batch());
+        }
+    }
+
+    /// Stores the large prewrites of a round, after the small writes that do not depend on them.
+    fn write_held(&mut self, round: &mut Round) {
+        for (ack, write) in round.take_held() {
+            let is_large = self.committer.is_large(&write);
+            match write {
+                Write::Prewrite(prewrite) if is_large => {
+                    self.commit_batch(round.take_batch());
+                    self.write_large(ack, prewrite);
+                }
+                write => self.add_to_batch(round, ack, write),
+            }
+        }
+    }
+
     /// Stores a large prewrite one fragment at a time.
     fn write_large(&mut self, ack: PendingAck, prewrite: Prewrite) {
         let written = self.committer.write_fragments(&prewrite);
@@ -210,8 +202,8 @@ impl Writer {
             pause.written_bytes += prewrite.payload.len() + passed_bytes;
         }
         match written {
-            Ok(written_fragments) => {
-                let entry = BatchEntry::PartlyWritten { ack, prewrite, written_fragments };
+            Ok(prepared) => {
+                let entry = BatchEntry::PartlyWritten { ack, prewrite, prepared };
                 self.commit_batch(&mut vec![entry]);
             }
             Err(error) => {
@@ -260,29 +252,30 @@ impl Writer {
     /// Advances the watermark as far as possible, but returns after a step if a write is deferred.
     /// All writes so far must be synced.
     pub(crate) fn advance(&mut self) -> Result<(), Error> {
-        while self.commit_until_log_has_room()?
+        while self.commit_beside_flush()?
             && self.advance_one_step()?
             && !self.committer.has_deferred_writes()
         {}
         Ok(())
     }
 
-    /// Holds a backlog back while the next file of `log` waits for the flusher. Otherwise the copy
-    /// would fill a second one, and all writes would wait. Returns false if a write is deferred.
-    ///
-    /// It gives up after writes of one file: then these alone are faster than the flusher.
-    fn commit_until_log_has_room(&mut self) -> Result<bool, Error> {
+    /// Holds a backlog back while it has a [`FlushWait`]. Returns false if a write is deferred.
+    fn commit_beside_flush(&mut self) -> Result<bool, Error> {
         let file_bytes = self.shared.tuning.log_file_bytes;
+        let is_log_full = self.log_writer.log_bytes >= file_bytes;
         while let Some(pause) = &mut self.backlog_pause
-            && !pause.has_filled(file_bytes)
-            && self.log_writer.log_bytes >= file_bytes
             && self.flusher.has_running_cycle()
+            && let gives_way = self.pace.has_writers()
+            && !self.log_writer.is_behind_writes()
+            && let Some(wait) = pause.flush_wait(file_bytes, is_log_full, gives_way)
         {
             if self.committer.has_deferred_writes() {
                 return Ok(false);
             }
             self.shared.queue.wait_for_write(FLUSHER_POLL_INTERVAL);
-            pause.small_write_bytes += self.committer.commit_small_writes(None)?;
+            let bytes = self.committer.commit_small_writes(None)?;
+            self.pace.note_writes(bytes);
+            pause.count_writes(wait, bytes);
         }
         Ok(true)
     }
@@ -401,7 +394,8 @@ impl Writer {
         self.committer.store_watermark(Durability::Logged)?;
         self.last_flush_at = now;
         let captured_through = is_captured.then(|| self.shared.watermark());
-        self.flusher.start_cycle(Cycle { deletions, flush_others, captured_through });
+        let has_backlog = self.backlog_pause.is_some();
+        self.flusher.start_cycle(Cycle { deletions, flush_others, captured_through, has_backlog });
         Ok(())
     }
 
@@ -411,7 +405,7 @@ impl Writer {
         self.shared.health.check()?;
         let captured_through = self.shared.is_captured().then(|| self.shared.watermark());
         let deletions = self.log_writer.take_deletions();
-        let cycle = Cycle { deletions, flush_others: true, captured_through };
+        let cycle = Cycle { deletions, flush_others: true, captured_through, has_backlog: false };
         self.committer.prewrite_bytes = 0;
         self.shared.pairing.lock().forget_flushed();
         self.committer

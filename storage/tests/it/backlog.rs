@@ -1,5 +1,6 @@
 //! After a stall of the watermark, no write waits until the whole backlog is in `log`.
 
+use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -247,4 +248,26 @@ fn the_backlog_shrinks_however_many_small_prewrites_arrive() {
     let accepted = [1000, 2000].map(|first| catching_up.step_with(small(first)).len());
     assert_eq!(accepted, [2 * RECORDS_PER_STEP, 0]);
     assert!(rows(&catching_up.store).len() >= 2 * accepted[0]);
+}
+
+/// How many column families have no automatic compactions, by RocksDB's latest record of its options.
+fn families_without_compactions(dir: &TempDir) -> usize {
+    let paths = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+    let is_options =
+        |path: &PathBuf| path.extension().is_none() && path.to_string_lossy().contains("/OPTIONS-");
+    let options = std::fs::read_to_string(paths.filter(is_options).max().unwrap());
+    options.unwrap().matches("disable_auto_compactions=true").count()
+}
+
+#[test]
+fn no_compaction_rewrites_the_prewrites_of_a_backlog() {
+    let catching_up = CatchingUp::before_first_step();
+    assert_eq!(families_without_compactions(&catching_up.dir), 0);
+    catching_up.step_with(Vec::new());
+    eventually("the compactions wait", || families_without_compactions(&catching_up.dir) == 2);
+    let CatchingUp { permits, store, dir, .. } = catching_up;
+    drop(permits);
+    store.flush().unwrap();
+    assert_eq!(families_without_compactions(&dir), 0);
+    assert!(rows(&store) == backlog());
 }
