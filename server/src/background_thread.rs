@@ -14,10 +14,15 @@ use tokio_util::sync::CancellationToken;
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
+/// A write passes several threads, and each may wait until a running thread ends its time slice.
+/// The default slice has milliseconds, whatever the nice value. This is the shortest one that Linux
+/// accepts. Before version 6.12, Linux ignores it.
+const TIME_SLICE: Duration = Duration::from_micros(100);
+
 /// How far a thread gives way to the writes. The number is its nice value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// Keeps a tenth of a busy processor. For work that somebody waits for.
+    /// Keeps a tenth of a busy processor, in short slices. For work that somebody waits for.
     Low = 10,
     /// Uses only spare time, and leaves its processor as soon as another thread wakes up.
     Lowest = 19,
@@ -26,24 +31,38 @@ pub enum Priority {
 impl Priority {
     /// Gives it to the calling thread, and to the threads that this one starts.
     pub fn apply(self) {
-        let mut result = rustix::process::nice(self as i32).map(drop).map_err(io::Error::from);
-        if self == Priority::Lowest {
-            result = result.and(use_idle_policy());
-        }
+        let policy = match self {
+            Priority::Low => libc::SCHED_OTHER,
+            Priority::Lowest => libc::SCHED_IDLE,
+        };
+        let result = rustix::process::nice(self as i32)
+            .map_err(io::Error::from)
+            .and_then(|nice| set_scheduling(policy, nice));
         if let Err(error) = result {
             tracing::warn!(%error, "cannot lower the priority of a thread; it competes with writes");
         }
     }
 }
 
-/// With any nice value, a running thread may finish its time slice of some milliseconds. A write
-/// would wait for that at each of its threads. See `SCHED_IDLE` in
-/// <https://man7.org/linux/man-pages/man7/sched.7.html>.
+/// See <https://man7.org/linux/man-pages/man2/sched_setattr.2.html>.
 #[allow(unsafe_code, reason = "rustix lacks this call")]
-fn use_idle_policy() -> io::Result<()> {
-    let parameters = libc::sched_param { sched_priority: 0 };
-    // SAFETY: The call only reads `parameters`, which outlives it.
-    match unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &raw const parameters) } {
+fn set_scheduling(policy: libc::c_int, nice: i32) -> io::Result<()> {
+    let attributes = libc::sched_attr {
+        size: size_of::<libc::sched_attr>() as u32,
+        sched_policy: policy.cast_unsigned(),
+        sched_flags: 0,
+        sched_nice: nice,
+        sched_priority: 0,
+        sched_runtime: TIME_SLICE.as_nanos() as u64,
+        sched_deadline: 0,
+        sched_period: 0,
+    };
+    let this_thread: libc::pid_t = 0;
+    let flags: libc::c_uint = 0;
+    // SAFETY: The call only reads `attributes`, which outlives it and states its own size.
+    match unsafe {
+        libc::syscall(libc::SYS_sched_setattr, this_thread, &raw const attributes, flags)
+    } {
         0 => Ok(()),
         _ => Err(io::Error::last_os_error()),
     }
@@ -128,5 +147,22 @@ mod tests {
         };
         thread.run(&CancellationToken::new(), work).await.unwrap();
         assert_eq!(Vec::from_iter(priorities), [(19, libc::SCHED_IDLE); 2]);
+    }
+
+    #[test]
+    fn a_low_priority_has_short_time_slices() {
+        let report = std::thread::spawn(|| {
+            Priority::Low.apply();
+            assert!(rustix::process::getpriority_process(None).unwrap() >= 10);
+            std::fs::read_to_string("/proc/thread-self/sched").unwrap_or_default()
+        });
+        let report = report.join().unwrap();
+        let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+        let version = Vec::from_iter(release.split('.').take(2).flat_map(str::parse::<u32>));
+        // Some kernels are built without this report.
+        if version >= vec![6, 12] && !report.is_empty() {
+            let slice = report.lines().find(|line| line.starts_with("se.slice")).unwrap();
+            assert!(slice.ends_with(" 100000"), "{slice}");
+        }
     }
 }
