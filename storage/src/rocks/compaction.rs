@@ -20,7 +20,7 @@ impl Db {
         let error = db_error("postpone or resume compactions", &self.dir);
         let mut postpones = wanted;
         for &cf in families {
-            let files = self.db.property_int_value_cf(self.family(cf), &num_files_at_level(0));
+            let files = self.db.property_int_value_cf(self.family(cf), num_files_at_level(0));
             postpones &= files.map_err(&error)?.unwrap_or(0) < MAX_POSTPONED_FILES;
         }
         // RocksDB writes a file for each change of an option.
