@@ -9,6 +9,7 @@ mod failures;
 mod fixture;
 mod gaps;
 mod gc;
+mod large_prewrites;
 mod lookup;
 mod model;
 mod opening;
