@@ -1,5 +1,6 @@
 //! After a stall of the watermark, no write waits until the whole backlog is in `log`.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -255,8 +256,11 @@ fn families_without_compactions(dir: &TempDir) -> usize {
     let paths = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
     let is_options =
         |path: &PathBuf| path.extension().is_none() && path.to_string_lossy().contains("/OPTIONS-");
-    let options = std::fs::read_to_string(paths.filter(is_options).max().unwrap());
-    options.unwrap().matches("disable_auto_compactions=true").count()
+    match std::fs::read_to_string(paths.filter(is_options).max().unwrap()) {
+        // RocksDB has replaced the file meanwhile.
+        Err(error) if error.kind() == ErrorKind::NotFound => families_without_compactions(dir),
+        options => options.unwrap().matches("disable_auto_compactions=true").count(),
+    }
 }
 
 #[test]
