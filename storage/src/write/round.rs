@@ -1,7 +1,8 @@
 //! Orders the writes of a *round*: the commands that the writer has taken from the queue at once.
 //!
 //! A large prewrite may take seconds. So it is *held* until the small writes of its round are
-//! stored, also the ones that arrived after it. The writes of one transaction keep their order.
+//! stored, also the ones that arrived after it. Within a round, the writes of one transaction
+//! keep their order.
 
 use std::collections::HashSet;
 
