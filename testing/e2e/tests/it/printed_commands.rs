@@ -48,15 +48,18 @@ fn pump_config(shell: &Shell) -> Result<String> {
     Ok(format!("-config={}", shell.path("pump.toml").display()))
 }
 
-/// Waits until the pump's metrics have a command that contains `part`.
-fn command_in_alert(shell: &Shell, curl_arguments: &str, part: &str) -> Result<String> {
-    let mut metrics = String::new();
+/// Waits until the pump's metrics have a dry run for a table that begins with `table`. The alerts of
+/// several accidents appear one by one.
+fn command_in_alert(shell: &Shell, curl_arguments: &str, table: &str) -> Result<String> {
+    let label = format!("table=\"{table}");
+    let mut alerts = String::new();
     wait_until(LIMIT, || {
-        metrics =
+        let metrics =
             shell.run(&format!("curl -sS --noproxy '*' {curl_arguments}/metrics"), 0).unwrap();
-        printed_command(&metrics, "reparo undo", part).is_ok()
+        alerts = metrics.split_inclusive('\n').filter(|line| line.contains(&label)).collect();
+        printed_command(&alerts, "reparo undo", "-dry-run").is_ok()
     });
-    printed_command(&metrics, "reparo undo", part).map(str::to_owned)
+    printed_command(&alerts, "reparo undo", "-dry-run").map(str::to_owned)
 }
 
 #[test]
@@ -78,7 +81,7 @@ fn commands_select_what_the_pump_captures() -> Result<()> {
     }
 
     system.cluster.play_until(binlog_types::Ts::MAX);
-    let alert = command_in_alert(&shell, &format!("http://{}", system.hosts()[0]), "-dry-run")?;
+    let alert = command_in_alert(&shell, &format!("http://{}", system.hosts()[0]), FIRST)?;
     let report = shell.run(&alert, 1)?;
     let undo_ddl = printed_command(&report, "reparo undo", "-with-ddl")?;
     assert!(undo_ddl.contains(&format!("-table '{FIRST}.*'")), "{undo_ddl}");
@@ -151,7 +154,7 @@ fn the_command_of_an_alert_reaches_a_pump_with_tls() -> Result<()> {
     let _pumps = start_pumps_with(&folder, 1, &[&config, "-addr", &address]);
 
     let metrics = format!("--cacert ca.pem --cert own.pem --key own.key https://{address}");
-    let report = elsewhere.run(&command_in_alert(&shell, &metrics, "-dry-run")?, 1)?;
+    let report = elsewhere.run(&command_in_alert(&shell, &metrics, "")?, 1)?;
     assert!(printed_command(&report, "reparo undo", "-with-ddl")?.contains(" -ssl-key "));
     Ok(())
 }
