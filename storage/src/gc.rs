@@ -129,3 +129,34 @@ fn record_gap(
     *list(&mut shared.stored_gaps.lock()) = ranges;
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use binlog_types::{ClusterId, NodeId, SystemClock};
+
+    use super::*;
+    use crate::{Options, Store};
+
+    #[test]
+    fn a_store_that_closes_cancels_the_compaction_of_its_gc() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = Options::new(ClusterId(1), NodeId::new("p").unwrap(), SystemClock::handle());
+        let store = Store::open(dir.path(), options).unwrap();
+        let db = store.shared().writable_db().unwrap();
+        let flush_tombstone = |cf| {
+            let mut batch = db.batch(0);
+            batch.delete(cf, b"key");
+            db.write(batch, Durability::Memory).and_then(|()| db.flush(cf))
+        };
+        flush_tombstone(Cf::Commit).unwrap();
+
+        let closing = std::thread::spawn(move || store.close());
+        while flush_tombstone(Cf::Schema).is_ok() && !closing.is_finished() {
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        db.drop_tombstones(&[Cf::Commit]).unwrap();
+        assert_ne!(db.file_bounds(Cf::Commit).unwrap().count(), 0, "the compaction has run");
+        drop(db);
+        closing.join().unwrap().unwrap();
+    }
+}

@@ -138,6 +138,8 @@ impl Shared {
     /// again. After a timeout, this returns, and the database closes when the last read ends.
     pub(crate) fn close_db(&self) {
         let Some(db) = self.db.write().take() else { return };
+        // GC keeps the database open while it waits for a compaction, which may take minutes.
+        db.cancel_compactions();
         for _ in 0..CLOSE_POLLS {
             if Arc::strong_count(&db) == 1 {
                 break;

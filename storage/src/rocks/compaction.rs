@@ -33,6 +33,11 @@ impl Db {
             .try_for_each(|&cf| self.db.set_options_cf(self.family(cf), &option).map_err(&error))
     }
 
+    /// Ends the running compactions, and refuses all later compactions and flushes. Reads go on.
+    pub(crate) fn cancel_compactions(&self) {
+        self.db.cancel_all_background_work(false);
+    }
+
     /// Deletes the files whose keys are all at or below `last_key`. The compaction filter must
     /// remove these keys, too. A file that also has later keys is rewritten if its first key
     /// `is_overdue`.

@@ -8,6 +8,7 @@
 
 mod column_family;
 mod compaction;
+mod compaction_speed;
 pub(crate) mod copy_db;
 mod cursor;
 mod error;

@@ -10,6 +10,7 @@ use rocksdb::{
 };
 
 use super::column_family::Cf;
+use super::compaction_speed;
 use crate::format::keys::LogKey;
 
 /// RocksDB's default, which zstd ignores.
@@ -63,6 +64,7 @@ impl DbSettings {
         // RocksDB preallocates for a WAL file.
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
+        compaction_speed::limit(&mut options);
         // Otherwise the last reader of a memtable or a file frees it, and that may be the writer.
         options.set_avoid_unnecessary_blocking_io(true);
         // Only one thread writes batches, so turn off the optimisations for several writers.
