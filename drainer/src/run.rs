@@ -83,6 +83,11 @@ impl Drainer {
     /// # Errors
     /// When the drainer cannot start.
     pub async fn start(config: Config) -> Result<Self, Error> {
+        // Boxed, because the start holds all parts of a drainer at once.
+        Box::pin(Self::assemble(config)).await
+    }
+
+    async fn assemble(config: Config) -> Result<Self, Error> {
         let mut settings = config.check(|name| std::env::var(name).ok())?;
         let directories = lock_directories(&settings)?;
         let (listener, addr) = listen(&settings.addr).await?;
@@ -102,8 +107,8 @@ impl Drainer {
             }
         };
         let handshake = Handshake::new(&settings.security)?;
-        let Some(cluster) = Box::pin(Cluster::connect(&settings)).await? else {
-            return Err(Box::pin(recover(&settings)).await);
+        let Some(cluster) = Cluster::connect(&settings).await? else {
+            return Err(recover(&settings).await);
         };
         let reader_state =
             ReaderStateFile::open(&settings.data_dir, cluster.id, settings.accepted.clone())?;
@@ -120,7 +125,7 @@ impl Drainer {
             match context.settings.binlog.as_ref().and_then(|binlog| binlog.port.as_ref()) {
                 Some(port) => {
                     let (listener, _) = listen(&port.addr).await?;
-                    let server = Box::pin(mysql_port::open(&context, port)).await?;
+                    let server = mysql_port::open(&context, port).await?;
                     Some((listener, server))
                 }
                 None => None,
@@ -347,7 +352,7 @@ impl Drainer {
         let finish =
             self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
         // If PD does not answer, the hold expires by itself.
-        let release = timeout(CLOSE_TIMEOUT, Box::pin(upkeep_context::release_gc(&self.context)));
+        let release = timeout(CLOSE_TIMEOUT, upkeep_context::release_gc(&self.context));
         let (finished, _) = tokio::join!(timeout(CLOSE_TIMEOUT, finish), release);
         if finished.is_err() {
             tracing::error!(

@@ -141,7 +141,7 @@ fn run(
         if command == Command::Restore
             && let Task::Restore(settings) | Task::Plan(settings) = &mut task
         {
-            *settings = Box::pin(allow_if_harmless(settings)).await?;
+            *settings = allow_if_harmless(settings).await?;
         }
         context.run_until(shutdown(), run_task(&task, log, options, &context)).await
     })
@@ -160,7 +160,7 @@ fn run_rescue(task: RescueTask) -> anyhow::Result<ExitCode> {
     let succeeded = runtime.block_on(async {
         // Each step survives a crash, so a signal may drop it at any point.
         tokio::select! {
-            result = Box::pin(crate::rescue::run(task, &context)) => result,
+            result = crate::rescue::run(task, &context) => result,
             () = shutdown() => anyhow::bail!("stopped by a signal. The same command does the rest"),
         }
     })?;
@@ -323,8 +323,7 @@ async fn run_ddl_undo(
     context: &Context,
 ) -> anyhow::Result<()> {
     let mut actions = ActionLog::new(settings.database.as_ref().filter(|_| !settings.dry_run));
-    let result =
-        Box::pin(binlog_undo_ddl::undo_ddl(settings, options, context, &mut actions)).await;
+    let result = binlog_undo_ddl::undo_ddl(settings, options, context, &mut actions).await;
     let report = log_end(actions, result, DdlUndoReport::action_outcome).await?;
     writeln!(std::io::stderr(), "{report}")?;
     anyhow::ensure!(

@@ -19,18 +19,18 @@ use crate::terminal;
 /// Returns whether the user has got what the command asks for.
 pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool> {
     let mut output = ReportOutput::open(&task.log.format, Path::new(""))?;
-    let mut cluster = Box::pin(connect(&mut task.settings)).await?;
+    let mut cluster = connect(&mut task.settings).await?;
     let mut with_server = Context::with_masks(context.masks.clone());
     if let Destination::MySql(server) = &task.settings.live {
-        say(&Box::pin(cluster.hold_gc()).await?);
+        say(&cluster.hold_gc().await?);
         with_server.live = Some(server.clone());
     }
     let mut listing = None;
     if task.reverts.is_empty() {
-        let found = Box::pin(Listing::search_for(&mut cluster, &task.incidents, context)).await?;
+        let found = Listing::search_for(&mut cluster, &task.incidents, context).await?;
         let listing = listing.insert(found);
         if task.incidents.is_empty() {
-            Box::pin(listing.add_earlier_drops(&mut cluster, context)).await;
+            listing.add_earlier_drops(&mut cluster, context).await;
             listing.find_authors(&with_server).await;
             output.write(&listing, || listing.to_json())?;
             return Ok(true);
@@ -40,9 +40,9 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
     let request = loop {
         let mut request = match &listing {
             Some(listing) => {
-                Box::pin(Request::rescue(&mut cluster, listing, &task.incidents, context)).await?
+                Request::rescue(&mut cluster, listing, &task.incidents, context).await?
             }
-            None => Box::pin(Request::revert(&mut cluster, &task.reverts)).await?,
+            None => Request::revert(&mut cluster, &task.reverts).await?,
         };
         request.check_grants(&mut cluster).await?;
         let has_questions = !request.proposal.questions().is_empty();
@@ -52,7 +52,7 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
         if task.consent == Consent::Given {
             break request;
         }
-        let plan = Box::pin(preview(&mut cluster, &request, context)).await?;
+        let plan = preview(&mut cluster, &request, context).await?;
         output.write(&plan.lines().join("\n"), || plan.to_json(&request, &context.masks))?;
         if task.consent == Consent::Ask && terminal::is_present() {
             if has_questions {
@@ -73,8 +73,7 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
 
     let mut log =
         ActionLog::new(Some(&task.settings.live)).with_time_base(task.options.time_base.clone());
-    let result =
-        Box::pin(binlog_rescue::run(&mut cluster, &request, context, &mut log, &say)).await;
+    let result = binlog_rescue::run(&mut cluster, &request, context, &mut log, &say).await;
     let outcome = |verdict: &Verdict| ActionOutcome {
         range: request.range(),
         rows: verdict.returned_rows,

@@ -63,7 +63,7 @@ const BACKGROUND_TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
     let stop = &CancellationToken::new();
     let run = async {
-        match Box::pin(start_unless_shutdown(config, stop)).await {
+        match start_unless_shutdown(config, stop).await {
             Ok(pump) => pump.run(stop).await,
             Err(Error::Interrupted) => Ok(()),
             Err(error) => Err(error),
@@ -366,7 +366,7 @@ impl Pump {
             let config = self.config.clone();
             // Ignore the error: it repeats the failed write, which the store has already logged.
             let _ = self.stop().await;
-            self = match Box::pin(start_unless_shutdown(config, shutdown)).await {
+            self = match start_unless_shutdown(config, shutdown).await {
                 Err(Error::Interrupted) => return Ok(()),
                 started => started?,
             };

@@ -162,7 +162,7 @@ pub(crate) fn restore(
         for (end, usage) in ends.each().into_iter().zip(&mut usages) {
             let settings = site.reparo(destination, batch, (after, end))?;
             let meter = PhaseMeter::start(destination.server_pid()?)?;
-            Box::pin(binlog_reparo::restore(&settings, std::future::pending())).await?;
+            binlog_reparo::restore(&settings, std::future::pending()).await?;
             *usage = meter.usage()?;
             after = end;
         }

@@ -34,7 +34,7 @@ async fn start(site: &Site, dir: &Path, port: Option<u16>) -> anyhow::Result<Dra
         config.syncer.to.user = "repl".to_owned();
         config.syncer.to.password = "secret".to_owned();
     }
-    Ok(Box::pin(Drainer::start(config)).await?)
+    Ok(Drainer::start(config).await?)
 }
 
 async fn wait(is_done: impl Fn() -> bool) -> anyhow::Result<()> {

@@ -38,7 +38,7 @@ pub(super) async fn beside_writer<T>(
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(write(&url, rows, &must_stop))
     });
-    let result = Box::pin(work).await;
+    let result = work.await;
     has_ended.store(true, Ordering::Relaxed);
     Ok((result?, writer.await??))
 }

@@ -104,7 +104,7 @@ impl<'a> Applier<'a> {
                 }
                 finished = self.queue.wait_for_progress(), if is_busy => self.advance(finished)?,
                 batch = batches.recv(), if has_room => match batch {
-                    Some(batch) => Box::pin(self.add_batch(batch)).await?,
+                    Some(batch) => self.add_batch(batch).await?,
                     None => break,
                 },
             }
@@ -168,7 +168,7 @@ impl<'a> Applier<'a> {
         );
         let unsure = self.unsure && !self.has_run_ddl;
         self.has_run_ddl = true;
-        Box::pin(self.mapper.apply_ddl(&mut self.queue.sink, ddl, unsure)).await?;
+        self.mapper.apply_ddl(&mut self.queue.sink, ddl, unsure).await?;
         self.unique_keys.invalidate();
         self.position = commit_ts;
         self.metrics.count_ddl(commit_ts);
@@ -201,7 +201,7 @@ impl<'a> Applier<'a> {
                     self.finish_all().await?;
                     self.save_checkpoint(false).await?;
                     let ddl = relaxing_ddl(source, &index, commit_ts);
-                    Box::pin(self.mapper.relax_key(&mut self.queue.sink, source, ddl)).await?;
+                    self.mapper.relax_key(&mut self.queue.sink, source, ddl).await?;
                 } else if policy != ExtraUniqueKeys::Keep {
                     return Err(Error::ExtraUniqueKey { table, key, commit_ts });
                 }

@@ -50,5 +50,5 @@ async fn run_until_signal(settings: Settings) -> Result<(), Error> {
         tracing::info!(signal, "got a signal to exit");
         stop_request.cancel();
     });
-    Box::pin(run(settings, stop)).await
+    run(settings, stop).await
 }

@@ -29,13 +29,13 @@ pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(
     let metrics = Arc::new(Metrics::new(SystemClock::handle())?);
     serve_metrics(&settings, &metrics).await?;
     // The lock comes first, because a new sink ends the statements of the previous one.
-    let Some(lock) = stop.run_until_cancelled(Box::pin(Lock::take(&settings))).await else {
+    let Some(lock) = stop.run_until_cancelled(Lock::take(&settings)).await else {
         return Ok(());
     };
     let mut lock = lock?;
     tokio::select! {
         error = lock.keep() => Err(error),
-        result = Box::pin(apply_across_restarts(settings, metrics, stop)) => result,
+        result = apply_across_restarts(settings, metrics, stop) => result,
     }
 }
 
@@ -46,8 +46,7 @@ async fn apply_across_restarts(
     stop: CancellationToken,
 ) -> Result<(), Error> {
     loop {
-        match Box::pin(apply_topic(Arc::clone(&settings), Arc::clone(&metrics), stop.clone())).await
-        {
+        match apply_topic(Arc::clone(&settings), Arc::clone(&metrics), stop.clone()).await {
             Err(
                 Error::ApplyFailed { source, .. }
                 | Error::Mapping(MapperError::Sink { source, .. }),
@@ -94,7 +93,7 @@ async fn apply_topic(
     let (sender, batches) = mpsc::channel(MAX_WAITING_BATCHES);
     let reading = tokio::task::spawn_blocking(move || reader.run(&sender));
     let applier = Applier::new(&settings, metrics, sink, mapper, bookmarks, checkpoint);
-    Box::pin(applier.run(batches, &stop)).await?;
+    applier.run(batches, &stop).await?;
     drop(stop_reading);
     reading.await.map_err(|_| Error::ReaderPanicked)?
 }

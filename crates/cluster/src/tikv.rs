@@ -241,7 +241,7 @@ impl TikvClient {
         };
         let no_answer =
             |_| Err(Status::deadline_exceeded(format!("no answer within {CALL_TIMEOUT:?}")));
-        match timeout(CALL_TIMEOUT, send(grpc, &region)).await.unwrap_or_else(no_answer) {
+        match timeout(CALL_TIMEOUT, Box::pin(send(grpc, &region))).await.unwrap_or_else(no_answer) {
             Ok(answer) => {
                 let answer = answer.into_inner();
                 match region_error(&answer) {

@@ -68,7 +68,7 @@ impl<'a> Command<'a> {
     pub(crate) async fn look(&self, each: impl FnMut(&Event) -> bool) -> anyhow::Result<Summary> {
         let settings = binlog_inspect::look_settings(&self.request, self.range()?)?;
         let context = self.context();
-        Ok(Box::pin(binlog_inspect::find_changes(&settings, &context, each)).await?)
+        Ok(binlog_inspect::find_changes(&settings, &context, each).await?)
     }
 
     /// Like [`Command::look`], and tells which events are reparo's undos. A filter on rows hides
@@ -85,12 +85,12 @@ impl<'a> Command<'a> {
         let settings = binlog_inspect::look_settings(&self.request, range)?;
         let context = self.context();
         let classify = |event: &Event| undos.classify(event).is_none_or(|seen| each(&seen));
-        Ok(Box::pin(binlog_inspect::find_changes(&settings, &context, classify)).await?)
+        Ok(binlog_inspect::find_changes(&settings, &context, classify).await?)
     }
 
     /// Looks a transaction up in the slow log of `-live`.
     pub(crate) async fn who_ran(&self, record: RecordId) -> Authorship {
-        Box::pin(binlog_inspect::who_ran(record, &self.context())).await
+        binlog_inspect::who_ran(record, &self.context()).await
     }
 
     /// Returns the values of `-table` for all that the pumps have captured since the start of the
@@ -100,7 +100,7 @@ impl<'a> Command<'a> {
         if !matches!(range.source, Source::Pumps { .. }) {
             return Ok(Vec::new());
         }
-        let feed = Box::pin(RangeFeed::open(&range)).await?;
+        let feed = RangeFeed::open(&range).await?;
         let through = feed.newest_commit_ts();
         Ok(feed.captured_selection(Range { after: range.bounds.after, through }).await?)
     }
@@ -114,7 +114,7 @@ impl<'a> Command<'a> {
         );
         require_keys(&settings.range, "undo")?;
         let context = self.context();
-        Ok(Box::pin(binlog_undo::plan_undo(&settings, self.request.undo.options, &context)).await?)
+        Ok(binlog_undo::plan_undo(&settings, self.request.undo.options, &context).await?)
     }
 
     pub(crate) fn range(&self) -> Result<RangeSettings, Error> {

@@ -59,7 +59,7 @@ async fn page(
             (content)
         }
     } else {
-        source::describe(&Box::pin(RangeFeed::open(settings)).await)
+        source::describe(&RangeFeed::open(settings).await)
     };
     let mut page = console.page("Now");
     page.head = page.head.map(|head| html! { (head) link rel="stylesheet" href="/now.css"; });
@@ -83,7 +83,7 @@ async fn page(
 fn page_of_tikv(console: Arc<Console>, samples: Arc<Samples>) -> Response {
     let top = html! { link rel="stylesheet" href="/now.css"; h1 { "Now" } };
     query::respond(console, "Now", &top, async move |console| {
-        let feed = Box::pin(RangeFeed::open(&console.settings.window.range)).await;
+        let feed = RangeFeed::open(&console.settings.window.range).await;
         let sample = samples.get_or_refresh(&doctor(console)).await;
         Ok(html! { div.now { (tikv::describe(&feed, &sample)) } })
     })

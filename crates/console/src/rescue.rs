@@ -62,7 +62,7 @@ pub(crate) async fn page(
         }
     };
     query::respond(console, TITLE, &top, async move |console| {
-        answer(console, &scope, &choice).await
+        Box::pin(answer(console, &scope, &choice)).await
     })
 }
 
@@ -75,8 +75,8 @@ async fn answer(console: &Console, scope: &Scope, choice: &Choice) -> anyhow::Re
     let mut ids = split_list(&choice.incident);
     settings.has_selection &= scope.txn.is_empty();
     settings.shown_groups = (context.find.is_some() || !ids.is_empty()).then_some(SHOWN_GROUPS);
-    let mut cluster = Box::pin(Cluster::connect(settings)).await?;
-    let listing = Box::pin(Listing::search_for(&mut cluster, &ids, &context)).await?;
+    let mut cluster = Cluster::connect(settings).await?;
+    let listing = Listing::search_for(&mut cluster, &ids, &context).await?;
     if !scope.txn.is_empty() {
         let member = scope.txn.parse().context("choose an incident on the page When")?;
         ids.push(listing.id_with_member(CommitTs::new(member)).context(
@@ -87,7 +87,7 @@ async fn answer(console: &Console, scope: &Scope, choice: &Choice) -> anyhow::Re
     if ids.is_empty() {
         return list(console, &listing, scope, choice);
     }
-    Box::pin(plan(&mut cluster, &listing, &ids, &context)).await
+    plan(&mut cluster, &listing, &ids, &context).await
 }
 
 fn list(
@@ -125,14 +125,14 @@ async fn plan(
     ids: &[String],
     context: &Context,
 ) -> anyhow::Result<Markup> {
-    let mut request = Box::pin(Request::rescue(cluster, listing, ids, context)).await?;
+    let mut request = Request::rescue(cluster, listing, ids, context).await?;
     request.add_samples(cluster, context).await?;
     let groups = groups::table(&request, &context.masks);
     if !request.proposal.questions().is_empty() {
         cluster.set_answers(request.proposed_answers());
-        request = Box::pin(Request::rescue(cluster, listing, ids, context)).await?;
+        request = Request::rescue(cluster, listing, ids, context).await?;
     }
-    let preview = Box::pin(preview(cluster, &request, context)).await?;
+    let preview = preview(cluster, &request, context).await?;
     let lines = |lines: &[String]| {
         html! {
             @for line in lines {

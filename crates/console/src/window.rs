@@ -25,7 +25,7 @@ pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
 
 async fn answer(console: &Console) -> anyhow::Result<Markup> {
     let settings = &console.settings.window;
-    let mut window = Box::pin(binlog_inspect::window(&settings.range, &settings.backups)).await?;
+    let mut window = binlog_inspect::window(&settings.range, &settings.backups).await?;
     window.source = console.settings.common_flags.restore_flags();
     let subcommand = Subcommand::Window(settings.backups.clone());
     let command = Command::of_range(console, &Scope::default()).for_shell(&subcommand);

@@ -90,7 +90,7 @@ impl Connection {
         let mut warnings = std::mem::take(&mut self.changed_values);
         if warnings.iter().any(|warning| warning.message.starts_with(TOO_LONG_IN_TIDB)) {
             let query = definitions::column_attributes(schema, table);
-            let rows = Box::pin(self.fetch_once(query.sql())).await;
+            let rows = self.fetch_once(query.sql()).await;
             let columns = rows.and_then(|rows| query.parse_lossy(&rows)).unwrap_or_default();
             let harmless = Vec::from_iter(
                 columns.iter().filter_map(|one| warning_about_default(one, &columns)),
@@ -102,7 +102,7 @@ impl Connection {
             // A retry could reconnect, and so leave the open transaction. Without the columns, each
             // warning counts.
             let query = definitions::columns(schema, table);
-            let rows = Box::pin(self.fetch_once(query.sql())).await;
+            let rows = self.fetch_once(query.sql()).await;
             columns = rows.and_then(|rows| query.parse_lossy(&rows)).unwrap_or_default();
         }
         let warning = warnings.iter().find(|warning| !is_about_an_enum(warning, &columns))?;

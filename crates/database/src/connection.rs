@@ -282,7 +282,7 @@ impl Connection {
             let (mut session, id) = opening::open(&self.destination).await?;
             // The previous session may still be running a statement.
             if let Some(previous) = &self.last_session_id {
-                self.has_stray_session |= !Box::pin(previous.end(&mut session, &id)).await;
+                self.has_stray_session |= !previous.end(&mut session, &id).await;
             }
             if let Some(server) = &self.required_server {
                 server.check(&mut session).await?;

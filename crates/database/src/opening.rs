@@ -162,7 +162,7 @@ async fn log_in_with(
         Some(path) => options.socket(path),
         None => options.host(&destination.host).port(destination.port),
     };
-    match Box::pin(options.connect()).await {
+    match options.connect().await {
         // MySQL 5.7 offers TLS, but no cipher that rustls accepts. The user has not asked for TLS,
         // so connect without it.
         Err(error) if matches!(mode, MySqlSslMode::Preferred) && is_failed_handshake(&error) => {
@@ -171,14 +171,14 @@ async fn log_in_with(
                 tracing::warn!(%error, "cannot agree on TLS with {destination}; connecting without \
                     it")
             });
-            Box::pin(options.ssl_mode(MySqlSslMode::Disabled).connect()).await
+            options.ssl_mode(MySqlSslMode::Disabled).connect().await
         }
         connected => connected,
     }
 }
 
 async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection> {
-    let mut connection = Box::pin(log_in(destination)).await?;
+    let mut connection = log_in(destination).await?;
     sqlx::raw_sql(AssertSqlSafe(REQUIRED_SETTINGS.join(";"))).execute(&mut connection).await?;
     apply_optional_settings(&mut connection).await?;
     if !destination.extra_sql_modes.is_empty() {

@@ -340,7 +340,7 @@ impl Session {
         if let Some(wanted) = &query.keys
             && self.is_tidb()
         {
-            rows = Box::pin(self.correct_keys(&rows, wanted)).await?;
+            rows = self.correct_keys(&rows, wanted).await?;
         }
         Ok(query.parse(rows))
     }

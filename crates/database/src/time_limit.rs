@@ -6,13 +6,19 @@ use std::time::Duration;
 pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the result of `work`, or an error after the time limit.
-pub(crate) async fn with_timeout<T>(
+///
+/// This boxes `work`, which may open a session. Any statement may reconnect, so each caller's
+/// future would otherwise hold the state of a whole login.
+pub(crate) fn with_timeout<T>(
     limit: Option<Duration>,
     work: impl Future<Output = sqlx::Result<T>>,
-) -> sqlx::Result<T> {
-    let Some(limit) = limit else { return work.await };
-    let result = tokio::time::timeout(limit, work).await;
-    result.unwrap_or_else(|_| Err(timeout_error(format!("no answer within {limit:?}"))))
+) -> impl Future<Output = sqlx::Result<T>> {
+    let work = Box::pin(work);
+    async move {
+        let Some(limit) = limit else { return work.await };
+        let result = tokio::time::timeout(limit, work).await;
+        result.unwrap_or_else(|_| Err(timeout_error(format!("no answer within {limit:?}"))))
+    }
 }
 
 /// Returns an I/O error, which makes the caller drop the connection. Otherwise, the next statement

@@ -53,7 +53,7 @@ impl Watchdog<'_> {
         let mut missed_checks = 0;
         while missed_checks < MAX_MISSED_CHECKS {
             sleep(interval).await;
-            match with_timeout(Some(OPEN_TIMEOUT), Box::pin(self.check(statement))).await {
+            match with_timeout(Some(OPEN_TIMEOUT), self.check(statement)).await {
                 Ok(Activity::Running) => missed_checks = 0,
                 Ok(Activity::Idle) => {
                     sleep(LAST_ANSWER_TIMEOUT).await;

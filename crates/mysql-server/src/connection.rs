@@ -75,7 +75,7 @@ impl<'a> Connection<'a> {
                 command::QUIT => return Ok(()),
                 code @ (dump::BY_POSITION | dump::BY_GTID) => {
                     self.client.begin(Activity::Dump { by_gtid: code == dump::BY_GTID });
-                    let dump = Box::pin(self.session.dump(self.wire, &packet));
+                    let dump = self.session.dump(self.wire, &packet);
                     if let Err(error) = self.client.interruptible(dump).await {
                         return self.refuse(error);
                     }
@@ -222,7 +222,7 @@ impl<'a> Connection<'a> {
         let charset = self.results_charset();
         self.wire.out.warnings = 0;
         let mut reply = Reply::new(self.wire, charset, format);
-        let work = Box::pin(self.session.execute(statement, &mut reply));
+        let work = self.session.execute(statement, &mut reply);
         let result = self.client.interruptible(work).await;
         let has_columns = reply.has_columns();
         let flag = |is_set: bool, flag: u16| if is_set { flag } else { 0 };
@@ -246,7 +246,7 @@ impl<'a> Connection<'a> {
     }
 
     async fn describe(&mut self, statement: &Statement) -> Result<Vec<Column>, CommandError> {
-        self.client.interruptible(Box::pin(self.session.describe(statement))).await
+        self.client.interruptible(self.session.describe(statement)).await
     }
 
     /// Sends the columns of a table whose names match a pattern, each with its default value.
@@ -263,7 +263,7 @@ impl<'a> Connection<'a> {
             },
             filter: (!pattern.is_empty()).then_some(ShowFilter::Like(pattern)),
         };
-        let matching = self.client.interruptible(Box::pin(self.session.show_rows(&show))).await?;
+        let matching = self.client.interruptible(self.session.show_rows(&show)).await?;
         let charset = self.results_charset();
         for row in matching.rows {
             if let [Value::Text(name), _type, _null, _key, default, _extra] = &row[..]

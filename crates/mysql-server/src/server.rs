@@ -85,7 +85,7 @@ impl Server {
     /// Returns a moment that has all commits so far. Needs PD, but not TiDB.
     pub(super) async fn present(&self) -> Result<Arc<Moment>, Failure> {
         let earlier_point = self.context.files.tail.borrow().end.clone();
-        let now = timeout(PD_TIMEOUT, Box::pin(self.context.oracle.now())).await;
+        let now = timeout(PD_TIMEOUT, self.context.oracle.now()).await;
         let now = now.map_err(|_| Failure::Transient("PD does not tell the time".to_owned()))??;
         Ok(Arc::new(Moment::new(now.into(), earlier_point, self.new_deadline())))
     }

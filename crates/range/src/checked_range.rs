@@ -61,7 +61,7 @@ impl CheckedRange {
         transaction: Option<CommitTs>,
     ) -> Result<Self, Error> {
         log_bounds(settings);
-        let feed = Box::pin(RangeFeed::open_for_undo(settings, transaction)).await?;
+        let feed = RangeFeed::open_for_undo(settings, transaction).await?;
         Self::check_feed(feed, settings).await
     }
 
@@ -73,7 +73,7 @@ impl CheckedRange {
     #[doc(hidden)]
     pub async fn open_with_cascades(settings: &RangeSettings) -> Result<Self, Error> {
         log_bounds(settings);
-        let feed = Box::pin(RangeFeed::open_reaching(settings, Reach::Cascades)).await?;
+        let feed = RangeFeed::open_reaching(settings, Reach::Cascades).await?;
         Self::check_feed(feed, settings).await
     }
 
@@ -104,7 +104,7 @@ impl CheckedRange {
             let text = "no PD is known to be that of the binlogs' cluster";
             return Err(Error::InvalidSettings(text.to_owned()));
         }
-        let feed = Box::pin(RangeFeed::open_tikv(settings, Keys::Ids(ids))).await?;
+        let feed = RangeFeed::open_tikv(settings, Keys::Ids(ids)).await?;
         Self::check_feed(feed, settings).await
     }
 

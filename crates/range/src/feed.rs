@@ -77,8 +77,8 @@ impl RangeFeed {
     /// See [`CheckedRange::open_until_stop`](crate::CheckedRange::open_until_stop).
     pub(crate) async fn open_until_stop(settings: &RangeSettings) -> Result<Self, Error> {
         match settings.source {
-            Source::Tikv => Box::pin(Self::open_tikv(settings, Keys::TablesUntilStop)).await,
-            _ => Box::pin(Self::open(settings)).await,
+            Source::Tikv => Self::open_tikv(settings, Keys::TablesUntilStop).await,
+            _ => Self::open(settings).await,
         }
     }
 
@@ -97,7 +97,7 @@ impl RangeFeed {
                     );
                 }
                 let files = Files::open(dir, decoding.clone(), settings);
-                Ok(RangeFeed::Files(Box::new(Box::pin(files).await?)))
+                Ok(RangeFeed::Files(Box::new(files.await?)))
             }
             Source::Pumps { running, stores } => {
                 let pumps = Pumps::open_after(
@@ -108,9 +108,9 @@ impl RangeFeed {
                     settings.allow_gaps,
                     &settings.spool_dir,
                 );
-                let mut feed = Self::of_pumps(Box::pin(pumps).await?, settings);
+                let mut feed = Self::of_pumps(pumps.await?, settings);
                 if let (RangeFeed::Pumps(pumps), Reach::Cascades) = (&mut feed, reach) {
-                    Box::pin(pumps.await_related(&settings.tables, settings.bounds.after)).await?;
+                    pumps.await_related(&settings.tables, settings.bounds.after).await?;
                 }
                 Ok(feed)
             }
@@ -119,11 +119,11 @@ impl RangeFeed {
     }
 
     pub(crate) async fn open_tikv(settings: &RangeSettings, keys: Keys) -> Result<Self, Error> {
-        let directory = Box::pin(tikv::capture_range(settings, keys)).await?;
+        let directory = tikv::capture_range(settings, keys).await?;
         let stores = [directory.path().to_owned()];
         let RangeSettings { cluster, spool_dir, .. } = settings;
         let opening = Pumps::open(&RunningPumps::None, &stores, cluster, false, spool_dir);
-        let mut pumps = Box::pin(opening).await?;
+        let mut pumps = opening.await?;
         pumps.temporary_store = Some(directory);
         Ok(Self::of_pumps(pumps, settings))
     }
@@ -192,7 +192,7 @@ impl RangeFeed {
     #[doc(hidden)]
     pub async fn captured_selection(&self, range: Range) -> Result<Vec<String>, Error> {
         match self {
-            RangeFeed::Pumps(pumps) => Box::pin(pumps.captured_selection(range)).await,
+            RangeFeed::Pumps(pumps) => pumps.captured_selection(range).await,
             RangeFeed::Files(_) => Ok(Vec::new()),
         }
     }
@@ -205,7 +205,7 @@ impl RangeFeed {
     #[doc(hidden)]
     pub async fn cascades(&self, range: Range) -> Result<Vec<Cascade>, Error> {
         match self {
-            RangeFeed::Pumps(pumps) => Box::pin(pumps.cascades(range)).await,
+            RangeFeed::Pumps(pumps) => pumps.cascades(range).await,
             RangeFeed::Files(_) => Ok(Vec::new()),
         }
     }

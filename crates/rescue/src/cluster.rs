@@ -102,7 +102,7 @@ impl Cluster {
         }
         let range = &mut self.settings.range;
         range.source = Source::Pumps { running: RunningPumps::Registered, stores: Vec::new() };
-        match Box::pin(RangeFeed::open(range)).await {
+        match RangeFeed::open(range).await {
             Ok(_) => {}
             Err(binlog_range::Error::NoPump) => range.source = Source::Tikv,
             Err(error) => bail!(crate::source_errors::explained(error)),
@@ -113,9 +113,9 @@ impl Cluster {
     /// A timestamp above all commits so far. Without a TiDB, the commit_ts of the newest binlog.
     pub(crate) async fn now(&self) -> Result<CommitTs> {
         let Destination::MySql(server) = &self.settings.live else {
-            return Ok(Box::pin(RangeFeed::open(&self.settings.range)).await?.newest_commit_ts());
+            return Ok(RangeFeed::open(&self.settings.range).await?.newest_commit_ts());
         };
-        let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
+        let mut reader = SnapshotReader::connect(server).await?;
         reader.read_now().await?;
         let now = reader.position().context("TiDB gives no timestamp");
         reader.close().await;

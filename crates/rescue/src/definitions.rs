@@ -44,7 +44,7 @@ pub(crate) async fn alter(
 ) -> Result<(), String> {
     let table = mysql_table(&name.database, &name.table);
     let sql = format!("ALTER TABLE {table} {} {clause}", marker(harmful.ddl.job_id));
-    let result = Box::pin(cluster.session.execute_ddl(Some(&name.database), &sql, false)).await;
+    let result = cluster.session.execute_ddl(Some(&name.database), &sql, false).await;
     result.map(drop).map_err(|error| {
         format!(
             "{}. Once that is mended, run ALTER TABLE {table} {clause}",

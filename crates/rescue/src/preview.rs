@@ -69,7 +69,7 @@ pub async fn preview(
             incidents.push(title(selected));
         }
     }
-    let steps = Box::pin(steps(cluster, request, context)).await?;
+    let steps = steps(cluster, request, context).await?;
     Ok(Preview { incidents, groups: group_text::lines(request, &context.masks), steps })
 }
 
@@ -79,7 +79,7 @@ async fn steps(cluster: &mut Cluster, request: &Request, context: &Context) -> R
     let open = request.proposal.questions();
     for harmful in request.ddls().rev() {
         lines.push(format!("The plan for {}:", statement_of(harmful)));
-        lines.extend(Box::pin(of_ddl(cluster, harmful, context)).await.into_iter().map(indented));
+        lines.extend(of_ddl(cluster, harmful, context).await.into_iter().map(indented));
     }
     let mut plans = Plans::read(&mut cluster.session).await?;
     let waiting = DdlUndos::of(cluster, request, &plans).await?.all.into_iter();
@@ -87,8 +87,7 @@ async fn steps(cluster: &mut Cluster, request: &Request, context: &Context) -> R
     lines.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
 
     let mut questions = Questions::new(&request.proposed_command(), &cluster.settings.counters);
-    let rows = match Box::pin(of_rows(cluster, request, &mut plans, &mut questions, context)).await
-    {
+    let rows = match of_rows(cluster, request, &mut plans, &mut questions, context).await {
         // The plans of the DDLs name their own obstacles, and their undos may need fewer binlogs.
         Err(error) if request.ddls().next().is_some() => {
             vec![format!("WARNING: this plan cannot say which rows are in the way: {error:#}")]

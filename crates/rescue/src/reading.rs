@@ -65,7 +65,7 @@ pub(crate) async fn collect(
     loop {
         let facts =
             Facts { tables: renamed.clone(), ..facts_of(cluster, foreseen, context).await? };
-        let found = Box::pin(read_history(cluster, plans, own, facts, through, context)).await?;
+        let found = read_history(cluster, plans, own, facts, through, context).await?;
         match found.history.missing_tables() {
             missing if missing.is_empty() => return Ok(found),
             missing => renamed.extend(missing),
@@ -123,7 +123,7 @@ async fn read_history(
 ) -> Result<Collected> {
     let related = related_plans(&plans.all, own, &facts);
     facts.tables = &facts.with_relatives(&tables_of(&plans.all, &related)) | &facts.tables;
-    let opened = Box::pin(open(cluster, &plans.all, [own, &related], &facts, through)).await?;
+    let opened = open(cluster, &plans.all, [own, &related], &facts, through).await?;
     let Opened { source, tables, lacks_relatives } = opened;
     facts.is_captured = source.feed.is_captured();
     for at in 0..plans.all.len() {
@@ -221,7 +221,7 @@ async fn open(
         for (names, lacks_relatives) in [(wanted, false), (tables_of(all, own), true)] {
             let tables = if names_tables { filter_of(names)? } else { TableFilter::default() };
             let settings = cluster.range(Range { after, through }, tables.clone());
-            match Box::pin(CheckedRange::open(&settings)).await {
+            match CheckedRange::open(&settings).await {
                 Ok(source) => return Ok(Opened { source, tables, lacks_relatives }),
                 Err(error) if lacks_history(&error) => last_error = Some(explained(error)),
                 Err(error) => return Err(explained(error)),

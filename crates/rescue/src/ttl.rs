@@ -131,8 +131,7 @@ fn ttl_set_by(harmful: &HarmfulDdl) -> TtlRule {
 /// The source that has the deletes of a TTL. TiDB writes no binlogs for them.
 pub(crate) async fn source_of_deletes(cluster: &Cluster) -> Result<Source> {
     let range = &cluster.settings.range;
-    let is_captured =
-        range.source != Source::Tikv && Box::pin(RangeFeed::open(range)).await?.is_captured();
+    let is_captured = range.source != Source::Tikv && RangeFeed::open(range).await?.is_captured();
     Ok(if is_captured { range.source.clone() } else { Source::Tikv })
 }
 
@@ -158,7 +157,7 @@ pub(crate) async fn find_deletes(
     };
     let do_tables = Vec::from_iter(names.iter().flat_map(|name| name.lists().do_tables));
     let tables = TableFilter::new(&[], &do_tables, &[], &[])?;
-    let source = Box::pin(CheckedRange::open(&cluster.range(range, tables))).await?;
+    let source = CheckedRange::open(&cluster.range(range, tables)).await?;
     let mut reader = source.open_reader().await?;
     // `None`: a chunk of the transaction does something else.
     let mut candidates: BTreeMap<RecordId, Option<Deletes>> = BTreeMap::new();

@@ -64,7 +64,7 @@ pub async fn backup(
 ) -> Result<BackupReport, Error> {
     tokio::select! {
         () = context.stopped() => Err(Error::BackupInterrupted),
-        report = Box::pin(write_backup(settings, clock)) => report,
+        report = write_backup(settings, clock) => report,
     }
 }
 

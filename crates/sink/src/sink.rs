@@ -71,11 +71,11 @@ impl Sink {
         let doubts = Doubts::new(&options, tables::used_with_each_change(&options));
         let (begun_jobs, backend) = match destination {
             Destination::MySql(server) => {
-                let sink = Box::pin(MySqlSink::open(server, options, doubts.clone())).await?;
+                let sink = MySqlSink::open(server, options, doubts.clone()).await?;
                 (sink.begun_jobs(), Backend::MySql(Box::new(sink)))
             }
             Destination::Sqlite(path) => {
-                let sink = Box::pin(SqliteSink::open(path, options, doubts.clone())).await?;
+                let sink = SqliteSink::open(path, options, doubts.clone()).await?;
                 (sink.begun_jobs().to_vec(), Backend::Sqlite(Box::new(SqliteActor::spawn(sink))))
             }
         };
@@ -151,7 +151,7 @@ impl Sink {
         options: &SinkOptions,
     ) -> Result<Self, Error> {
         let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
-        let sink = Box::pin(TopicSink::open(destination, options)).await?;
+        let sink = TopicSink::open(destination, options).await?;
         Sink::new(Backend::Topic(Box::new(sink)), Doubts::default(), Some(place)).await
     }
 
@@ -325,13 +325,13 @@ impl Sink {
             self.add_doubts_of(ddl);
         }
         if self.miscounted.is_some() {
-            Box::pin(self.doubt_miscounted_tables(&events)).await?;
+            self.doubt_miscounted_tables(&events).await?;
         }
         let undecodable = std::mem::take(&mut self.undecodable);
         // Around a DDL, the name may belong to another table. The doubt alone then gets the repair.
         if ddls.is_empty() && self.unfinished_ddls.is_empty() {
             for doubt in undecodable {
-                Box::pin(self.doubts.set_aside_for_missing_rows(doubt)).await?;
+                self.doubts.set_aside_for_missing_rows(doubt).await?;
             }
         }
         let ticket = match &mut self.backend {
@@ -422,11 +422,11 @@ impl Sink {
             .collect();
         for value in due_sequences {
             if let Backend::MySql(sink) = &mut self.backend {
-                Box::pin(sink.raise_sequence(&value)).await?;
+                sink.raise_sequence(&value).await?;
             }
         }
         match &mut self.backend {
-            Backend::MySql(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
+            Backend::MySql(sink) => sink.save_checkpoint(checkpoint).await,
             Backend::Sqlite(sink) => sink.save_checkpoint(checkpoint).await,
             Backend::Files(sink) => {
                 // The position also moves without events, and no later run writes these doubts.
@@ -436,7 +436,7 @@ impl Sink {
                 }
                 sink.save_checkpoint(checkpoint).await
             }
-            Backend::Topic(sink) => Box::pin(sink.save_checkpoint(checkpoint)).await,
+            Backend::Topic(sink) => sink.save_checkpoint(checkpoint).await,
         }
     }
 
@@ -447,12 +447,13 @@ impl Sink {
     pub async fn close(self) -> Result<(), Error> {
         match self.backend {
             Backend::MySql(sink) => {
+                // Boxed, because each nested `close(self)` holds two copies of its part of the sink.
                 Box::pin(sink.close()).await;
                 Ok(())
             }
             Backend::Sqlite(sink) => sink.close().await,
             Backend::Files(sink) => sink.close().await,
-            Backend::Topic(sink) => Box::pin(sink.close()).await,
+            Backend::Topic(sink) => sink.close().await,
         }
     }
 }

@@ -372,7 +372,7 @@ impl CopyWriter {
 
 /// Runs a DDL in the destination.
 async fn execute(session: &mut Session, sql: &str) -> Result<(), Error> {
-    match Box::pin(execute_fitted_ddl(session, None, sql, false)).await.map_err(Error::copy)? {
+    match execute_fitted_ddl(session, None, sql, false).await.map_err(Error::copy)? {
         StatementOutcome::Done => Ok(()),
         StatementOutcome::AlreadyDone(why)
         | StatementOutcome::Unsupported(why)

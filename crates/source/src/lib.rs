@@ -72,18 +72,18 @@ impl Source {
     /// Reads the replicated databases and tables of a snapshot.
     pub async fn schema(&self, at: CommitTs) -> Result<Schema, Failure> {
         let SourceOptions { table_filter, checkpoint_schema, .. } = &self.options;
-        Box::pin(Schema::read(&self.tikv, table_filter, checkpoint_schema, at)).await
+        Schema::read(&self.tikv, table_filter, checkpoint_schema, at).await
     }
 
     /// Reads only the version of that schema.
     pub async fn schema_version(&self, at: CommitTs) -> Result<SchemaVersion, Failure> {
-        Box::pin(Schema::version(&self.tikv, at)).await
+        Schema::version(&self.tikv, at).await
     }
 
     /// Connects to the source, and checks that it is the pumps' cluster.
     pub async fn reader(&self) -> Result<SnapshotReader, Failure> {
         let SourceOptions { server, pd, registry, .. } = &self.options;
-        let mut reader = Box::pin(SnapshotReader::connect(server)).await?;
+        let mut reader = SnapshotReader::connect(server).await?;
         let is_ours = match reader.cluster_id().await {
             Some(id) => id == pd.cluster_id().0,
             None if !reader.is_tidb() => false,
@@ -123,7 +123,7 @@ impl Source {
 
     /// Holds TiKV's GC at a snapshot, until the result is dropped.
     pub async fn keep_versions(&self, at: CommitTs) -> Result<GcHold, Failure> {
-        Ok(Box::pin(self.gc.hold(at)).await?)
+        Ok(self.gc.hold(at).await?)
     }
 }
 

@@ -60,7 +60,7 @@ pub(super) async fn for_each_batch(
         let rows = table.entry.side.find(&mut run.server, &rest, size).await?;
         let Some(&last) = rows.last() else { return Ok(()) };
         let started = Instant::now();
-        match Box::pin(commit_batch(run, table, &rows, work)).await {
+        match commit_batch(run, table, &rows, work).await {
             Ok(()) if size < SMALL_ROWS || started.elapsed() < QUICK => {
                 size = max_rows.min(size * 2);
             }

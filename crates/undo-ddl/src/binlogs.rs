@@ -46,12 +46,12 @@ fn exactly(name: &str) -> String {
 pub(super) async fn open_with_recorded_gaps(
     settings: &RangeSettings,
 ) -> Result<CheckedRange, RangeError> {
-    let opened = Box::pin(CheckedRange::open(settings)).await;
+    let opened = CheckedRange::open(settings).await;
     if !matches!(opened, Err(RangeError::Gap(_))) {
         return opened;
     }
-    let mut checked = Box::pin(CheckedRange::open_unchecked(settings)).await?;
-    let errors = Box::pin(checked.accept_gaps(settings.bounds.after)).await?;
+    let mut checked = CheckedRange::open_unchecked(settings).await?;
+    let errors = checked.accept_gaps(settings.bounds.after).await?;
     errors.into_iter().find(|error| !matches!(error, RangeError::Gap(_))).map_or(Ok(checked), Err)
 }
 
@@ -69,12 +69,12 @@ impl StoppedPump {
         if !matches!(&settings.source, Source::Pumps { stores, .. } if !stores.is_empty()) {
             return Ok(None);
         }
-        let opened = Box::pin(open_with_recorded_gaps(settings)).await;
+        let opened = open_with_recorded_gaps(settings).await;
         let Err(RangeError::EndsAboveWatermark { watermark, .. }) = opened else {
             return Ok(None);
         };
         // This fails if the late pump is a running one.
-        let checked = Box::pin(CheckedRange::open_with_gaps(settings)).await?;
+        let checked = CheckedRange::open_with_gaps(settings).await?;
         let has_others = matches!(&checked.feed, RangeFeed::Pumps(all) if !all.running.is_empty());
         let is_replaced = has_others && !checked.feed.is_captured() && checked.gaps.len() == 1;
         Ok(Some(StoppedPump { end: watermark, is_replaced, checked }))
@@ -93,9 +93,9 @@ pub(super) struct Binlogs {
 
 impl Binlogs {
     pub(super) async fn open(settings: &RangeSettings) -> Result<Self, Error> {
-        let checked = match Box::pin(StoppedPump::find(settings)).await? {
+        let checked = match StoppedPump::find(settings).await? {
             Some(stopped) if stopped.is_replaced => stopped.checked,
-            _ => Box::pin(CheckedRange::open(settings)).await?,
+            _ => CheckedRange::open(settings).await?,
         };
         Self::from_range(checked, &settings.tables).await
     }
@@ -104,9 +104,9 @@ impl Binlogs {
     pub(super) async fn across_gaps(
         settings: &RangeSettings,
     ) -> Result<(Self, Option<SourceGap>), Error> {
-        match Box::pin(Self::open(settings)).await {
+        match Self::open(settings).await {
             Err(Error::Range(RangeError::Gap(gap))) => {
-                let checked = Box::pin(open_with_recorded_gaps(settings)).await?;
+                let checked = open_with_recorded_gaps(settings).await?;
                 Ok((Self::from_range(checked, &settings.tables).await?, Some(gap)))
             }
             opened => Ok((opened?, None)),
@@ -127,7 +127,7 @@ impl Binlogs {
         settings: &RangeSettings,
         version: SchemaVersion,
     ) -> Result<Self, Error> {
-        let checked = Box::pin(CheckedRange::open(settings)).await?;
+        let checked = CheckedRange::open(settings).await?;
         let tables = settings.tables.clone();
         let mut binlogs = Binlogs { reader: None, checked, tables, schema: Some(version) };
         binlogs.rewind().await?;
@@ -147,7 +147,7 @@ impl Binlogs {
             let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
             let all = TableFilter::default().with_undo_marks();
             let opening = feed.open_selective_reader(*range, all, selection);
-            self.reader = Some(Box::pin(opening).await?);
+            self.reader = Some(opening.await?);
         }
         Ok(())
     }
@@ -156,7 +156,7 @@ impl Binlogs {
         let Some(reader) = &mut self.reader else { return Ok(None) };
         // The next batch is often ready at once, so let a signal through.
         tokio::task::yield_now().await;
-        let batch = Box::pin(reader.next()).await?;
+        let batch = reader.next().await?;
         if batch.is_last {
             self.reader = None;
         }

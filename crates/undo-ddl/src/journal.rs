@@ -108,7 +108,7 @@ impl Entry {
             side,
             ..Entry::default()
         };
-        let rows = Box::pin(JOURNAL.select(&mut server.session, COLUMNS, &new.where_key())).await;
+        let rows = JOURNAL.select(&mut server.session, COLUMNS, &new.where_key()).await;
         let Some(row) = text_rows::<10>(rows.map_err(failed)?)?.pop() else { return Ok(new) };
         let [stage, revision, schema, name, definition, followed, counts @ ..] = row;
         let [copied, returned, needless, reported] = counts;
@@ -200,7 +200,7 @@ impl Entry {
 
 pub(super) async fn create_tables(server: &mut Server) -> Result<(), Error> {
     for table in [UNDO, JOURNAL] {
-        Box::pin(table.create(&mut server.session)).await.map_err(failed)?;
+        table.create(&mut server.session).await.map_err(failed)?;
     }
     Ok(())
 }

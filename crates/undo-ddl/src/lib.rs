@@ -72,7 +72,7 @@ pub async fn undo_ddl(
     tokio::select! {
         biased;
         () = context.stopped() => Err(DdlUndoError::Signal.into()),
-        report = Box::pin(check_and_undo(settings, options, None, context, log)) => {
+        report = check_and_undo(settings, options, None, context, log) => {
             report.map_err(explained)
         }
     }
@@ -105,15 +105,14 @@ pub async fn read_old_rows(
     each: OldRowVisitor<'_>,
 ) -> Result<bool, Error> {
     let step = RescueStep::default();
-    let (mut run, _kept_versions) =
-        Box::pin(begin(settings, options, Some(&step), context)).await?;
-    let tables = Box::pin(run.open_tables()).await?;
-    let mut old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;
+    let (mut run, _kept_versions) = begin(settings, options, Some(&step), context).await?;
+    let tables = run.open_tables().await?;
+    let mut old_rows = OldRows::choose(&mut run, &tables).await?;
     let mut has_all = true;
     for table in
         tables.iter().filter(|one| one.has_side_table() && one.entry.stage < Stage::Returning)
     {
-        has_all &= Box::pin(old_rows.read(table, each)).await?;
+        has_all &= old_rows.read(table, each).await?;
     }
     run.server.session.close().await;
     Ok(has_all)
@@ -131,13 +130,13 @@ async fn begin<'a>(
     else {
         return Err(Error::Config("-with-ddl needs one -txn, and -into mysql://…".to_owned()));
     };
-    let mut server = Box::pin(Server::connect(address)).await?;
-    let kept_versions = Box::pin(server.keep_versions(&settings.range.cluster)).await?;
+    let mut server = Server::connect(address).await?;
+    let kept_versions = server.keep_versions(&settings.range.cluster).await?;
     if !settings.dry_run {
         server.lock().await?;
     }
-    let found = Box::pin(search::find(&settings.range, *id)).await?;
-    Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
+    let found = search::find(&settings.range, *id).await?;
+    server.compare_clusters(found.cluster, &settings.range.cluster).await;
     Ok((Run { rescue, ..Run::new(settings, options, context, server, found) }, kept_versions))
 }
 
@@ -148,8 +147,8 @@ async fn check_and_undo(
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<DdlUndoReport, Error> {
-    let (mut run, _kept_versions) = Box::pin(begin(settings, options, rescue, context)).await?;
-    let mut tables = Box::pin(run.open_tables()).await?;
+    let (mut run, _kept_versions) = begin(settings, options, rescue, context).await?;
+    let mut tables = run.open_tables().await?;
 
     let of_ttls = tables.iter().filter_map(|table| ttl_warning(&table.lineage.table));
     let of_policies = tables.iter().filter_map(placement::warning);
@@ -158,13 +157,13 @@ async fn check_and_undo(
         run.report.warn(format!("NOTE: {warning}"));
     }
     zone::check_known(&mut run, &tables).await?;
-    let old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;
-    Box::pin(steps::check_account(&mut run, &tables, &old_rows)).await?;
+    let old_rows = OldRows::choose(&mut run, &tables).await?;
+    steps::check_account(&mut run, &tables, &old_rows).await?;
     if settings.dry_run {
-        Box::pin(steps::show_plan(&mut run, &tables, old_rows)).await?;
+        steps::show_plan(&mut run, &tables, old_rows).await?;
     } else {
         log.begin(run.report.range).await;
-        Box::pin(steps::undo(&mut run, &mut tables, old_rows)).await.map_err(incomplete)?;
+        steps::undo(&mut run, &mut tables, old_rows).await.map_err(incomplete)?;
     }
     run.server.session.close().await;
     Ok(run.report)

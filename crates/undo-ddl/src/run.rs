@@ -255,10 +255,10 @@ impl<'a> Run<'a> {
         let now = self.server.now().await?;
         // Begin one tick earlier, so that the range is never empty.
         let mut range = range_of(&self.settings.range, &names, after.ts().prev().into(), now)?;
-        if let Some(end) = Box::pin(self.early_end(&range)).await? {
+        if let Some(end) = self.early_end(&range).await? {
             range.bounds.through = Some(end);
         }
-        let (mut binlogs, gap) = Box::pin(Binlogs::across_gaps(&range)).await?;
+        let (mut binlogs, gap) = Binlogs::across_gaps(&range).await?;
         if let Some(gap) = gap {
             self.warn_once(format!(
                 "ASSUMED: the missing binlogs have no DDL on these tables, and no change of a row \
@@ -280,7 +280,7 @@ impl<'a> Run<'a> {
         }
         for table in tables {
             table.lineage.position = table.lineage.position.max(binlogs.checked.range.through);
-            Box::pin(self.leave_uncopied_columns(table)).await?;
+            self.leave_uncopied_columns(table).await?;
             let lineage = &mut table.lineage;
             let is_live =
                 |old: &Column| lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());

@@ -59,8 +59,7 @@ async fn search(
         required_names: RequiredNames::default(),
         ..source.clone()
     };
-    let checked =
-        Box::pin(CheckedRange::open_for_undo(&settings, Some(CommitTs::from(at)))).await?;
+    let checked = CheckedRange::open_for_undo(&settings, Some(CommitTs::from(at))).await?;
     let cluster = checked.feed.cluster();
     let mut binlogs = Binlogs::from_range(checked, &source.tables).await?;
     while let Some(batch) = binlogs.next().await? {

@@ -96,7 +96,7 @@ impl Server {
             return Ok(None);
         }
         // A connection of its own, because the session may be in a transaction.
-        let mut reader = Box::pin(SnapshotReader::connect(&self.address)).await?;
+        let mut reader = SnapshotReader::connect(&self.address).await?;
         reader.read_now().await?;
         let now = reader.position();
         reader.close().await;
@@ -105,12 +105,12 @@ impl Server {
 
     /// Runs a statement once. Returns the number of matched rows.
     pub(super) async fn execute(&mut self, sql: &str) -> Result<u64, Error> {
-        Box::pin(self.session.execute(sql)).await.map_err(failed)
+        self.session.execute(sql).await.map_err(failed)
     }
 
     /// Runs a query once, in the open transaction if there is one.
     pub(super) async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
-        Box::pin(self.session.fetch_in_transaction(sql)).await.map_err(failed)
+        self.session.fetch_in_transaction(sql).await.map_err(failed)
     }
 
     /// Like [`Server::fetch`], for a query of [`definitions`] about `table`.
@@ -130,7 +130,7 @@ impl Server {
         query: fn(&str, &str) -> Query<Vec<ForeignKey>>,
         table: &TableRef,
     ) -> Result<Vec<ForeignKey>, Error> {
-        Box::pin(self.session.read(query(&table.schema, &table.table.name))).await.map_err(failed)
+        self.session.read(query(&table.schema, &table.table.name)).await.map_err(failed)
     }
 
     /// Runs a query with one column. Leaves out NULL.
@@ -157,7 +157,7 @@ impl Server {
                 tracing::debug!(%error, "the server has no placement policies");
             }
         }
-        let message = match Box::pin(self.session.execute_ddl(Some(database), sql, false)).await {
+        let message = match self.session.execute_ddl(Some(database), sql, false).await {
             Ok(StatementOutcome::Done) => return Ok(None),
             Ok(
                 StatementOutcome::AlreadyDone(message)
@@ -172,12 +172,12 @@ impl Server {
     }
 
     pub(super) async fn has_table(&mut self, schema: &str, name: &str) -> Result<bool, Error> {
-        Box::pin(self.session.has_table(schema, name)).await.map_err(failed)
+        self.session.has_table(schema, name).await.map_err(failed)
     }
 
     /// Reads the present columns and indexes of the table with the name of `table`.
     pub(super) async fn describe(&mut self, table: &TableRef) -> Result<Table, Error> {
-        let found = Box::pin(self.session.describe(&table.schema, &table.table.name)).await;
+        let found = self.session.describe(&table.schema, &table.table.name).await;
         let missing = || Error::NoSuchTable { tables: quoted(table) };
         found.map_err(failed)?.ok_or_else(missing)
     }

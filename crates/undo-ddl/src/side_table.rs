@@ -130,7 +130,7 @@ impl SideTable {
 
     /// A table that does not exist has no columns.
     pub(super) async fn describe(&self, server: &mut Server) -> Result<Table, Error> {
-        let found = Box::pin(server.session.describe(&self.schema, &self.name)).await;
+        let found = server.session.describe(&self.schema, &self.name).await;
         Ok(found.map_err(failed)?.unwrap_or_default())
     }
 

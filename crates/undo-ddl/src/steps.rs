@@ -108,7 +108,7 @@ pub(super) async fn undo(
     for table in tables.iter_mut() {
         table.entry.insert(&mut run.server).await?;
     }
-    Box::pin(old_rows.copy(run, tables)).await?;
+    old_rows.copy(run, tables).await?;
     let goal = run.rescue.map_or(Goal::Rows, |step| step.goal);
     if goal == Goal::Copy {
         return rows::report_next_ids(run, tables).await;
@@ -116,7 +116,7 @@ pub(super) async fn undo(
     run.catch_up(tables).await?;
     rows::sort_for_creation(tables);
     for table in tables.iter_mut() {
-        Box::pin(create(run, table)).await?;
+        create(run, table).await?;
     }
     if goal == Goal::Definitions {
         for table in tables.iter() {
@@ -129,12 +129,12 @@ pub(super) async fn undo(
     }
     run.catch_up(tables).await?;
     for table in tables.iter_mut() {
-        Box::pin(put_back(run, table)).await?;
+        put_back(run, table).await?;
     }
-    Box::pin(rows::advance_sequences(run, tables)).await?;
+    rows::advance_sequences(run, tables).await?;
     for table in tables.iter_mut() {
-        Box::pin(rows::check_foreign_keys(run, table)).await?;
-        Box::pin(verdict::conclude(run, table)).await?;
+        rows::check_foreign_keys(run, table).await?;
+        verdict::conclude(run, table).await?;
     }
     if run.report.is_complete() && run.unselected_tables() == 0 {
         journal::write_mark(&mut run.server, run.ddl.commit_ts, DDL_UNDO_FINISHED).await?;
@@ -177,8 +177,8 @@ async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error>
     }
     let ids = run.server.storage_ids(&table.lineage.table).await?;
     match &table.damage {
-        Damage::Columns(_) => Box::pin(columns::put_back(run, table)).await?,
-        _ => Box::pin(rows::put_back(run, table)).await?,
+        Damage::Columns(_) => columns::put_back(run, table).await?,
+        _ => rows::put_back(run, table).await?,
     }
     if !ids.is_subset(&run.server.storage_ids(&table.lineage.table).await?) {
         let text = "a DDL has replaced the table or a partition during the undo, and may have \

@@ -93,18 +93,17 @@ pub async fn undo(
         }
         return Ok(plan.report().clone());
     };
-    let mut undo =
-        Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
+    let mut undo = UndoInDatabase::open(database, settings).await.map_err(nothing_changed)?;
     let earlier_run = undo.earlier_run();
     let range_settings = undo.range(&settings.range);
-    let selected = read_changes(settings, options, &range_settings, &earlier_run, context);
-    let SelectedChanges { plan, range, cluster } =
-        Box::pin(selected).await.map_err(|e| undo.explain(e))?;
+    let selected =
+        Box::pin(read_changes(settings, options, &range_settings, &earlier_run, context));
+    let SelectedChanges { plan, range, cluster } = selected.await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
     // When resuming, the user already accepted the conflicts at the start of the interrupted run.
     let accepts_conflicts = settings.skip_conflicts || earlier_run.conflicts_through.is_some();
     if plan.report().conflict_count > 0 && !accepts_conflicts {
-        return Err(Box::pin(undo.refuse_conflicts(plan.report().clone())).await);
+        return Err(undo.refuse_conflicts(plan.report().clone()).await);
     }
     if !settings.dry_run {
         log.begin(range).await;

@@ -78,7 +78,7 @@ pub(super) async fn read_changes(
         context,
         compares_bytes,
     };
-    let mut builder = Box::pin(stream.collect()).await?;
+    let mut builder = stream.collect().await?;
     builder.report.gaps.splice(..0, gaps);
     builder.selector.change_filter.check_changed()?;
     // An interrupted run must be able to finish, or its rows would stay half done.

@@ -97,7 +97,7 @@ impl Access {
     }
 
     pub(super) async fn session(&self) -> Result<Session, Failure> {
-        Ok(Box::pin(Session::open(&self.destination)).await?)
+        Ok(Session::open(&self.destination).await?)
     }
 
     /// Returns the options for a second sink, which leaves the checkpoint to the replication's

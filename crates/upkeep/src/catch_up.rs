@@ -67,7 +67,7 @@ pub(super) async fn forget(
     own_schema: &str,
     id: CommitTs,
 ) -> Result<(), Failure> {
-    Ok(Box::pin(checkpoint_of(own_schema, id).remove(session)).await?)
+    Ok(checkpoint_of(own_schema, id).remove(session).await?)
 }
 
 impl<'a> CatchUp<'a> {
@@ -110,7 +110,7 @@ impl<'a> CatchUp<'a> {
                     ..self.access.sink_options()
                 };
                 let options = self.checkpoint.options(destination, options);
-                Box::pin(Sink::open(destination, options)).await?
+                Sink::open(destination, options).await?
             }
         };
         Ok(self.sink.insert(sink))
@@ -132,15 +132,15 @@ impl<'a> CatchUp<'a> {
             batch: EventBatch::default(),
         });
         feed.stream.status().request_advance(through);
-        Box::pin(self.apply(&mut feed.batch, through)).await?;
+        self.apply(&mut feed.batch, through).await?;
         while self.position < through {
             if !feed.batch.events.is_empty() {
                 // The events come in order, and the next one is later.
                 self.position = through;
                 break;
             }
-            Box::pin(feed.read(self.access)).await?;
-            Box::pin(self.apply(&mut feed.batch, through)).await?;
+            feed.read(self.access).await?;
+            self.apply(&mut feed.batch, through).await?;
         }
         self.feed = Some(feed);
         Ok(())
@@ -160,7 +160,7 @@ impl<'a> CatchUp<'a> {
         if !events.is_empty() {
             self.route.apply(&mut events)?;
             let sink = self.sink().await?;
-            Box::pin(sink.apply(events)).await?;
+            sink.apply(events).await?;
             sink.doubts().save().await?;
         }
         self.position = batch.complete_through.clamp(self.position, through);
@@ -168,7 +168,7 @@ impl<'a> CatchUp<'a> {
             && self.saved_at.elapsed() >= CHECKPOINT_INTERVAL
         {
             let checkpoint = Checkpoint { commit_ts: self.position, ..Checkpoint::default() };
-            Box::pin(sink.save_checkpoint(checkpoint)).await?;
+            sink.save_checkpoint(checkpoint).await?;
             self.saved_at = Instant::now();
         }
         Ok(())
@@ -201,7 +201,7 @@ impl<'a> CatchUp<'a> {
     pub(super) async fn close(self) {
         if let Some(sink) = self.sink {
             // All rows are already durable, so an error does no harm.
-            let _ = Box::pin(sink.close()).await;
+            let _ = sink.close().await;
         }
     }
 }

@@ -135,7 +135,7 @@ impl ObjectCreator {
     async fn apply(&mut self, routes: &Routes, ddl: Ddl) -> Result<(), Failure> {
         let mut events = vec![Event::Ddl(ddl)];
         routes.apply(&mut events)?;
-        Ok(Box::pin(self.sink.apply(events)).await?)
+        Ok(self.sink.apply(events).await?)
     }
 
     pub(super) async fn create(

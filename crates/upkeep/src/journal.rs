@@ -89,8 +89,8 @@ impl Journal {
         let values =
             format!("'{}', {}", self.context.settings.sink.cluster_id, session.text_literal(&text));
         let table = own_table(&self.table);
-        Box::pin(table.create(&mut session)).await?;
-        Box::pin(table.replace(&mut session, &values)).await?;
+        table.create(&mut session).await?;
+        table.replace(&mut session, &values).await?;
         self.adopt(contents);
         Ok(())
     }
@@ -137,7 +137,7 @@ impl Journal {
     /// swap instead, and returns what could not be kept.
     pub(super) async fn end(&self, name: &QualifiedName) -> Result<Vec<String>, Failure> {
         let Some(copy) = self.copy_of(name) else { return Ok(Vec::new()) };
-        let problems = Box::pin(cleanup::run(&self.context, &self.destination, &copy)).await?;
+        let problems = cleanup::run(&self.context, &self.destination, &copy).await?;
         self.change(|contents| contents.copies.retain(|other| other.id != copy.id)).await?;
         Ok(problems)
     }

@@ -115,11 +115,10 @@ impl Upkeep {
         }
         let journal = Journal::open(context, destination).await?;
         if needs_first_copy && let Some(access) = &access {
-            Box::pin(first_copy::prepare(access, &journal)).await?;
+            first_copy::prepare(access, &journal).await?;
         } else {
-            Box::pin(first_copy::finish_earlier_run(context, &journal, destination, checkpoint))
-                .await?;
-            Box::pin(table_copy::finish_swaps(context, &journal, destination, checkpoint)).await?;
+            first_copy::finish_earlier_run(context, &journal, destination, checkpoint).await?;
+            table_copy::finish_swaps(context, &journal, destination, checkpoint).await?;
         }
         create_routed_databases(context, destination).await?;
         let Some(access) = access else {
@@ -128,7 +127,7 @@ impl Upkeep {
             return Ok(None);
         };
         if !needs_first_copy {
-            Box::pin(update_selection(&access, &journal, checkpoint)).await?;
+            update_selection(&access, &journal, checkpoint).await?;
         }
         Ok(Some(Upkeep { access, journal, needs_first_copy }))
     }
@@ -137,14 +136,14 @@ impl Upkeep {
     pub async fn run(self) -> Result<(), Failure> {
         let Upkeep { access, journal, needs_first_copy } = self;
         if needs_first_copy {
-            Box::pin(first_copy::run(&access, &journal)).await?;
+            first_copy::run(&access, &journal).await?;
         }
         let scheduler = Scheduler::new(Arc::clone(&access), journal);
         tokio::select! {
-            never = Box::pin(planning::run(&access)) => match never {},
-            never = Box::pin(scheduler.run()) => match never {},
-            never = Box::pin(access.gc.release_unused()) => match never {},
-            never = Box::pin(expire_saved(&access)) => match never {},
+            never = planning::run(&access) => match never {},
+            never = scheduler.run() => match never {},
+            never = access.gc.release_unused() => match never {},
+            never = expire_saved(&access) => match never {},
         }
     }
 }

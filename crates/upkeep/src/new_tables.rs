@@ -71,7 +71,7 @@ pub(super) async fn add(
     privileges::check(access, &missing).await?;
     access.doubts.save().await?;
     let mut reader = access.reader_at(schema.at).await?;
-    Box::pin(definitions::create_all(access, &mut reader, &schema, &missing)).await?;
+    definitions::create_all(access, &mut reader, &schema, &missing).await?;
     reader.close().await;
     Ok(())
 }

@@ -30,7 +30,7 @@ pub(super) async fn run(access: &Access) -> Infallible {
         let is_importing = access.is_importing(&doubts, access.position()).await;
         review_all(access, is_importing);
         if Instant::now() >= retry_at
-            && let Err(error) = Box::pin(plan_with_schema(access, is_importing)).await
+            && let Err(error) = plan_with_schema(access, is_importing).await
         {
             tracing::warn!(%error, "cannot plan comparisons and repairs");
             retry_at = Instant::now() + RETRY_INTERVAL;

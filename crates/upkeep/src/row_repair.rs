@@ -93,9 +93,9 @@ impl RowRepair {
             if part.is_empty() {
                 continue;
             }
-            let batch = match Box::pin(self.repair_first(table, defined_at, part)).await {
+            let batch = match self.repair_first(table, defined_at, part).await {
                 Ok(batch) => batch,
-                Err(batch_failure) => return Box::pin(self.give_up(table, batch_failure)).await,
+                Err(batch_failure) => return self.give_up(table, batch_failure).await,
             };
             let (tried, rest) = part.split_at(batch.length);
             parts.push(rest);
@@ -152,7 +152,7 @@ impl RowRepair {
                 keys,
                 timeouts,
             };
-            match Box::pin(attempt.run(&mut self.saved)).await {
+            match attempt.run(&mut self.saved).await {
                 Ok(rows) => {
                     self.written_rows += rows.total();
                     self.batch_keys = MAX_BATCH_KEYS.min(self.batch_keys + count.div_ceil(8));

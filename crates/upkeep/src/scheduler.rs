@@ -241,9 +241,9 @@ struct CopyJob {
 impl CopyJob {
     async fn run(self, access: Arc<Access>, journal: Arc<Journal>) -> QualifiedName {
         let result = if self.is_view {
-            Box::pin(views::create(&access, &self.name)).await
+            views::create(&access, &self.name).await
         } else {
-            Box::pin(table_copy::run(&access, &journal, &self.name)).await
+            table_copy::run(&access, &journal, &self.name).await
         };
         results::record_copy(&access, &self.name, self.requested_at, result).await;
         self.name

@@ -71,7 +71,7 @@ impl<'a> Copier<'a> {
     /// Returns what the swap could not keep.
     async fn run(&mut self) -> Result<Vec<String>, Failure> {
         loop {
-            let failure = match Box::pin(self.attempt()).await {
+            let failure = match self.attempt().await {
                 Ok(problems) => return Ok(problems),
                 Err(failure) => failure,
             };
@@ -106,12 +106,12 @@ impl<'a> Copier<'a> {
         // Until the journal has the copy, this keeps the binlogs after its snapshot.
         let kept_binlogs =
             access.context.kept_binlogs.take(access.context.replication.applied_through());
-        let mut job = match Box::pin(self.resume(earlier)).await? {
+        let mut job = match self.resume(earlier).await? {
             Some(job) => job,
-            None => Box::pin(self.begin()).await?,
+            None => self.begin().await?,
         };
         if job.copy.stage != Stage::CatchingUp {
-            Box::pin(filling::run(&mut job, &mut self.attempts)).await?;
+            filling::run(&mut job, &mut self.attempts).await?;
         }
         drop(kept_binlogs);
         self.versions = None;

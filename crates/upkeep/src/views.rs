@@ -83,7 +83,7 @@ async fn find_problem(
 pub(super) async fn create(access: &Access, name: &QualifiedName) -> Result<(), Failure> {
     let mut attempts = 1;
     loop {
-        match Box::pin(attempt(access, name)).await {
+        match attempt(access, name).await {
             Err(Failure::Transient(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
                 tracing::info!(view = %name, why, "trying to create the view again")
             }

@@ -226,9 +226,7 @@ impl Recovery<'_> {
                 // Only the first DDL after the checkpoint may have run before.
                 let unsure = !self.has_run_ddl;
                 self.has_run_ddl = true;
-                Box::pin(mapper.apply_ddl(&mut self.sink, ddl, unsure))
-                    .await
-                    .map_err(RelayError::from)?;
+                mapper.apply_ddl(&mut self.sink, ddl, unsure).await.map_err(RelayError::from)?;
                 self.position = commit_ts;
             }
         }

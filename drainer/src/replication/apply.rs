@@ -127,7 +127,7 @@ impl Applier {
                 () = self.context.stop.cancelled(), if is_stalled => break,
                 () = pauses.wait_until_due(has_caught_up), if self.can_pause() => {
                     let paused_at = Instant::now();
-                    Box::pin(self.pause(&mut pauses)).await?;
+                    self.pause(&mut pauses).await?;
                     let has_delayed = !batches.is_empty();
                     pauses.resume(if has_delayed { paused_at.elapsed() } else { Duration::ZERO });
                 }

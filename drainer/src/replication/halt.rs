@@ -38,7 +38,7 @@ pub(crate) async fn after(
     applying: impl Future<Output = Result<(), Error>>,
     stream_halt: oneshot::Receiver<Error>,
 ) -> Result<(), Error> {
-    let error = match Box::pin(applying).await {
+    let error = match applying.await {
         Err(error) if is_caused_by(&context, &error) => error,
         Err(error) => return Err(error),
         Ok(()) => match stream_halt.await {

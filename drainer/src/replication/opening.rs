@@ -53,7 +53,7 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         Ok(sink) => sink,
         Err(error) => {
             if let Some(upkeep_context) = &upkeep_context
-                && let Some(diagnosis) = Box::pin(diagnose_open_failure(upkeep_context)).await
+                && let Some(diagnosis) = diagnose_open_failure(upkeep_context).await
             {
                 return Err(diagnosis.into());
             }
@@ -81,14 +81,12 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
         if context.reader_state.note_selection(&settings.selection_text, partly_applied)? {
             sink.distrust_row_progress();
         }
-        upkeep =
-            Box::pin(Upkeep::open(upkeep_context, checkpoint.map(|saved| saved.commit_ts))).await?;
+        upkeep = Upkeep::open(upkeep_context, checkpoint.map(|saved| saved.commit_ts)).await?;
         if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first()
         {
             registrar::check_first_start(context).await?;
             checkpoint =
-                Box::pin(first_start::continue_restore(&mut sink, database, cluster.id, settings))
-                    .await?;
+                first_start::continue_restore(&mut sink, database, cluster.id, settings).await?;
         }
     }
     if let Some(checkpoint) = checkpoint {

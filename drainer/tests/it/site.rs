@@ -101,7 +101,7 @@ impl Site {
         // moment.
         let start = Instant::now();
         let drainer = loop {
-            match Box::pin(Drainer::start(config.clone())).await {
+            match Drainer::start(config.clone()).await {
                 Err(Error::ClusterUnavailable {
                     source: binlog_cluster::Error::NameInUse { .. },
                     ..

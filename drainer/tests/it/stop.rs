@@ -31,7 +31,7 @@ async fn a_drainer_that_stops_does_not_start_again_after_a_failover() {
         }
         server.restart().unwrap();
     };
-    let running = Box::pin(binlog_drainer::run(config, shutdown));
+    let running = binlog_drainer::run(config, shutdown);
     let result = tokio::time::timeout(Duration::from_secs(120), running).await.expect("it goes on");
     assert!(
         matches!(&result, Err(Error::ApplyFailed { source, .. }) if source.may_have_lost_rows()),

@@ -142,7 +142,7 @@ async fn activity(range: RangeSettings, limits: ActivityLimits) -> Activity {
         csv_path: PathBuf::new(),
         svg_path: PathBuf::new(),
     };
-    Box::pin(binlog_inspect::activity(&settings, limits, &Context::default())).await.unwrap()
+    binlog_inspect::activity(&settings, limits, &Context::default()).await.unwrap()
 }
 
 const NO_READING: ActivityLimits = ActivityLimits { max_read_bytes: 0, max_bars: usize::MAX };

@@ -70,7 +70,7 @@ pub(crate) async fn run(context: SharedContext) {
         }
         match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => {
-                runtime.block_on(stop.token.run_until_cancelled(Box::pin(save_and_retry(&own))));
+                runtime.block_on(stop.token.run_until_cancelled(save_and_retry(&own)));
             }
             Err(error) => report_problem(&own, &error),
         }
@@ -86,7 +86,7 @@ pub(crate) async fn run(context: SharedContext) {
 
 async fn save_and_retry(context: &SharedContext) {
     loop {
-        let Err(error) = Box::pin(save(context)).await;
+        let Err(error) = save(context).await;
         report_problem(context, &error);
         tokio::time::sleep(PAUSE_AFTER_ERROR).await;
         // After a failed write, RocksDB refuses all others.

@@ -232,8 +232,7 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
     {
         return Some(Response::new(Body::from(page)));
     }
-    let response =
-        Box::pin(state.service.call(Request::from_parts(head, Body::from(body)))).await.ok()?;
+    let response = state.service.call(Request::from_parts(head, Body::from(body))).await.ok()?;
     if fault == S3Fault::IgnoresConditions && response.status() == 412 {
         count_hit();
         return Response::builder().header("etag", "\"1\"").body(Body::empty()).ok();

@@ -37,7 +37,7 @@ pub(crate) fn run(config: &Config, clock: ClockHandle, runtime: Runtime) -> anyh
     };
     let doctor = Doctor { cluster, token: config.token()?, timeout, clock };
     // The clients log their retries. Those lines would be in the middle of the report.
-    let mut state = with_default(NoSubscriber::new(), || runtime.block_on(Box::pin(doctor.ask())));
+    let mut state = with_default(NoSubscriber::new(), || runtime.block_on(doctor.ask()));
     // Do not wait for a thread that hangs in a file system or in the lookup of a name.
     runtime.shutdown_background();
     state.token_file.clone_from(&config.http_token_file);

@@ -195,14 +195,11 @@ pub(super) async fn request(
 ) -> anyhow::Result<Answer> {
     let url = format!("{}://{}{path}", config.tls.scheme(), node.host);
     let http = HttpClient { tls: config.tls.clone(), token: config.token()? };
-    let body = tokio::time::timeout(
-        REQUEST_TIMEOUT,
-        Box::pin(http.send(method.clone(), &node.host, path)),
-    )
-    .await
-    .with_context(|| format!("{url} did not answer within {} s", REQUEST_TIMEOUT.as_secs()))?
-    .with_context(|| format!("{method} {url}"))?
-    .body;
+    let body = tokio::time::timeout(REQUEST_TIMEOUT, http.send(method.clone(), &node.host, path))
+        .await
+        .with_context(|| format!("{url} did not answer within {} s", REQUEST_TIMEOUT.as_secs()))?
+        .with_context(|| format!("{method} {url}"))?
+        .body;
     let answer: Answer = serde_json::from_slice(&body).with_context(|| {
         format!("{url} sent an unexpected answer: {}", String::from_utf8_lossy(&body))
     })?;

@@ -36,7 +36,7 @@ pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
     let play = async {
         steps::run(&paths, &options, &mut nodes).await?;
         if options.keep {
-            Box::pin(steps::open_console(&paths, &options, &mut nodes)).await.map(Some)
+            steps::open_console(&paths, &options, &mut nodes).await.map(Some)
         } else {
             Ok(None)
         }

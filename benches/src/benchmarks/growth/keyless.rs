@@ -72,7 +72,7 @@ async fn update(destination: &Destination, rows: u64) -> anyhow::Result<f64> {
             changes,
         })]
     };
-    let mut sink = Box::pin(Sink::open(destination, SinkOptions::default())).await?;
+    let mut sink = Sink::open(destination, SinkOptions::default()).await?;
     sink.apply(event(10, (0..rows).map(|id| ChangeKind::Insert(row(id, 0))).collect())).await?;
     let updates = (0..rows)
         .step_by(10)

@@ -71,7 +71,7 @@ impl LeaderClient {
         let mut members = normalize_urls(urls, tls.is_some())?;
         let mut attempts = attempts();
         loop {
-            match find_leader(&mut members, tls.as_deref(), None).await {
+            match Box::pin(find_leader(&mut members, tls.as_deref(), None)).await {
                 Ok((cluster_id, leader)) => {
                     info!(%cluster_id, leader = %leader.url, members = ?members, "found PD");
                     let leader = LastLeader { leader: Some(leader), has_failed: false };
@@ -114,7 +114,8 @@ impl LeaderClient {
             return Ok(leader.clone());
         }
         let mut members = self.member_urls();
-        let result = find_leader(&mut members, self.tls.as_deref(), Some(self.cluster_id)).await;
+        let search = find_leader(&mut members, self.tls.as_deref(), Some(self.cluster_id));
+        let result = Box::pin(search).await;
         *self.members.lock() = members;
         let previous = last_leader.leader.take();
         let (_, leader) = result?;
@@ -151,7 +152,7 @@ impl LeaderClient {
             let error = match self.leader().await {
                 Err(error) => error,
                 Ok(leader) => {
-                    let answer = timeout(CALL_TIMEOUT, send(leader.grpc.clone())).await;
+                    let answer = timeout(CALL_TIMEOUT, Box::pin(send(leader.grpc.clone()))).await;
                     let answer =
                         answer.unwrap_or_else(|_| Err(no_answer())).map(Response::into_inner);
                     let error = match answer {

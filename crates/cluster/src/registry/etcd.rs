@@ -387,13 +387,13 @@ impl Etcd {
                 if let Some(tls) = &self.tls {
                     options = options.with_tls(tls.client_tls());
                 }
-                let client = Box::pin(Client::connect([&endpoint.url], Some(options))).await?;
+                let client = Client::connect([&endpoint.url], Some(options)).await?;
                 *endpoint.client.lock() = Some(client.clone());
                 client
             }
         };
         if self.claim_member_refresh() {
-            Box::pin(self.add_members(client.clone())).await;
+            self.add_members(client.clone()).await;
         }
         Ok(client)
     }

@@ -152,7 +152,7 @@ async fn handshake_failure(host: &str, error: &io::Error) -> Failure {
 }
 
 async fn probe(attempt: impl Future<Output = Option<()>>) -> bool {
-    matches!(tokio::time::timeout(PROBE_TIMEOUT, Box::pin(attempt)).await, Ok(Some(())))
+    matches!(tokio::time::timeout(PROBE_TIMEOUT, attempt).await, Ok(Some(())))
 }
 
 /// Returns `Some` if the server speaks TLS. The probe trusts no CA, so the handshake with such a

@@ -52,7 +52,7 @@ impl Samples {
             return sample.clone();
         }
         let tables = newest.as_ref().map(|(sample, _)| sample.state.tables.clone());
-        let state = Arc::new(Box::pin(doctor.ask_again(tables.unwrap_or_default())).await);
+        let state = Arc::new(doctor.ask_again(tables.unwrap_or_default()).await);
         let sample = Sample { state, previous: newest.take().map(|(sample, _)| sample.state) };
         *newest = Some((sample.clone(), Instant::now()));
         sample

@@ -33,7 +33,7 @@ pub(super) async fn offers(
     let mut sections = Vec::new();
     let mut backups = Vec::new();
     if !report.losses.is_empty() && !settings.backups.is_empty() {
-        match Box::pin(binlog_inspect::window(&settings.range, &settings.backups)).await {
+        match binlog_inspect::window(&settings.range, &settings.backups).await {
             Ok(window) => backups = window.backups,
             // TiKV may still have the rows, so the commands are needed all the same.
             Err(error) => {
@@ -48,7 +48,7 @@ pub(super) async fn offers(
     for losses in ddls.rev() {
         let commit_ts = losses[0].commit_ts;
         let offer = Offer { console, scope, commit_ts, losses };
-        let flashbacks = Box::pin(advice_for_losses(&settings.range, offer.named_losses())).await;
+        let flashbacks = advice_for_losses(&settings.range, offer.named_losses()).await;
         sections.push(html! {
             h2 { "The DDL at " (text::commit_time(commit_ts)) }
             div.card {

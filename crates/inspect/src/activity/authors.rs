@@ -154,7 +154,7 @@ impl<'a> SlowLog<'a> {
         };
         let hides_values = !self.context.masks.is_empty();
         let statements = tokio::select! {
-            statements = Box::pin(read(server, search, hides_values)) => statements,
+            statements = read(server, search, hides_values) => statements,
             () = tokio::time::sleep(TIMEOUT) => Err(anyhow::anyhow!("no answer in {TIMEOUT:?}")),
             () = self.context.stopped() => Err(anyhow::anyhow!("interrupted")),
         };

@@ -58,9 +58,8 @@ pub async fn activity(
     };
     if !range.range.is_empty() {
         range.select_tables(settings.range.tables.clone().with_undo_marks());
-        activity =
-            Box::pin(reading::read_range(activity, &mut range, settings, limits, context)).await?;
-        Box::pin(read_cascades(&mut activity, &range)).await;
+        activity = reading::read_range(activity, &mut range, settings, limits, context).await?;
+        read_cascades(&mut activity, &range).await;
         activity.find_authors(context).await;
     }
     if !settings.csv_path.as_os_str().is_empty() {

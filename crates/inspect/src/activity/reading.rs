@@ -68,7 +68,7 @@ pub(super) async fn read_range(
     let pass = if must_read {
         reading.pass(Method::Read).await?
     } else {
-        Box::pin(reading.count(has_partial_counts)).await?
+        reading.count(has_partial_counts).await?
     };
     let mut activity = Activity { accidents: pass.finder.detector.accidents(), ..pass.activity };
     if pass.counted == 0 {
@@ -81,8 +81,7 @@ pub(super) async fn read_range(
             activity.summary.notes.push(ONLY_LAST_DAY.to_owned());
         }
         let found =
-            Box::pin(search_within(range, &Default::default(), limits.max_read_bytes, context))
-                .await?;
+            search_within(range, &Default::default(), limits.max_read_bytes, context).await?;
         add_incidents(&mut activity, &found.finder, range.range);
         range.range = whole;
     }
@@ -128,8 +127,7 @@ impl Reading<'_> {
             pass.activity.ungrouped_updates = 0;
             pass.activity.summary.notes.push(NOT_GROUPED.to_owned());
         }
-        Box::pin(accidents::follow_samples(&mut pass.finder.detector, self.range, self.context))
-            .await?;
+        accidents::follow_samples(&mut pass.finder.detector, self.range, self.context).await?;
         Ok(pass)
     }
 
@@ -137,13 +135,13 @@ impl Reading<'_> {
     async fn pass(&mut self, method: Method) -> Result<Pass, Error> {
         let max_bars = self.limits.max_bars;
         while let Some(longer) = LONGER_INTERVALS.iter().find(|one| **one > self.empty.interval) {
-            let pass = Box::pin(self.read(method.clone(), max_bars)).await?;
+            let pass = self.read(method.clone(), max_bars).await?;
             if pass.activity.bars <= max_bars {
                 return Ok(pass);
             }
             self.empty.interval = *longer;
         }
-        Box::pin(self.read(method, usize::MAX)).await
+        self.read(method, usize::MAX).await
     }
 
     /// Stops early once there are more than `max_bars`.

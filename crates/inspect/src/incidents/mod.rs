@@ -64,8 +64,7 @@ pub(crate) async fn search_within(
     let mut margin_millis = 0;
     loop {
         let search =
-            Box::pin(read(range, Finder::with_table_rows(table_rows.clone()), &times, context))
-                .await?;
+            read(range, Finder::with_table_rows(table_rows.clone()), &times, context).await?;
         if !search.finder.has_counts() {
             return Ok(search);
         }

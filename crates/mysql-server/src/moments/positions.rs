@@ -28,7 +28,7 @@ impl Positions {
 
     /// Returns the point before which are exactly the transactions that `moment` sees.
     pub(crate) async fn of<'a>(&self, moment: &'a Moment) -> Result<&'a Point, Failure> {
-        moment.point.get_or_try_init(|| Box::pin(self.find(moment))).await
+        moment.point.get_or_try_init(|| self.find(moment)).await
     }
 
     async fn find(&self, moment: &Moment) -> Result<Point, Failure> {

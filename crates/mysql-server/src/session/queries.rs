@@ -33,7 +33,7 @@ impl Session<'_> {
             query.limit = self.variables.select_limit().map(|count| Limit { offset: 0, count });
         }
         let time = self.variables.max_execution_time().unwrap_or(Duration::MAX);
-        let sent = timeout(time, Box::pin(self.send_rows(&query, reply))).await;
+        let sent = timeout(time, self.send_rows(&query, reply)).await;
         let late = "Query execution was interrupted, maximum statement execution time exceeded";
         self.found_rows = sent.map_err(|_| SqlError::new(3024, late))??;
         Ok(())
@@ -60,7 +60,7 @@ impl Session<'_> {
         }
         let access = if reads_rows { Access::Rows } else { Access::Definitions };
         let (moment, relayed) = self.write_for_tidb(query, access).await?;
-        let send = Box::pin(relayed.send(&mut self.holdings.tidb, &moment, reply));
+        let send = relayed.send(&mut self.holdings.tidb, &moment, reply);
         timeout_at(moment.deadline, send).await.map_err(|_| expired())?
     }
 

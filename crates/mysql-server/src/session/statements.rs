@@ -80,16 +80,16 @@ impl Session<'_> {
     ) -> Result<(), CommandError> {
         let holdings = &mut self.holdings;
         match statement {
-            Statement::Query(query) => Box::pin(self.select(query, reply)).await?,
+            Statement::Query(query) => self.select(query, reply).await?,
             Statement::Explain(query) => {
-                reply.relation(&Box::pin(self.explain(query)).await?).await?;
+                reply.relation(&self.explain(query).await?).await?;
             }
             Statement::Do(query) => {
                 self.expect_no_rows(Node::Query(query))?;
-                Box::pin(self.select_locally(query)).await?;
+                self.select_locally(query).await?;
             }
-            Statement::Show(show) => Box::pin(self.show(show, reply)).await?,
-            Statement::Set(elements) => Box::pin(self.set(elements)).await?,
+            Statement::Show(show) => self.show(show, reply).await?,
+            Statement::Set(elements) => self.set(elements).await?,
             Statement::Use(database) => self.use_database(database).await?,
             Statement::Begin { consistent_snapshot, .. } => {
                 holdings.begin(*consistent_snapshot).await?;

@@ -189,7 +189,7 @@ impl EventStream {
             let action = match self.decode_records() {
                 Ok(action) => action,
                 Err(error) => {
-                    Box::pin(self.wait_for_table(error)).await?;
+                    self.wait_for_table(error).await?;
                     continue;
                 }
             };

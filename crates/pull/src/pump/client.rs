@@ -324,26 +324,31 @@ impl PumpClient {
         StoreClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX)
     }
 
-    pub(super) async fn call<T>(
+    pub(super) fn call<T>(
         &self,
         call: impl Future<Output = CallResult<T>>,
-    ) -> Result<T, Error> {
-        self.call_with_timeout(CALL_TIMEOUT, CommitTs::ZERO, call).await
+    ) -> impl Future<Output = Result<T, Error>> {
+        self.call_with_timeout(CALL_TIMEOUT, CommitTs::ZERO, call)
     }
 
     /// Runs a call. `after` is the start of the range that it reads, for errors.
-    pub(super) async fn call_with_timeout<T>(
+    pub(super) fn call_with_timeout<T>(
         &self,
         call_timeout: Duration,
         after: CommitTs,
         call: impl Future<Output = CallResult<T>>,
-    ) -> Result<T, Error> {
-        let result = tokio::time::timeout(call_timeout, call).await.unwrap_or_else(|_| {
-            Err(Status::deadline_exceeded(format!("no answer within {} s", call_timeout.as_secs())))
-        });
-        result
-            .map(tonic::Response::into_inner)
-            .map_err(|status| Error::from_status(&self.name, &self.host, after, status))
+    ) -> impl Future<Output = Result<T, Error>> {
+        // Boxed, because tonic's futures are large.
+        let call = Box::pin(call);
+        async move {
+            let result = tokio::time::timeout(call_timeout, call).await.unwrap_or_else(|_| {
+                let seconds = call_timeout.as_secs();
+                Err(Status::deadline_exceeded(format!("no answer within {seconds} s")))
+            });
+            result
+                .map(tonic::Response::into_inner)
+                .map_err(|status| Error::from_status(&self.name, &self.host, after, status))
+        }
     }
 }
 

@@ -45,7 +45,7 @@ impl Receiver {
         scan: ScanStream,
         watermark: CommitTs,
     ) -> Result<(), Error> {
-        let advancing = Box::pin(self.advancer.run(client, &self.inbox, watermark, self.through));
+        let advancing = self.advancer.run(client, &self.inbox, watermark, self.through);
         tokio::select! {
             biased;
             result = self.receive(RecordFeed::Pump(Box::new(scan))) => result,

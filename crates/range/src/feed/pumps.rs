@@ -241,9 +241,8 @@ impl Pumps {
     async fn schema_history(&self, range: Range) -> Result<SchemaHistory, Error> {
         let mut fetcher = self.schema_fetcher(range)?;
         let fetching = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT);
-        let (objects, complete_version) = Box::pin(fetching)
-            .await
-            .map_err(|source| Error::ReadFailed { position: range.after, source })?;
+        let (objects, complete_version) =
+            fetching.await.map_err(|source| Error::ReadFailed { position: range.after, source })?;
         names::history_of(objects, complete_version)
     }
 

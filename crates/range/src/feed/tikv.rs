@@ -88,7 +88,7 @@ pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Resul
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
             tokio::select! {
-                captured = Box::pin(fill_store(&pd, &settings, keys, range, directory.path())) => {
+                captured = fill_store(&pd, &settings, keys, range, directory.path()) => {
                     captured.map_err(capture_error)?;
                 }
                 error = keep_versions(&pd, range.after) => return Err(error),

@@ -33,13 +33,13 @@ async fn a_capture_until_the_stop_keeps_later_ddls_but_no_later_rows() {
     let bounds = Bounds { through: Some(stop), ..Bounds::default() };
     let settings = RangeSettings::new(Source::Tikv, access, bounds);
 
-    let whole = Box::pin(CheckedRange::open_with_gaps(&settings)).await.unwrap();
+    let whole = CheckedRange::open_with_gaps(&settings).await.unwrap();
     let later = Range { after: stop, through: whole.feed.newest_commit_ts() };
     let expected = count(&whole, whole.range).await;
     let (later_rows, later_ddls) = count(&whole, later).await;
     assert!(expected.0 > 0 && later_rows > 0 && later_ddls > 0);
 
-    let short = Box::pin(CheckedRange::open_with_gaps_until_stop(&settings)).await.unwrap();
+    let short = CheckedRange::open_with_gaps_until_stop(&settings).await.unwrap();
     assert_eq!(count(&short, short.range).await, expected);
     assert_eq!(count(&short, later).await, (0, later_ddls));
 }

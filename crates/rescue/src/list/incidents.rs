@@ -33,7 +33,7 @@ impl IncidentSearch<'_> {
     /// The incidents come newest first. With `-table`, the table's small changes follow them.
     pub(super) async fn run(mut self) -> Result<(Vec<Incident>, Search)> {
         let table_rows = self.rows_of_small_tables().await;
-        let found = Box::pin(search(self.source, &table_rows, self.context)).await?;
+        let found = search(self.source, &table_rows, self.context).await?;
         let mut incidents = Vec::new();
         for incident in found.finder.incidents_with_repeated_writes(self.source.range) {
             if !self.rests_on_old_statistics(&incident).await {
@@ -83,7 +83,7 @@ impl IncidentSearch<'_> {
         let has_all = !self.ids.is_empty()
             && incidents.iter().filter(|one| is_asked_for(one)).count() == self.ids.len();
         if has_condition && !has_all {
-            Box::pin(self.apply_condition(finder, &mut incidents)).await?;
+            self.apply_condition(finder, &mut incidents).await?;
         }
         Ok((incidents, found))
     }
@@ -125,8 +125,7 @@ impl IncidentSearch<'_> {
         incidents: &mut Vec<Incident>,
     ) -> Result<()> {
         let IncidentSearch { source, ids, context, .. } = *self;
-        let Some(mut matches) =
-            Box::pin(Matches::find(source, &self.cluster.settings, context)).await?
+        let Some(mut matches) = Matches::find(source, &self.cluster.settings, context).await?
         else {
             self.notes.push("-where matches too much to filter this list: give -start.".to_owned());
             return Ok(());
@@ -138,8 +137,7 @@ impl IncidentSearch<'_> {
         let large = finder.incidents_with_repeated_writes(source.range);
         large.iter().for_each(|one| matches.remove(one));
         let runs =
-            Box::pin(matches.into_runs(source, &mut self.cluster.session, self.notes, context))
-                .await?;
+            matches.into_runs(source, &mut self.cluster.session, self.notes, context).await?;
         // A small change with other rows is listed twice: with only these rows, and as a whole.
         incidents.retain(|one| {
             one.run.rows.values().sum::<u64>() > one.run.matching_rows as u64

@@ -65,7 +65,7 @@ impl Listing {
     /// # Errors
     /// If the changes cannot be read, or come from another cluster.
     pub async fn search(cluster: &mut Cluster, context: &Context) -> Result<Self> {
-        Box::pin(Self::search_for(cluster, &[], context)).await
+        Self::search_for(cluster, &[], context).await
     }
 
     /// Like [`Listing::search`], but may stop once it has the incidents `ids`.
@@ -78,7 +78,7 @@ impl Listing {
         context: &Context,
     ) -> Result<Self> {
         cluster.choose_source().await?;
-        let mut source = Box::pin(opening::open_range(cluster)).await?;
+        let mut source = opening::open_range(cluster).await?;
         let settings = &cluster.settings;
         let is_own =
             is_source(&mut cluster.session, source.feed.cluster(), &settings.range.cluster.tls)
@@ -116,24 +116,24 @@ impl Listing {
             let search =
                 IncidentSearch { cluster, source: &source, ids: &other_ids, notes, context };
             let found;
-            (incidents, found) = Box::pin(search.run()).await?;
+            (incidents, found) = search.run().await?;
             listing.notes.extend(found.gaps.iter().map(note_on_gap));
             listing.unlisted_transactions = found.counted_transactions;
             finder = found.finder;
         }
         let reader = GroupReader { source: &source, settings: &cluster.settings, context };
         for id in ids.iter().filter_map(|id| GroupId::parse(id)) {
-            incidents.extend(Box::pin(reader.find(&id)).await?.map(Incident::of_run));
+            incidents.extend(reader.find(&id).await?.map(Incident::of_run));
         }
         if !opening::only_databases(cluster).is_empty() {
             listing.notes.push(opening::NOTE_ON_DATABASES.to_owned());
             for incident in incidents.iter_mut().filter(|one| ids.contains(&one.id())) {
-                Box::pin(opening::add_other_tables(cluster, incident, context)).await?;
+                opening::add_other_tables(cluster, incident, context).await?;
             }
         }
         let standing_out = incidents.len();
         if ids.is_empty() && cluster.settings.condition.is_none() {
-            Box::pin(listing.add_groups(reader, &mut incidents)).await?;
+            listing.add_groups(reader, &mut incidents).await?;
         }
         listing.add_entries(cluster, incidents, &finder, source.feed.is_captured()).await?;
         if !listing.is_of_a_text {
@@ -284,7 +284,7 @@ impl Listing {
             settings.shown_groups = None;
             settings.command += &format!(" -start {}", period.after.ts().next());
             let asked = std::mem::replace(&mut cluster.settings, settings);
-            let earlier = Box::pin(Listing::search(cluster, context)).await;
+            let earlier = Listing::search(cluster, context).await;
             cluster.settings = asked;
             let entries = earlier.map(|listing| listing.entries).unwrap_or_else(|error| {
                 let time = local_time(period.after.ts());
@@ -303,7 +303,7 @@ impl Listing {
     pub async fn find_authors(&mut self, context: &Context) {
         for entry in self.entries.iter_mut().take(MAX_SHOWN).filter(|entry| entry.is_open()) {
             let first = entry.incident.members().next().unwrap_or_default();
-            if let Authorship::Logged(statements) = Box::pin(who_ran(first, context)).await {
+            if let Authorship::Logged(statements) = who_ran(first, context).await {
                 entry.author = statements.first().map(|one| {
                     format!("{}@{}: {}", one.user, one.host, without_secrets(&one.statement))
                 });

@@ -58,7 +58,7 @@ pub(super) async fn add_other_tables(
         return Ok(());
     }
     let settings = cluster.range(incident.range(), all_tables()?);
-    let source = Box::pin(CheckedRange::open_until_stop(&settings)).await?;
+    let source = CheckedRange::open_until_stop(&settings).await?;
     let mut reader = source.open_reader().await?;
     let mut whole = ChosenRuns::default();
     read_events(source.range, &mut reader, "reading the other databases", context, |event| {

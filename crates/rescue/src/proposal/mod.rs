@@ -197,7 +197,7 @@ impl Proposal {
             may_grow && context.find.is_none() && !answers.given.keeps_others();
         let named = Named { incident, entries: near, may_grow, may_have_bystanders, taken };
         let found = loop {
-            match Box::pin(survey_around(
+            match survey_around(
                 cluster,
                 named,
                 end,
@@ -205,7 +205,7 @@ impl Proposal {
                     answers.is_mistake(one).or_else(|| self.is_other_incident(one).then_some(false))
                 },
                 context,
-            ))
+            )
             .await
             {
                 Err(error) if let Some(last) = end_of_source(&error).filter(|last| *last < end) => {
@@ -327,8 +327,7 @@ impl Proposal {
                 taken: &BTreeSet::new(),
             };
             let now = cluster.now().await?;
-            let found = match Box::pin(survey_around(cluster, named, now, |_| None, context)).await
-            {
+            let found = match survey_around(cluster, named, now, |_| None, context).await {
                 Err(error) if end_of_source(&error).is_some() => None,
                 result => result?,
             };

@@ -53,8 +53,7 @@ pub(super) async fn survey_around(
         let range = until_end(widened(period, *width));
         // Without the values, all near groups become questions. Without the time, some are unseen.
         let needs_values = narrower.len() > 1;
-        let Some(window) =
-            Box::pin(read(cluster, named.incident, range, needs_values, context)).await?
+        let Some(window) = read(cluster, named.incident, range, needs_values, context).await?
         else {
             widths = narrower;
             continue;
@@ -98,7 +97,7 @@ async fn read(
     let mut timeline = Timeline::new(Limits::OF_PLANS, keys);
     // All tables are read, because a transaction may reach into another database.
     let settings = RangeSettings { allow_gaps: true, ..cluster.range(range, all_tables()?) };
-    let source = Box::pin(CheckedRange::open_with_gaps_until_stop(&settings)).await?;
+    let source = CheckedRange::open_with_gaps_until_stop(&settings).await?;
 
     let is_near = |change: &RowChange| databases.contains(&*change.table.schema);
     let fits = |timeline: &Timeline| {

@@ -80,7 +80,7 @@ impl Request {
         // Whoever selects a part has said what belongs to it.
         let whole = listed.iter().zip(&plans).filter(|(_, plan)| plan.part.is_none());
         let whole = whole.map(|(incident, _)| incident.clone()).collect();
-        let mut decided = Box::pin(proposal.add(cluster, whole, &listed, context)).await?;
+        let mut decided = proposal.add(cluster, whole, &listed, context).await?;
         for (incident, plan) in incidents.iter_mut().zip(&mut plans) {
             let members = BTreeSet::from_iter(incident.transactions());
             if let Some(mistakes) = decided.remove(&plan.incident) {
@@ -161,7 +161,7 @@ impl Request {
     /// If the binlogs cannot be read.
     pub async fn add_samples(&mut self, cluster: &Cluster, context: &Context) -> Result<()> {
         let usual = cluster.settings.shown_groups.unwrap_or(SHOWN_USUAL_GROUPS);
-        Box::pin(self.proposal.add_samples(usual, context)).await
+        self.proposal.add_samples(usual, context).await
     }
 
     pub(crate) fn is_revert(&self) -> bool {

@@ -227,7 +227,7 @@ pub(crate) async fn foresee_rows(
 ) -> Result<bool> {
     let settings = UndoSettings { dry_run: true, ..settings_of(cluster, ddl)? };
     let mut add = |table: &_, row| history.foresee_row(ddl.job, table, &row);
-    match Box::pin(read_old_rows(&settings, cluster.settings.undo, context, &mut add)).await {
+    match read_old_rows(&settings, cluster.settings.undo, context, &mut add).await {
         Err(error) if lacks_old_rows(&error) => Ok(false),
         has_all => Ok(has_all?),
     }

@@ -56,7 +56,7 @@ impl Writer<'_> {
                 ));
             }
         }
-        if let Some(command) = Box::pin(self.command_for_the_rest()).await? {
+        if let Some(command) = self.command_for_the_rest().await? {
             self.verdict.differences.push(format!(
                 "the incident went on after it was listed. Stop its cause, and run\n    {command}"
             ));
@@ -72,13 +72,9 @@ impl Writer<'_> {
         let groups = request.proposal.groups().filter(|group| group.reason != Reason::Usual);
         shown.extend(groups.flat_map(|group| &group.run.records));
         for plan in request.may_have_grown.iter().map(|at| &request.plans[*at]) {
-            if let Some(command) = Box::pin(Listing::command_for_grown_incident(
-                self.cluster,
-                &plan.incident,
-                &shown,
-                context,
-            ))
-            .await?
+            if let Some(command) =
+                Listing::command_for_grown_incident(self.cluster, &plan.incident, &shown, context)
+                    .await?
             {
                 return Ok(Some(command));
             }

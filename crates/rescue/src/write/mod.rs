@@ -58,7 +58,7 @@ pub async fn run(
         Questions::new(&request.proposed_command(), &cluster.settings.counters),
     );
     if cluster.session.is_sqlite() {
-        return Box::pin(run_in_sqlite(cluster, request, context, verdict))
+        return run_in_sqlite(cluster, request, context, verdict)
             .await
             .context("nothing was changed");
     }
@@ -84,7 +84,7 @@ pub async fn run(
         Subject::Revert => "the revert has stopped, and the rescue is NOT fully taken back",
         _ => "the rescue has stopped, and the incident is NOT fully undone",
     };
-    Box::pin(writer.all_steps(announce)).await.context(stopped)?;
+    writer.all_steps(announce).await.context(stopped)?;
     Ok(writer.verdict)
 }
 
@@ -112,24 +112,24 @@ impl Writer<'_> {
         self.plans.save(&mut self.cluster.session, &self.turn, &interrupted, |_| None).await?;
         self.own = request.apply_to(&mut self.plans, &self.cluster.settings);
         self.verdict.returned_rows = self.plans.rows_of_stopped_runs(&self.own);
-        let ddls = Box::pin(self.bring_definitions_back(announce)).await?;
+        let ddls = self.bring_definitions_back(announce).await?;
         announce(if request.is_revert() {
             "Taking the rows back"
         } else {
             "Bringing the rows back"
         });
-        Box::pin(self.bring_rows_back(ddls)).await?;
+        self.bring_rows_back(ddls).await?;
         for incident in request.incidents.iter().filter(|incident| !incident.ddls.is_empty()) {
             announce("Checking indexes, constraints and columns");
             let Writer { cluster, verdict, .. } = self;
             for harmful in incident.ddls.iter().rev().filter(|harmful| harmful.sets_ttl) {
-                Box::pin(ttl::conclude(cluster, harmful, verdict)).await?;
+                ttl::conclude(cluster, harmful, verdict).await?;
             }
             definitions::note_migration_tables(cluster, incident, verdict).await?;
-            Box::pin(definitions::add_lost_parts(cluster, &incident.ddls, verdict)).await?;
+            definitions::add_lost_parts(cluster, &incident.ddls, verdict).await?;
             definitions::compare_columns(cluster, &incident.ddls, verdict).await?;
         }
-        Box::pin(self.name_doubtful_members()).await?;
+        self.name_doubtful_members().await?;
         self.note_ways_back().await?;
         self.close_answers().await?;
         self.save(self.verdict.is_complete()).await
@@ -156,12 +156,10 @@ impl Writer<'_> {
         }
         self.save(false).await?;
         for harmful in request.ddls().filter(|harmful| harmful.sets_ttl) {
-            Box::pin(ttl::stop(self.cluster, harmful)).await?;
+            ttl::stop(self.cluster, harmful).await?;
         }
         let mut ddls = DdlUndos::of(self.cluster, request, &self.plans).await?;
-        for at in
-            BTreeSet::from_iter(Box::pin(ddls.define(self.cluster, self.context, announce)).await?)
-        {
+        for at in BTreeSet::from_iter(ddls.define(self.cluster, self.context, announce).await?) {
             let plan = &mut self.plans.all[at];
             plan.ended_at = None;
             self.own.push(at);
@@ -174,7 +172,7 @@ impl Writer<'_> {
         for (incident, at) in request.incidents.iter().zip(self.own.clone()) {
             for harmful in incident.ddls.iter().filter(|harmful| harmful.sets_ttl) {
                 announce("Waiting for the job of the TTL");
-                Box::pin(self.add_deletes_of_ttl(at, harmful)).await?;
+                self.add_deletes_of_ttl(at, harmful).await?;
             }
         }
         Ok(ddls)

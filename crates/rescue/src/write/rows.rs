@@ -64,7 +64,7 @@ impl Writer<'_> {
     }
 
     pub(super) async fn write_rows(&mut self) -> Result<Rows> {
-        let mut rows = Box::pin(self.rounds()).await?;
+        let mut rows = self.rounds().await?;
         if rows.tally.has_old_rows {
             let session = &mut self.cluster.session;
             let mut targets = rows.reading.targets;
@@ -91,7 +91,7 @@ impl Writer<'_> {
         let mut has_failed = false;
         loop {
             round += 1;
-            let mut reading = Box::pin(self.read()).await?;
+            let mut reading = self.read().await?;
             let tally = self.tally(&mut reading.targets, has_failed)?;
             if has_failed || tally.writes() == 0 {
                 return Ok(Rows { reading, tally, has_failed, has_discarded: false });
@@ -111,9 +111,9 @@ impl Writer<'_> {
             }
             let by_difference = round > 1 && tally.with_counters > 0 && !reading.has_unseen_run;
             if by_difference {
-                reading.targets = Box::pin(self.correct(reading.targets, &tally)).await?;
+                reading.targets = self.correct(reading.targets, &tally).await?;
             }
-            let report = Box::pin(self.write_guarded(&mut reading, &tally, by_difference)).await?;
+            let report = self.write_guarded(&mut reading, &tally, by_difference).await?;
             if reading.has_unseen_run {
                 self.verdict.add_unseen_run(&report, &tally);
             }
@@ -235,9 +235,9 @@ impl Writer<'_> {
         let run =
             RunSettings { database: &settings.live, source, id, batch_rows: settings.batch_rows };
         // A later rescue either finds this run and stops it, or has the turn before the next line.
-        let run = Box::pin(GuardedRun::begin(plan, &run, self.context)).await?;
+        let run = GuardedRun::begin(plan, &run, self.context).await?;
         self.add_run(id, targets, tally).await?;
-        let report = Box::pin(run.write(self.context)).await?;
+        let report = run.write(self.context).await?;
         self.verdict.add_written(&report);
         Ok(report)
     }

@@ -119,14 +119,14 @@ async fn run(
     log: &mut ActionLog,
 ) -> Result<DrillReport, Error> {
     let mut range = settings.range.clone();
-    let checked_range = Box::pin(open_range(settings, &mut range)).await?;
+    let checked_range = open_range(settings, &mut range).await?;
     let mut base = BaseTables::default();
     let mut reader = checked_range.open_reader().await?;
     let each = |event: &Event| {
         base.add_event(event);
         Ok(true)
     };
-    Box::pin(read_events(checked_range.range, &mut reader, "reading", context, each)).await?;
+    read_events(checked_range.range, &mut reader, "reading", context, each).await?;
     drop(reader);
     // Pin the end, so that the restore and the comparison read the same range even if new binlogs
     // arrive.
@@ -147,7 +147,7 @@ async fn run(
             let file = ScratchFile::create(directory)
                 .map_err(|source| Error::TemporaryFile { directory: directory.clone(), source })?;
             let destination = Destination::Sqlite(file.path());
-            Box::pin(rehearse(settings, range, base, destination, context)).await?
+            rehearse(settings, range, base, destination, context).await?
         }
         Some(server) => {
             let mut databases = base.databases.clone();
@@ -167,7 +167,7 @@ async fn run(
                 .collect();
             let scratch = Scratch::reserve(server, &names).await?;
             log.begin(checked_range.range).await;
-            let result = Box::pin(rehearse(settings, range, base, server.clone(), context)).await;
+            let result = rehearse(settings, range, base, server.clone(), context).await;
             // If both the rehearsal and the cleanup fail, return the rehearsal's error.
             let removed = scratch.remove().await;
             let report = result?;
@@ -233,10 +233,10 @@ async fn rehearse(
         refuse_tidb(&destination).await?;
         base.create(&destination, &range.renames, restore.source_compares_bytes().await?).await?;
     }
-    Box::pin(restore_with_backup(&restore, context, &mut ActionLog::new(None))).await?;
+    restore_with_backup(&restore, context, &mut ActionLog::new(None)).await?;
     let comparison =
         ProveSettings { range, destination: Some(destination), memory: settings.memory.clone() };
-    Box::pin(crate::check::prove(&comparison, context)).await
+    crate::check::prove(&comparison, context).await
 }
 
 /// Fails if the destination is TiDB. The sink sends TiDB the original DDL text. Without a full

@@ -32,8 +32,7 @@ impl RestoreOutput {
         context: &Context,
     ) -> Result<Self, Error> {
         if let Some((state, resume_point)) = database {
-            let writer =
-                Box::pin(DatabaseWriter::open(settings, state, resume_point, range)).await?;
+            let writer = DatabaseWriter::open(settings, state, resume_point, range).await?;
             return Ok(RestoreOutput::Database(Box::new(writer)));
         }
         let mut writer = match &settings.destination {

@@ -82,7 +82,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     if let Err(refusal) = settings.check_stop() {
         refusals.push(refusal.to_string());
     }
-    let in_place = Box::pin(InPlace::select(settings, &mut checked_range, context)).await;
+    let in_place = InPlace::select(settings, &mut checked_range, context).await;
     let has_refused_selection = in_place.is_err();
     let in_place = in_place.unwrap_or_else(|refusal| {
         refusals.push(refusal.to_string());
@@ -90,7 +90,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     });
     let settings = in_place.as_ref().map_or(settings, |in_place| &in_place.settings);
     let mut live_check =
-        match Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await {
+        match LiveDataCheck::open(settings, &checked_range, in_place.as_ref()).await {
             Err(refusal @ Error::SourceCluster { .. }) => {
                 // The selection may have refused this cluster already.
                 if !has_refused_selection {
@@ -162,7 +162,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         plan.summary.gaps.extend_from_slice(reader.gaps());
     }
     if let Some(live_check) = live_check
-        && let Err(refusal) = Box::pin(live_check.finish(&checked_range, context)).await
+        && let Err(refusal) = live_check.finish(&checked_range, context).await
     {
         plan.refusals.push(refusal.to_string());
     }

@@ -32,11 +32,7 @@ pub(super) async fn resume_if_repeated(
     tracing::info!(
         "this restore was completed before; checking whether the destination still has its result"
     );
-    if state
-        .restore_table
-        .keep_lock_during(Box::pin(is_still_restored(settings, end, context)))
-        .await?
-    {
+    if state.restore_table.keep_lock_during(is_still_restored(settings, end, context)).await? {
         state.treat_as_interrupted();
         return Ok(true);
     }
@@ -62,7 +58,7 @@ async fn is_still_restored(
         destination: settings.database().cloned(),
         memory: settings.memory.clone(),
     };
-    let report = match Box::pin(prove(&check, context)).await {
+    let report = match prove(&check, context).await {
         // For example, a table was loaded again, and lacks a column that the range adds.
         Err(Error::Sink { source, .. }) if lacks_object(&source) => return Ok(false),
         report => report?,

@@ -41,27 +41,24 @@ pub async fn restore(
         None if settings.continue_last => return Err(Error::ContinueNeedsDatabase),
         None => None,
     };
-    let mut checked_range = Box::pin(open_range(settings, start)).await?;
+    let mut checked_range = open_range(settings, start).await?;
     let requested = checked_range.requested_range;
     if requested.is_empty() {
         tracing::warn!("nothing to restore: the range {requested} is empty");
         return Ok(Summary::new(&checked_range));
     }
-    let in_place = Box::pin(InPlace::select(settings, &mut checked_range, context)).await?;
+    let in_place = InPlace::select(settings, &mut checked_range, context).await?;
     let settings = in_place.as_ref().map_or(settings, |in_place| &in_place.settings);
     if state.is_none() {
         // Fail if the destination is the source cluster, before anything is written to it.
-        Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
+        LiveDataCheck::open(settings, &checked_range, in_place.as_ref()).await?;
         state = RestoreState::open(settings).await?;
     }
     // Check again now that the destination is locked, because another restore may have ended there
     // meanwhile.
-    let live_check =
-        Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
+    let live_check = LiveDataCheck::open(settings, &checked_range, in_place.as_ref()).await?;
     let is_repeated = match &mut state {
-        Some(state) => {
-            Box::pin(resume_if_repeated(state, settings, &checked_range, context)).await?
-        }
+        Some(state) => resume_if_repeated(state, settings, &checked_range, context).await?,
         None => false,
     };
     let database = match state {
@@ -76,7 +73,7 @@ pub async fn restore(
     if let Some(in_place) = &in_place
         && resumed_after.is_none()
     {
-        Box::pin(in_place.check_start(requested.after)).await?;
+        in_place.check_start(requested.after).await?;
     }
     let earlier_gaps = resume_point.map(|point| point.row.gaps.clone()).unwrap_or_default();
     let first_event_restored = resume_point.is_some_and(ResumePoint::is_first_event_restored);
@@ -110,21 +107,18 @@ pub async fn restore(
         // An interrupted restore resumes without this check, because it may have written values
         // that do not occur in the rest of the range.
         if is_repeated {
-            Box::pin(check_destination(settings, &checked_range, live_check.continuing(), context))
-                .await?;
+            check_destination(settings, &checked_range, live_check.continuing(), context).await?;
         } else if resumed_after.is_none() {
-            range_start =
-                Box::pin(check_destination(settings, &checked_range, live_check, context)).await?;
+            range_start = check_destination(settings, &checked_range, live_check, context).await?;
         }
     }
     log.begin(summary.range).await;
-    let mut destination =
-        Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
+    let mut destination = RestoreOutput::open(settings, database, &checked_range, context).await?;
     if let Some(in_place) = &in_place
         && let Some(database) = settings.database()
     {
-        Box::pin(in_place.selection.save(database)).await?;
-        Box::pin(in_place.save_position(Position::Unfinished)).await?;
+        in_place.selection.save(database).await?;
+        in_place.save_position(Position::Unfinished).await?;
     }
     let doubts = destination.doubts();
     if let Some(range_start) = range_start {
@@ -146,8 +140,7 @@ pub async fn restore(
     } else {
         let mut reader = checked_range.open_reader().await?;
         let mut progress = ProgressBar::new(range, "restoring");
-        let result =
-            Box::pin(restorer.run(&mut reader, &mut destination, &mut progress, context)).await;
+        let result = restorer.run(&mut reader, &mut destination, &mut progress, context).await;
         progress.finish();
         summary.gaps.extend_from_slice(reader.gaps());
         result
@@ -162,25 +155,21 @@ pub async fn restore(
                 while destination.is_writing() {
                     destination.wait_for_progress().await?;
                 }
-                Box::pin(in_place.save_position(Position::Through(position))).await?;
+                in_place.save_position(Position::Through(position)).await?;
             }
-            Box::pin(destination.finish(position)).await?;
+            destination.finish(position).await?;
             summary.range.through = position;
             summary.add_doubts(&doubts);
             if let Some(database) = settings.database() {
-                let notes = Box::pin(drop_from_copies(
-                    database,
-                    &settings.range,
-                    checked_range.feed.cluster(),
-                ))
-                .await;
+                let notes =
+                    drop_from_copies(database, &settings.range, checked_range.feed.cluster()).await;
                 summary.notes.extend(notes.map_err(|source| Error::Sink { position, source })?);
             }
         }
         Err(error) => {
             // Return the error that ended the restore, not one from closing the destination.
             // Everything restored so far stays there.
-            Box::pin(destination.abandon()).await;
+            destination.abandon().await;
             return Err(error);
         }
     }
@@ -237,7 +226,7 @@ async fn check_destination(
     };
     read_batches(range.range, &mut reader, "comparing with the destination", context, each).await?;
     drop(reader);
-    Box::pin(live_check.finish(range, context)).await?;
+    live_check.finish(range, context).await?;
     Ok(range_start.and_then(RangeStart::finish))
 }
 

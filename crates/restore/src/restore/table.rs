@@ -147,15 +147,17 @@ impl RestoreTable {
     }
 
     /// Waits for `work`, which may take hours, and keeps the lock meanwhile.
-    pub(crate) async fn keep_lock_during<T, E: Into<Error>>(
+    pub(crate) fn keep_lock_during<T, E: Into<Error>>(
         &mut self,
         work: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, Error> {
+    ) -> impl Future<Output = Result<T, Error>> {
         let mut work = Box::pin(work);
-        loop {
-            tokio::select! {
-                result = &mut work => return result.map_err(Into::into),
-                () = sleep(Duration::from_secs(1)) => self.keep_lock().await?,
+        async move {
+            loop {
+                tokio::select! {
+                    result = &mut work => return result.map_err(Into::into),
+                    () = sleep(Duration::from_secs(1)) => self.keep_lock().await?,
+                }
             }
         }
     }

@@ -50,7 +50,7 @@ pub async fn copy_tables(
 ) -> Result<TableCopy, Error> {
     tokio::select! {
         () = context.stopped() => Err(Error::CopyInterrupted),
-        report = Box::pin(copy(settings, &context.masks, log)) => report,
+        report = copy(settings, &context.masks, log) => report,
     }
 }
 

@@ -211,7 +211,7 @@ impl Doubts {
     /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the
     /// same place.
     pub(crate) async fn open(&self, place: Place) -> Result<(), Error> {
-        let list = Box::pin(place.read()).await?;
+        let list = place.read().await?;
         lock(&self.0.list).clone_from(&list);
         *self.0.saved.lock().await = Some((place, list));
         Ok(())
@@ -227,7 +227,7 @@ impl Doubts {
         table: &str,
         cluster: ClusterId,
     ) -> Result<Self, Error> {
-        let list = Box::pin(Place::beside(destination, schema, table, cluster).read()).await?;
+        let list = Place::beside(destination, schema, table, cluster).read().await?;
         Ok(Doubts(Arc::new(Shared { list: Mutex::new(list), ..Shared::default() })))
     }
 
@@ -244,7 +244,7 @@ impl Doubts {
             }
             current.clone()
         };
-        Box::pin(place.write(&list)).await?;
+        place.write(&list).await?;
         *saved = list;
         Ok(())
     }

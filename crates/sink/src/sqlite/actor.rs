@@ -47,7 +47,7 @@ impl SqliteActor {
                     Request::Apply { .. } if failed => {}
                     Request::Apply { events, expected_recoveries } => {
                         sink.expect_recovery(expected_recoveries);
-                        let result = Box::pin(sink.apply(&events)).await;
+                        let result = sink.apply(&events).await;
                         failed = result.is_err();
                         let _ = result_sender.send(result);
                     }

@@ -213,7 +213,7 @@ async fn apply_one_by_one(
             && let ChangeKind::Insert(before @ after) | ChangeKind::Update { before, after } =
                 change.kind
         {
-            Box::pin(write_guarded(connection, doubts, change, before, after)).await?;
+            write_guarded(connection, doubts, change, before, after).await?;
             continue;
         }
         let table = quoted_table(layout);

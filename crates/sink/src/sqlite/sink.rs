@@ -133,7 +133,7 @@ impl SqliteSink {
         let groups: Vec<&[Event]> = events.chunk_by(|a, b| has_rows(a) && has_rows(b)).collect();
         for group in groups {
             if let [event @ Event::Ddl(ddl)] = group {
-                Box::pin(self.commit_ddl_or_set_aside(event, ddl)).await?;
+                self.commit_ddl_or_set_aside(event, ddl).await?;
                 continue;
             }
             while let Err(error) = self.commit_new_events(group).await {

@@ -129,7 +129,7 @@ impl TableMapper {
             Subject::Tables(_) | Subject::Other => statement.database.as_deref(),
         };
         let position = ddl.commit_ts.ts().prev().into();
-        match Box::pin(execute_fitted_ddl(&mut self.session, database, text, unsure)).await {
+        match execute_fitted_ddl(&mut self.session, database, text, unsure).await {
             Ok(StatementOutcome::NoPartition(why)) if self.can_skip(statement) => {
                 Ok(StatementOutcome::Unsupported(why))
             }

@@ -55,8 +55,8 @@ impl Dump<'_> {
         mut tables: Vec<SourceTable>,
     ) -> Result<Vec<BackedUpTable>, Error> {
         let position = reader.position();
-        let newest_ddls = Box::pin(NewestDdls::of(&mut reader, &tables)).await;
-        Box::pin(newest_ddls.check(&mut reader)).await?;
+        let newest_ddls = NewestDdls::of(&mut reader, &tables).await;
+        newest_ddls.check(&mut reader).await?;
         // Include empty databases, because a later binlog may create a table in one.
         let mut databases = reader.database_names().await?;
         databases.retain(|database| self.selected.needs_database(database));
@@ -86,7 +86,7 @@ impl Dump<'_> {
                         return Err(Error::SnapshotCollected { time: local_time(position.ts()) });
                     }
                     // A balancer may have led to another server, with another cache.
-                    Box::pin(newest_ddls.check(&mut reader)).await?;
+                    newest_ddls.check(&mut reader).await?;
                     readers.push(reader);
                 }
             }

@@ -41,7 +41,7 @@ impl Lane {
         let mut writers = Tasks::new(self.run.writers_per_lane);
         for gap in self.committed().await?.gaps {
             let mut reader = self.run.reader().await?;
-            Box::pin(self.fill_gap(&mut reader, gap, &mut writers)).await?;
+            self.fill_gap(&mut reader, gap, &mut writers).await?;
             reader.give_back();
         }
         writers.finish().await

@@ -46,13 +46,13 @@ impl Fill {
     /// If a server fails, or a count stays wrong. The next run resumes the fill, unless GC has
     /// passed the snapshot.
     pub async fn run(&self, tables: &[TablePair]) -> Result<Vec<Doubt>, Error> {
-        let run = Arc::new(Box::pin(Run::open(self)).await?);
-        Box::pin(format1::convert(&run, tables)).await?;
+        let run = Arc::new(Run::open(self).await?);
+        format1::convert(&run, tables).await?;
         let mut round = 0;
         // Read the marks again after each round: a failover may have lost a finished table.
         let finished = loop {
             round += 1;
-            let finished = Box::pin(run.read_progress()).await?;
+            let finished = run.read_progress().await?;
             let mut open: Vec<&TablePair> = tables.iter().rev().collect();
             open.retain(|table| !finished.contains_key(&table.source.table.id));
             if open.is_empty() {

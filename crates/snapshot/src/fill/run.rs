@@ -61,12 +61,12 @@ impl Run {
         let Fill { source, snapshot, .. } = &self.fill;
         let connect =
             async { SnapshotReader::connect_at(source, *snapshot).await.map(Side::Server) };
-        self.readers.take(Box::pin(connect)).await
+        self.readers.take(connect).await
     }
 
     pub(super) async fn writer(&self) -> Result<Lease<Session>, Error> {
         let connect = async { Session::open(&self.fill.destination).await.map_err(Error::copy) };
-        self.writers.take(Box::pin(connect)).await
+        self.writers.take(connect).await
     }
 
     /// Sets the counters to what the destination has, and returns the finished tables.

@@ -24,13 +24,13 @@ const COUNT_STEP_ROWS: u64 = 200_000;
 /// Fills a table, and marks it as finished. If rows are lost and `may_repeat` is set, leaves the
 /// table unmarked and ready for the next round.
 pub(super) async fn fill(run: Arc<Run>, table: TablePair, may_repeat: bool) -> Result<(), Error> {
-    let lanes = Box::pin(plan(&run, &table)).await?;
+    let lanes = plan(&run, &table).await?;
     let mut tasks = Tasks::new(MAX_READERS);
     for lane in &lanes {
         tasks.spawn(Box::pin(Arc::clone(lane).fill())).await?;
     }
     tasks.finish().await?;
-    match Box::pin(check_and_mark(&run, &table, &lanes)).await {
+    match check_and_mark(&run, &table, &lanes).await {
         Err(error @ Error::CopyIncomplete { .. }) if may_repeat => {
             tracing::warn!(%error, "filling a table again");
             Ok(())

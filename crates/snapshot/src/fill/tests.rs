@@ -71,7 +71,7 @@ impl Servers {
     }
 
     async fn run(&self) -> Result<(), Error> {
-        Box::pin(self.fill.run(&self.tables)).await.map(drop)
+        self.fill.run(&self.tables).await.map(drop)
     }
 
     async fn finish(&self) {

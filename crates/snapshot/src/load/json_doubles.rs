@@ -63,7 +63,7 @@ mod tests {
             compares_bytes: false,
             omissions: Doubts::default(),
         };
-        Box::pin(load.run(&mut load_table)).await.unwrap();
+        load.run(&mut load_table).await.unwrap();
         assert_eq!(
             server.sql("SELECT j FROM d.t WHERE j IS NOT NULL ORDER BY id").unwrap(),
             "[123456789.12345679]\n{\"it's\": 123456789.12345679}\n"

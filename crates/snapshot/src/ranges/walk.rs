@@ -117,9 +117,9 @@ impl Walk {
             reader.prepare_for_pages().await?;
         }
         let page = if self.scan.keeps_order {
-            Box::pin(self.ordered_page(side, range, max_rows.max(1))).await?
+            self.ordered_page(side, range, max_rows.max(1)).await?
         } else {
-            Box::pin(self.unordered_page(side, range, max_rows.max(1))).await?
+            self.unordered_page(side, range, max_rows.max(1)).await?
         };
         if !page.is_last && page.through == range.after {
             return Err(self.scan.error("the database takes a key to be greater than itself"));

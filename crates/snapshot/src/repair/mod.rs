@@ -61,8 +61,8 @@ impl Repair {
         source: &mut Side,
         keys: &[Vec<Value>],
     ) -> Result<Self, RepairError> {
-        let mut replica = Box::pin(Replica::open(destination, table)).await?;
-        let preview = Box::pin(Plan::read(&mut replica, source, keys)).await?;
+        let mut replica = Replica::open(destination, table).await?;
+        let preview = Plan::read(&mut replica, source, keys).await?;
         Ok(Repair { replica, replaces_rows: preview.replaces_rows(), keys: preview.keys })
     }
 
@@ -84,7 +84,7 @@ impl Repair {
         name: &str,
     ) -> Result<SavedRows, RepairError> {
         let Replica { session, definition, .. } = &mut self.replica;
-        Ok(Box::pin(SavedRows::create(session, schema, name, &definition.columns)).await?)
+        Ok(SavedRows::create(session, schema, name, &definition.columns).await?)
     }
 
     /// Begins the transaction, writes the rows that differ, and reads them back. Both `source` and
@@ -96,16 +96,16 @@ impl Repair {
         writer: Option<&Writer>,
         saved: Option<&SavedRows>,
     ) -> Result<RepairedRows, RepairError> {
-        Box::pin(self.replica.session.begin_fenced(writer)).await?;
+        self.replica.session.begin_fenced(writer).await?;
         self.replica.is_in_transaction = true;
-        let plan = Box::pin(Plan::read(&mut self.replica, source, &self.keys)).await?;
+        let plan = Plan::read(&mut self.replica, source, &self.keys).await?;
         let changes = plan.changes(&mut self.replica).await?;
         let rows = RepairedRows {
             inserted: changes.inserts.len(),
             updated: changes.updates.len(),
             deleted: changes.deletes.len(),
         };
-        let applied = Box::pin(self.apply(changes, as_of, saved)).await;
+        let applied = self.apply(changes, as_of, saved).await;
         applied.map_err(|error| self.explain_duplicate(error))?;
         plan.read_back(&mut self.replica).await?;
         Ok(rows)
@@ -157,7 +157,7 @@ impl Repair {
     ) -> Result<(), binlog_database::Error> {
         let mut retries = Retries::default();
         loop {
-            match Box::pin(self.replica.session.wait_for_fenced(writer)).await {
+            match self.replica.session.wait_for_fenced(writer).await {
                 Err(error) if retries.wait(error.cause()).await => {}
                 result => return result,
             }

@@ -144,6 +144,6 @@ impl Replacer<'_> {
         statement: impl FnOnce(Vec<String>) -> String,
     ) -> Result<(), RepairError> {
         let Replica { session, table, columns, .. } = &mut *self.replica;
-        Ok(Box::pin(write_row(session, &table.target, columns, row, statement)).await?)
+        Ok(write_row(session, &table.target, columns, row, statement).await?)
     }
 }

@@ -51,7 +51,7 @@ impl Replica {
         let needs_copy = |why: &str| RepairError::NeedsCopy(why.to_owned());
         let source = &table.source.table;
         let key = source.key_columns().ok_or_else(|| needs_copy("it has no key"))?;
-        let mut session = Box::pin(Session::open(destination)).await?;
+        let mut session = Session::open(destination).await?;
         let definition = Definition::read(&mut session, &table.target).await?;
         let mut columns = Vec::new();
         for offset in replicated_columns(source, session.kind()) {

@@ -132,7 +132,7 @@ pub(super) async fn missing_grant(
     privilege: &'static str,
     table: &TableName,
 ) -> Result<Option<String>, Error> {
-    let mut grants = Box::pin(Grants::of(&mut session.sql)).await?;
+    let mut grants = Grants::of(&mut session.sql).await?;
     grants.require(&[privilege], &table.database, Some(&table.name));
     Ok(grants.missing().pop())
 }
@@ -159,7 +159,7 @@ pub(super) async fn count_in_innodb(
     table: &TableName,
 ) -> Result<usize, SwapError> {
     let query = definitions::innodb_foreign_key_count(session.kind(), &table.database, &table.name);
-    match Box::pin(session.sql.read(query)).await.map_err(SwapError::from) {
+    match session.sql.read(query).await.map_err(SwapError::from) {
         Err(error) if error.code() == Some(NEEDS_PRIVILEGE) => Err(SwapError::CannotKeep(
             "a copy would lose the foreign key of any table that the drainer's account may not \
              see, because the source has other columns or indexes. Grant it PROCESS ON *.* in the \

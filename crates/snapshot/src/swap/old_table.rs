@@ -70,7 +70,7 @@ impl OldTable {
         for key in &self.foreign_keys {
             report.note_lasting_error(key.restore(session, &self.name).await)?;
         }
-        report.note_lasting_error(Box::pin(self.remove(session)).await)?;
+        report.note_lasting_error(self.remove(session).await)?;
         for check in &self.checks {
             let note =
                 report.note_lasting_error(check.restore_name(session, &self.successor).await)?;

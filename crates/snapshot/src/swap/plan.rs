@@ -63,7 +63,7 @@ impl<'a> SwapPlanner<'a> {
             rehearsed: BTreeSet::new(),
         };
         if planner.session.kind() != DbKind::Sqlite && planner.session.has(&planner.name).await? {
-            Box::pin(planner.check_foreign_keys()).await?;
+            planner.check_foreign_keys().await?;
             for trigger in Trigger::all_of(planner.session, &planner.name).await? {
                 trigger.rehearse(planner.session, &TableName::of(copy)).await?;
                 planner.rehearsed.insert(trigger.create);
@@ -210,7 +210,7 @@ impl<'a> SwapPlanner<'a> {
                 "SELECT 1 FROM information_schema.cluster_tidb_trx WHERE FIND_IN_SET('{id}', \
                  related_table_ids) AND TIDB_PARSE_TSO(id) < NOW(3) - INTERVAL 0.5 SECOND"
             );
-            let found = Box::pin(self.session.sql.fetch_in_transaction(&old_readers)).await;
+            let found = self.session.sql.fetch_in_transaction(&old_readers).await;
             if found.is_ok_and(|rows| !rows.is_empty()) {
                 return Err(SwapError::reader());
             }
@@ -262,7 +262,7 @@ impl<'a> SwapPlanner<'a> {
             return Ok(!self.blueprint.lost.is_empty());
         }
         let has_rows = self.session.sql.has_rows(&self.name.database, &self.name.name);
-        Ok(self.blueprint.is_redefined || Box::pin(has_rows).await?)
+        Ok(self.blueprint.is_redefined || has_rows.await?)
     }
 
     async fn plan_in_server(

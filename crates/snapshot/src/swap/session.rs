@@ -42,7 +42,7 @@ impl SwapSession {
     /// # Errors
     /// If the destination cannot be opened.
     pub async fn open(destination: &Destination) -> Result<Self, Error> {
-        let sql = Box::pin(Session::open(destination)).await?;
+        let sql = Session::open(destination).await?;
         Ok(SwapSession { sql, destination: destination.clone() })
     }
 
@@ -71,17 +71,17 @@ impl SwapSession {
             // limit of 0, the DDL of any other table can make a RENAME fail halfway.
             DbKind::MariaDb => format!("{COMMON}, {MYSQL}, innodb_lock_wait_timeout = 1"),
         };
-        Box::pin(self.sql.execute(&sql)).await.map(drop)
+        self.sql.execute(&sql).await.map(drop)
     }
 
     /// Runs a query. NULL becomes the empty text.
     pub(super) async fn rows(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Error> {
-        let rows = Box::pin(self.sql.fetch_texts(sql)).await?.into_iter();
+        let rows = self.sql.fetch_texts(sql).await?.into_iter();
         Ok(rows.map(|row| row.into_iter().map(Option::unwrap_or_default).collect()).collect())
     }
 
     pub(super) async fn has(&mut self, table: &TableName) -> Result<bool, Error> {
-        Box::pin(self.sql.has_table(&table.database, &table.name)).await
+        self.sql.has_table(&table.database, &table.name).await
     }
 
     pub(super) fn quoted(&self, table: &TableName) -> String {
@@ -94,12 +94,12 @@ impl SwapSession {
         query: fn(&str, &str) -> Query<T>,
         table: &TableName,
     ) -> Result<T, Error> {
-        Box::pin(self.sql.read(query(&table.database, &table.name))).await
+        self.sql.read(query(&table.database, &table.name)).await
     }
 
     /// A missing table has no columns.
     pub(super) async fn describe(&mut self, table: &TableName) -> Result<Table, Error> {
-        Ok(Box::pin(self.sql.describe(&table.database, &table.name)).await?.unwrap_or_default())
+        Ok(self.sql.describe(&table.database, &table.name).await?.unwrap_or_default())
     }
 
     /// Returns `None` if the table is missing.
@@ -132,11 +132,11 @@ impl SwapSession {
             _ => self.rows(crate::reader::SESSION_ID).await?.concat().pop(),
         };
         for statement in setup {
-            Box::pin(self.sql.execute(statement)).await?;
+            self.sql.execute(statement).await?;
         }
         let result = tokio::select! {
-            result = Box::pin(self.sql.execute(sql)) => result,
-            never = Box::pin(limit_lock_wait(&self.destination, id, sql)) => match never {},
+            result = self.sql.execute(sql) => result,
+            never = limit_lock_wait(&self.destination, id, sql) => match never {},
         };
         result.map(drop).map_err(|error| match server_code(error.cause()) {
             Some(LOCK_WAIT_TIMEOUT | DEADLOCK | INTERRUPTED) => SwapError::reader(),
@@ -180,7 +180,7 @@ impl SwapSession {
         let destination = self.destination.clone();
         let watcher = tokio::select! {
             result = self.run(sql) => return result.map(|()| Renamed::Confirmed),
-            Ok(watcher) = Box::pin(wait_until_gone(&destination, from)) => watcher,
+            Ok(watcher) = wait_until_gone(&destination, from) => watcher,
         };
         // The job goes on without its connection. Later jobs for these tables queue up behind it.
         *self = watcher;

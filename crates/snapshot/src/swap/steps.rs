@@ -138,7 +138,7 @@ impl Swap {
     /// If a reader is in the way, or the destination is unavailable. Call this again then.
     pub async fn finish(&self, session: &mut SwapSession) -> Result<SwapReport, SwapError> {
         match &self.old_table {
-            Some(old_table) => Box::pin(old_table.retire(session)).await,
+            Some(old_table) => old_table.retire(session).await,
             None => Ok(SwapReport::default()),
         }
     }
@@ -167,7 +167,7 @@ fn may_still_happen(kind: DbKind, error: &SwapError) -> bool {
 
 async fn run_all(session: &mut SwapSession, statements: &[String]) -> Result<(), Error> {
     for sql in statements {
-        Box::pin(session.sql.execute(sql)).await?;
+        session.sql.execute(sql).await?;
     }
     Ok(())
 }

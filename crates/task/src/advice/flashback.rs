@@ -54,9 +54,7 @@ pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<St
     // No statement of TiDB brings a column back.
     let can_recover = |loss: &&Loss| loss.cause != LOST_COLUMNS && loss.commit_ts.ts() > safe_point;
     for Loss { table, cause, commit_ts } in losses.iter().filter(can_recover) {
-        let began =
-            tokio::time::timeout(PD_TIMEOUT, Box::pin(start_of_drop(range, table, *commit_ts)))
-                .await;
+        let began = tokio::time::timeout(PD_TIMEOUT, start_of_drop(range, table, *commit_ts)).await;
         lines.push(recovery_advice(table, cause, began.ok().flatten().unwrap_or(*commit_ts)));
     }
     lines.dedup();

@@ -149,7 +149,7 @@ async fn write(
         session.close().await;
         Ok::<_, binlog_sink::Error>(())
     };
-    match tokio::time::timeout(timeout, Box::pin(write)).await {
+    match tokio::time::timeout(timeout, write).await {
         Ok(written) => written.map_err(|error| error_text(&error.into())),
         Err(_) => Err(format!("the database does not answer within {} s", timeout.as_secs())),
     }
@@ -197,7 +197,7 @@ async fn read(database: &Destination) -> Result<Vec<(ActionEntry, String)>, Erro
         session.close().await;
         Ok::<_, binlog_sink::Error>(rows)
     };
-    let rows = Box::pin(read).await.map_err(|source| Error::ActionLog { source })?;
+    let rows = read.await.map_err(|source| Error::ActionLog { source })?;
     let mut actions: Vec<(ActionEntry, String)> = rows
         .into_iter()
         .filter_map(|text| Some((serde_json::from_str(&text).ok()?, text)))

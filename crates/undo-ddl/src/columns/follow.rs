@@ -39,7 +39,7 @@ pub(super) async fn follow(
         return Ok(());
     }
     let range = range_of(&run.settings.range, &table.lineage.names, position, Some(through))?;
-    let mut binlogs = Box::pin(Binlogs::open(&range)).await?;
+    let mut binlogs = Binlogs::open(&range).await?;
     let mut reader = KeyEventReader::open(table, &mut binlogs).await?;
     let mut writer = KeyEventWriter::new(table);
     let mut uncommitted = 0;

@@ -88,7 +88,7 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     for old in &dropped {
         let live = run.server.describe(&table.lineage.table).await?;
         if table.lineage.present_name(&old.name).is_some_and(|name| live.column(name).is_some()) {
-            Box::pin(reshaping::widen(run, table, old, &live)).await?;
+            reshaping::widen(run, table, old, &live).await?;
             add_default(run, table, old).await?;
             continue;
         }
@@ -157,7 +157,7 @@ fn add_column_clause(
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     if table.entry.side.count(&mut run.server).await? > 0 {
         if why_values_stay(table).is_none() {
-            Box::pin(values::put_back(run, table)).await?;
+            values::put_back(run, table).await?;
         }
         if let Some(why) = why_values_stay(table) {
             table.block(why);
@@ -166,7 +166,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     if table.dropped_columns().is_empty() {
         return Ok(());
     }
-    Box::pin(reshaping::require_values(run, table)).await?;
+    reshaping::require_values(run, table).await?;
     add_indexes(run, table).await
 }
 

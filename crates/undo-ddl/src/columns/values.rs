@@ -30,9 +30,9 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     let mut locking_rounds = 0;
     while locking_rounds <= MAX_LOCKING_ROUNDS && table.lineage.lost_track.is_none() {
         table.entry.begin(&mut run.server).await?;
-        Box::pin(follow(run, table, Commits::Allowed)).await?;
+        follow(run, table, Commits::Allowed).await?;
         table.entry.commit(&mut run.server).await?;
-        let mut round = Box::pin(BackfillPass::open(run, table, locking_rounds > 0)).await?;
+        let mut round = BackfillPass::open(run, table, locking_rounds > 0).await?;
         for_each_batch(run, table, MAY_RETURN, &mut round).await?;
         let changed = round.changed_rows;
         if changed == 0 {
@@ -145,7 +145,7 @@ impl BackfillPass {
         let join = Join::new(&mut run.server, table, &self.key, rows).await?;
         if !join.find(&mut run.server, rows, "TRUE").await?.is_empty() {
             run.catch_up(std::slice::from_mut(table)).await?;
-            Box::pin(follow(run, table, Commits::Forbidden)).await?;
+            follow(run, table, Commits::Forbidden).await?;
         }
         self.snapshot = Some(open_snapshot(run, table).await?);
         Ok(())
@@ -271,7 +271,7 @@ impl BatchWork for BackfillPass {
         rows: Vec<u64>,
     ) -> Result<(), Error> {
         if self.locks_first {
-            Box::pin(self.lock_and_follow(run, table, &rows)).await?;
+            self.lock_and_follow(run, table, &rows).await?;
         }
         if table.lineage.lost_track.is_some() {
             return Ok(());
@@ -309,7 +309,7 @@ fn not_back_sql(column: i64) -> String {
 
 async fn open_snapshot(run: &mut Run<'_>, table: &TableUndo) -> Result<SnapshotReader, Error> {
     let connecting = SnapshotReader::connect_at(&run.server.address, table.entry.followed);
-    let mut reader = Box::pin(connecting).await?;
+    let mut reader = connecting.await?;
     // The hint of a `Join` needs the default database.
     reader.fetch(&format!("USE {}", backtick(&table.lineage.table.schema))).await?;
     Ok(reader)

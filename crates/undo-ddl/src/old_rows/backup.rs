@@ -67,7 +67,7 @@ impl BackupSource {
             let time = local_time(metadata.tso.ts());
             return Err(unusable(format!("it is from {time}, after the DDL. Use an older one")));
         }
-        let writes = Box::pin(SinceBackup::read(run, tables, metadata.tso)).await?;
+        let writes = SinceBackup::read(run, tables, metadata.tso).await?;
         let histories: Vec<NameHistory> =
             tables.iter().map(|table| NameHistory::trace_back(table, &writes.ddls)).collect();
         let mut source = Self::new(run, &histories, &writes, Some(backup))?;
@@ -92,7 +92,7 @@ impl BackupSource {
         creation: Creation,
     ) -> Result<Self, Error> {
         let after = creation.commit_ts.ts().prev().into();
-        let writes = Box::pin(SinceBackup::read(run, tables, after)).await?;
+        let writes = SinceBackup::read(run, tables, after).await?;
         let histories =
             Vec::from_iter(tables.iter().map(|table| NameHistory::trace_back(table, &writes.ddls)));
         let mut source = Self::new(run, &histories, &writes, None)?;
@@ -159,16 +159,15 @@ impl BackupSource {
             set_stages(run, &mut tables, Stage::Restored).await?;
         }
         let all: Vec<&TableUndo> = tables.iter().map(|table| &**table).collect();
-        let mut last_writes =
-            Box::pin(LastWrites::read(run, &all, self.moment, self.steps)).await?;
-        let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
+        let mut last_writes = LastWrites::read(run, &all, self.moment, self.steps).await?;
+        let mut reader = SnapshotReader::connect(&run.server.address).await?;
         reader.read_now().await?;
         let renames = &self.restore.range.renames;
         for table in tables {
             let scratch = &self.scratch_databases[0];
             let is_written = last_writes.concern(table);
-            Box::pin(fill::fill(run, table, &mut reader, scratch, is_written)).await?;
-            Box::pin(last_writes.apply(run, table)).await?;
+            fill::fill(run, table, &mut reader, scratch, is_written).await?;
+            last_writes.apply(run, table).await?;
             let old_name = |name: &str| renames.old_name(name).map(str::to_owned);
             table.entry.definition = rename_databases(&table.entry.definition, old_name);
             if table.entry.definition.is_empty() && self.defaults.is_some() {
@@ -194,7 +193,7 @@ impl BackupSource {
     }
 
     async fn restore(&mut self, run: &mut Run<'_>) -> Result<(), Error> {
-        if self.restore.restart || !Box::pin(self.can_resume()).await? {
+        if self.restore.restart || !self.can_resume().await? {
             drop_scratch_databases(run).await?;
             if let Some(defaults) = &self.defaults {
                 for name in self.scratch_databases.iter().cloned() {
@@ -206,8 +205,7 @@ impl BackupSource {
             }
         }
         let mut no_log = ActionLog::new(None);
-        let summary =
-            Box::pin(restore_with_backup(&self.restore, run.context, &mut no_log)).await?;
+        let summary = restore_with_backup(&self.restore, run.context, &mut no_log).await?;
         match summary.tables_in_doubt().next() {
             Some(doubt) if self.defaults.is_some() => {
                 let why =
@@ -233,7 +231,7 @@ async fn set_stages(
 
 pub(super) async fn drop_scratch_databases(run: &mut Run<'_>) -> Result<(), Error> {
     let prefix = scratch_prefix(&run.ddl);
-    for name in Box::pin(run.server.session.read(definitions::databases())).await.map_err(failed)? {
+    for name in run.server.session.read(definitions::databases()).await.map_err(failed)? {
         if name.strip_prefix(&prefix).is_some_and(|number| number.parse::<usize>().is_ok()) {
             run.server.execute(&format!("DROP DATABASE {}", backtick(&name))).await?;
         }
@@ -257,8 +255,8 @@ impl SinceBackup {
     ) -> Result<Self, Error> {
         let range = Range { after, through: run.ddl.commit_ts.ts().prev().into() };
         let settings = settings_of(run, tables, range)?;
-        let mut binlogs = Box::pin(Binlogs::open(&settings)).await?;
-        let steps = Box::pin(JobSteps::read(&run.ddl, &binlogs.checked)).await?;
+        let mut binlogs = Binlogs::open(&settings).await?;
+        let steps = JobSteps::read(&run.ddl, &binlogs.checked).await?;
         let mut since = SinceBackup { range, ddls: Vec::new(), steps };
         let altered = tables.first().filter(|table| !table.damage.columns().is_empty());
         while let Some(batch) = binlogs.next().await? {

@@ -41,16 +41,16 @@ pub(super) async fn find(run: &Run<'_>, tables: &[&TableUndo]) -> Result<Option<
     if run.settings.range.source == Source::Tikv {
         return Ok(None);
     }
-    let Some(creation) = Box::pin(search(run, tables)).await? else { return Ok(None) };
+    let Some(creation) = search(run, tables).await? else { return Ok(None) };
     let since = Range { after: creation.commit_ts.ts().prev().into(), through: run.ddl.commit_ts };
-    let checked = Box::pin(CheckedRange::open_with_gaps(&settings_of(run, tables, since)?)).await?;
+    let checked = CheckedRange::open_with_gaps(&settings_of(run, tables, since)?).await?;
     Ok(checked.gaps.is_empty().then_some(creation))
 }
 
 async fn search(run: &Run<'_>, tables: &[&TableUndo]) -> Result<Option<Creation>, Error> {
     let range = Range { after: CommitTs::ZERO, through: run.ddl.commit_ts };
     let settings = settings_of(run, tables, range)?;
-    let checked = Box::pin(CheckedRange::open_with_gaps(&settings)).await?;
+    let checked = CheckedRange::open_with_gaps(&settings).await?;
     let mut binlogs = Binlogs::from_range(checked, &settings.tables).await?;
     let with_rows = tables.iter().filter(|table| table.has_side_table());
     let wanted = Vec::from_iter(with_rows.map(|table| table.before.table.id));
@@ -116,7 +116,7 @@ pub(super) async fn remember(run: &mut Run<'_>) -> Result<(), Error> {
 /// For a run that finds the side tables filled.
 pub(super) async fn repeat_note(run: &mut Run<'_>) -> Result<(), Error> {
     let condition = format!("WHERE id = '{}'", mark_id(run));
-    let marks = Box::pin(UNDO.select_column(&mut run.server.session, "id", &condition)).await;
+    let marks = UNDO.select_column(&mut run.server.session, "id", &condition).await;
     if !marks.map_err(failed)?.is_empty() {
         note(run);
     }

@@ -197,8 +197,7 @@ impl SideWriter {
         self.bytes = 0;
         let columns: Vec<usize> = (0..self.side.table.columns.len()).collect();
         table.entry.begin(&mut run.server).await?;
-        let written =
-            Box::pin(insert_rows(&mut run.server.session, &self.side, &columns, &rows)).await;
+        let written = insert_rows(&mut run.server.session, &self.side, &columns, &rows).await;
         if let Some(warning) = written.map_err(|source| Error::CopyFailed { source })? {
             return Err(inexact(table, warning));
         }

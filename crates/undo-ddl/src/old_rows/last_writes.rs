@@ -66,12 +66,12 @@ impl LastWrites {
                 writes.range.through = after
             }
             [table] if table.has_side_table() && writes.steps.outlast_record(&table.damage) => {
-                Box::pin(writes.read_past_record(run, table)).await?;
+                writes.read_past_record(run, table).await?;
             }
             _ if writes.range.is_empty() => {}
             _ => {
                 let settings = settings_of(run, tables, writes.range)?;
-                writes.scan(Box::pin(Binlogs::open(&settings)).await?, tables).await?;
+                writes.scan(Binlogs::open(&settings).await?, tables).await?;
             }
         }
         Ok(writes)
@@ -127,7 +127,7 @@ impl LastWrites {
         }
         let settings = settings_of(run, &[table], range)?;
         let version = SchemaVersion(run.ddl.schema_version.0 - 1);
-        self.scan(Box::pin(Binlogs::with_schema(&settings, version)).await?, &[table]).await
+        self.scan(Binlogs::with_schema(&settings, version).await?, &[table]).await
     }
 
     /// Returns whether TiKV has delivered the changes.
@@ -135,8 +135,7 @@ impl LastWrites {
         let Some(through) = self.steps.end_of_wait else { return Ok(false) };
         let range = Range { through, ..self.range };
         let settings = settings_of(run, &[table], range)?;
-        let opening =
-            Box::pin(CheckedRange::open_tikv_ids(&settings, self.steps.cluster, lost_ids(table)));
+        let opening = CheckedRange::open_tikv_ids(&settings, self.steps.cluster, lost_ids(table));
         let why = match tokio::time::timeout(TIKV_TIMEOUT, opening).await {
             Ok(Ok(checked)) => {
                 self.range = range;
@@ -248,7 +247,7 @@ pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Re
     let with_ddl = Range { after: range.after.ts().prev().into(), ..range };
     let settings = settings_of(run, &[table], with_ddl)?;
     // The report already says what it assumes of a gap.
-    let checked = Box::pin(open_with_recorded_gaps(&settings)).await?;
+    let checked = open_with_recorded_gaps(&settings).await?;
     if let RangeFeed::Pumps(pumps) = &checked.feed
         && checked.feed.is_captured()
     {

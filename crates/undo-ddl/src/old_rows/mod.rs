@@ -67,14 +67,14 @@ impl OldRows {
         let mut why = "-into is not the TiDB that has their old versions";
         let wants_backup = run.settings.restart && run.context.full_backup.is_some();
         if run.server.is_source && !wants_backup {
-            let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
-            let moment = Box::pin(snapshot::find(run, &mut reader, &tables)).await?;
+            let mut reader = SnapshotReader::connect(&run.server.address).await?;
+            let moment = snapshot::find(run, &mut reader, &tables).await?;
             if let Some(moment) = moment
-                && Box::pin(snapshot::has_right_schema(&mut reader, &tables)).await?
+                && snapshot::has_right_schema(&mut reader, &tables).await?
             {
                 let time = local_time(moment.ts());
                 run.report.say(format!("the old rows come from TiKV's versions of {time}"));
-                let source = Box::pin(TikvSource::open(run, &tables, reader, moment)).await?;
+                let source = TikvSource::open(run, &tables, reader, moment).await?;
                 return Ok(OldRows::Tikv(Box::new(source)));
             }
             why = "TiKV no longer has their old versions, or the account may not read them";
@@ -86,7 +86,7 @@ impl OldRows {
         let backup = run.context.full_backup.as_ref();
         let mut saved = SavedSource::default();
         if !wants_backup {
-            saved = Box::pin(SavedSource::open(run, &tables)).await?;
+            saved = SavedSource::open(run, &tables).await?;
         }
         // A view or a virtual column needs only its definition.
         if saved.lacks(&tables).is_none() && (!saved.is_empty() || backup.is_none()) {
@@ -96,23 +96,21 @@ impl OldRows {
         if let Some(backup) = backup {
             let path = backup.path.display();
             run.report.say(format!("the old rows come from {path} and the binlogs after it"));
-            return Ok(OldRows::Backup(Box::new(
-                Box::pin(BackupSource::open(run, &tables, backup)).await?,
-            )));
+            return Ok(OldRows::Backup(Box::new(BackupSource::open(run, &tables, backup).await?)));
         }
         if saved.may_improve && !run.settings.restart {
             let advice = "Try again, or go on without a copy: undo -with-ddl -restart";
             let copies = format!("{}. {advice}", saved.problems.join("; "));
             return Err(DdlUndoError::NoUsableCopy { why, copies }.into());
         }
-        let Some(creation) = Box::pin(creation::find(run, &tables)).await? else {
+        let Some(creation) = creation::find(run, &tables).await? else {
             let copies = saved.problems.join("; ");
             return Err(match copies.is_empty() {
                 true => DdlUndoError::NoOldRows { why }.into(),
                 false => DdlUndoError::NoUsableCopy { why, copies }.into(),
             });
         };
-        Ok(OldRows::Backup(Box::new(Box::pin(BackupSource::since(run, &tables, creation)).await?)))
+        Ok(OldRows::Backup(Box::new(BackupSource::since(run, &tables, creation).await?)))
     }
 
     pub(super) fn scratch_databases(&self) -> &[String] {
@@ -179,17 +177,15 @@ impl OldRows {
             all.iter_mut().filter(|table| table.entry.stage < Stage::Copied).collect();
         match self {
             OldRows::Copied => {}
-            OldRows::Tikv(source) => match Box::pin(source.copy(run, tables)).await {
-                Err(error @ Error::LiveDatabase { .. }) => {
-                    Box::pin(copy_saved(run, all, error)).await?
-                }
+            OldRows::Tikv(source) => match source.copy(run, tables).await {
+                Err(error @ Error::LiveDatabase { .. }) => copy_saved(run, all, error).await?,
                 result => result?,
             },
-            OldRows::Saved(source) => Box::pin(source.copy(run, tables)).await?,
-            OldRows::Backup(source) => Box::pin(source.copy(run, tables)).await?,
+            OldRows::Saved(source) => source.copy(run, tables).await?,
+            OldRows::Backup(source) => source.copy(run, tables).await?,
         }
         for table in all {
-            Box::pin(last_writes::name_missing(run, table)).await?;
+            last_writes::name_missing(run, table).await?;
         }
         backup::drop_scratch_databases(run).await
     }
@@ -200,11 +196,11 @@ impl OldRows {
 async fn copy_saved(run: &mut Run<'_>, all: &mut [TableUndo], failure: Error) -> Result<(), Error> {
     let rest = Vec::from_iter(all.iter_mut().filter(|table| table.entry.stage < Stage::Copied));
     let tables = Vec::from_iter(rest.iter().map(|table| &**table));
-    match Box::pin(SavedSource::open(run, &tables)).await {
+    match SavedSource::open(run, &tables).await {
         Ok(saved) if !saved.is_empty() && saved.lacks(&tables).is_none() => {
             let why = anyhow::Error::from(failure);
             run.report.warn(format!("NOTE: the old rows come from a saved copy instead: {why:#}"));
-            Box::pin(saved.copy(run, rest)).await
+            saved.copy(run, rest).await
         }
         _ => Err(failure),
     }
@@ -219,13 +215,13 @@ impl TikvSource {
     ) -> Result<Self, Error> {
         let range = Range { after: moment, through: run.ddl.commit_ts };
         let settings = settings_of(run, tables, range)?;
-        let checked = Box::pin(CheckedRange::open(&settings)).await?;
-        let mut steps = Box::pin(JobSteps::read(&run.ddl, &checked)).await?;
+        let checked = CheckedRange::open(&settings).await?;
+        let mut steps = JobSteps::read(&run.ddl, &checked).await?;
         drop(checked);
         if tables.iter().any(|table| !matches!(table.damage, Damage::Dropped)) {
-            steps.end_of_wait = Box::pin(snapshot::end_of_wait(run, moment)).await?;
+            steps.end_of_wait = snapshot::end_of_wait(run, moment).await?;
         }
-        let last_writes = Box::pin(LastWrites::read(run, tables, moment, steps)).await?;
+        let last_writes = LastWrites::read(run, tables, moment, steps).await?;
         Ok(TikvSource { reader, last_writes })
     }
 
@@ -233,8 +229,8 @@ impl TikvSource {
         for table in tables {
             let schema = table.before.schema.clone();
             let is_written = self.last_writes.concern(table);
-            Box::pin(fill::fill(run, table, &mut self.reader, &schema, is_written)).await?;
-            Box::pin(self.last_writes.apply(run, table)).await?;
+            fill::fill(run, table, &mut self.reader, &schema, is_written).await?;
+            self.last_writes.apply(run, table).await?;
             fill::finish(run, table, self.last_writes.moment_of(table)).await?;
         }
         self.reader.close().await;

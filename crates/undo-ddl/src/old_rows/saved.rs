@@ -40,8 +40,7 @@ struct SavedTable {
 impl SavedSource {
     /// Finds the copies of the DDL, and checks all their pages.
     pub(super) async fn open(run: &mut Run<'_>, tables: &[&TableUndo]) -> Result<Self, Error> {
-        let checked =
-            Box::pin(CheckedRange::open(&settings_of(run, tables, run.report.range)?)).await?;
+        let checked = CheckedRange::open(&settings_of(run, tables, run.report.range)?).await?;
         let copies = SavedCopies::of(&checked.feed).await;
         let mut source =
             SavedSource { problems: copies.problems.clone(), ..SavedSource::default() };
@@ -127,10 +126,10 @@ impl SavedSource {
                     ));
                 }
                 moment = CommitTs::new(saved.copy.header.snapshot_ts);
-                Box::pin(saved.fill(run, table)).await?;
+                saved.fill(run, table).await?;
                 let hidden =
                     Range { after: CommitTs::new(saved.copy.header.visible_ts), through: moment };
-                Box::pin(keep_defaults(run, table, hidden)).await?;
+                keep_defaults(run, table, hidden).await?;
             }
             fill::finish(run, table, moment).await?;
         }
@@ -229,7 +228,7 @@ async fn keep_defaults(
     if table.damage.columns().is_empty() || table.lineage.key.is_empty() || hidden.is_empty() {
         return Ok(());
     }
-    let mut binlogs = Box::pin(Binlogs::open(&settings_of(run, &[table], hidden)?)).await?;
+    let mut binlogs = Binlogs::open(&settings_of(run, &[table], hidden)?).await?;
     let mut replay = Replay::new(&mut run.server, table, hidden.after);
     // Its inserts may be old rows with new keys.
     let mut last_deleter = None;

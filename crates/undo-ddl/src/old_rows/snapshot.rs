@@ -95,7 +95,7 @@ pub(super) async fn end_of_wait(
 ) -> Result<Option<CommitTs>, Error> {
     let Some(now) = run.server.now().await? else { return Ok(None) };
     let job = run.ddl.job_id;
-    let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
+    let mut reader = SnapshotReader::connect(&run.server.address).await?;
     let mut waiting = moment.raw() + 1;
     let step = job_step(&mut reader, job, waiting).await.unwrap_or_else(|error| {
         tracing::warn!(%error, "cannot see how long the DDL has waited for transactions");

@@ -100,9 +100,9 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
 
 /// Moves the old rows into the live table.
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
-    Box::pin(insert::put_back(run, table)).await?;
+    insert::put_back(run, table).await?;
     if table.entry.unsettled_rows() > 0 && table.entry.side.exists(&mut run.server).await? {
-        Box::pin(new_ids::put_back(run, table)).await?;
+        new_ids::put_back(run, table).await?;
     }
     Ok(())
 }

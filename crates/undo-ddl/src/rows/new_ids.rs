@@ -42,7 +42,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
         run.report.tables_for_new_ids.push(name);
         return Ok(());
     }
-    Box::pin(NEW_IDS.create(&mut run.server.session)).await.map_err(failed)?;
+    NEW_IDS.create(&mut run.server.session).await.map_err(failed)?;
 
     let statement = insert_statement(table, &pairs, Some(&id.live));
     for_each_batch(

@@ -30,7 +30,7 @@ pub(crate) async fn create_databases(run: &mut Run<'_>, tables: &[TableUndo]) ->
     }
     for table in tables {
         let creation = run.server.session.create_database(&table.entry.side.schema);
-        Box::pin(creation).await.map_err(failed)?;
+        creation.await.map_err(failed)?;
     }
     Ok(())
 }

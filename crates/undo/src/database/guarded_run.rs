@@ -106,7 +106,7 @@ impl GuardedRun {
                 on_conflict: writer.on_conflict,
                 report: &mut writer.report,
             };
-            writer.exclusions = Box::pin(check.large_units()).await?.exclusions;
+            writer.exclusions = check.large_units().await?.exclusions;
         }
         writer.write_all(true, &row_ids, context).await?;
         writer.table.session.close().await;

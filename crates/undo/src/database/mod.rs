@@ -235,7 +235,7 @@ impl UndoInDatabase {
         };
         if writer.undo.total > 0 {
             let start = if is_resumed { Start::Resume } else { Start::New(self.taken_back) };
-            let written = Box::pin(check_and_write(&mut writer, start, settings, context)).await;
+            let written = check_and_write(&mut writer, start, settings, context).await;
             written.map_err(|error| writer.undo.explain(error, &rest_text(&writer)))?;
         } else if !settings.dry_run
             && let Some(taken_back) = self.taken_back.filter(TakenBack::has_only_skipped)
@@ -342,7 +342,7 @@ async fn check_and_write(
     };
     let findings = tokio::select! {
         biased;
-        findings = Box::pin(checked) => findings?,
+        findings = checked => findings?,
         () = context.stopped() => return Err(UndoError::Signal.into()),
     };
     if settings.dry_run {
@@ -356,7 +356,7 @@ async fn check_and_write(
         UNDO_ROWS.create(session).await.map_err(differences::failed)?;
     }
     writer.report.included_lines().for_each(|line| tracing::warn!("{line}"));
-    Box::pin(record_start(writer, start, settings)).await?;
+    record_start(writer, start, settings).await?;
     writer.write_all(settings.batch_rows.is_some(), &row_ids, context).await?;
     Ok(())
 }

@@ -125,7 +125,7 @@ impl PartCheck<'_> {
         let is_enough = |index: usize, found: u64| found >= changes[index].copies;
         let rows = group.rows(RowState::Expected);
         let counts = row_counts::count_keyless(self.session, &changes[0].table, &rows, is_enough);
-        for (index, found) in Box::pin(counts).await.map_err(failed)?.into_iter().enumerate() {
+        for (index, found) in counts.await.map_err(failed)?.into_iter().enumerate() {
             let label = keyless.labels.remove(&group.positions()[index]);
             if let Some(label) = label.filter(|_| !is_enough(index, found)) {
                 let miss = FailedChange { index, obstacle: Obstacle::Changed { found } };

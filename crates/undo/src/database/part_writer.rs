@@ -61,7 +61,7 @@ impl PartWriter {
         tokio::select! {
             biased;
             () = context.stopped() => self.table.settle_after_signal(&mut self.undo).await,
-            written = Box::pin(written) => written,
+            written = written => written,
         }
     }
 
@@ -82,7 +82,7 @@ impl PartWriter {
             next_start = rows_per_second
                 .map(|rate| Instant::now() + Duration::from_secs(steps) / rate.get());
             match part.content {
-                Content::Piece(piece) => Box::pin(self.commit_piece(&part, piece, row_ids)).await?,
+                Content::Piece(piece) => self.commit_piece(&part, piece, row_ids).await?,
                 _ => self.commit(Some(&part), row_ids).await?,
             }
             show(&mut progress, self.undo.done, total, "undone");

@@ -49,7 +49,7 @@ impl UnitWriter<'_> {
         };
         let mut outcomes = Vec::new();
         if groups.len() > 1 && part.content == Content::SingleRows && groups.iter().all(is_whole) {
-            outcomes = Box::pin(self.groups.write_together(groups)).await?;
+            outcomes = self.groups.write_together(groups).await?;
         }
         for (index, written) in outcomes.iter().enumerate() {
             self.judge(part, &groups[index], written).await?;
@@ -84,7 +84,7 @@ impl UnitWriter<'_> {
     }
 
     async fn write_group(&mut self, part: &Part, group: &GuardedGroup) -> Result<(), Error> {
-        let written = Box::pin(self.groups.write(group)).await?;
+        let written = self.groups.write(group).await?;
         self.judge(part, group, &written).await
     }
 

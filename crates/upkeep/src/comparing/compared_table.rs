@@ -78,7 +78,7 @@ impl<'a> ComparedTable<'a> {
 
     /// Borrows a lane whose position is exact for this table.
     pub(super) async fn lane(&self) -> Result<Lane, Interruption> {
-        let mut lane = Box::pin(self.snapshots.lane(self.access, self.name, self.since)).await?;
+        let mut lane = self.snapshots.lane(self.access, self.name, self.since).await?;
         let at = lane.position();
         let deadline = lane.deadline();
         if let Side::Server(reader) = &mut lane.sides.source {
@@ -96,10 +96,10 @@ impl<'a> ComparedTable<'a> {
         let target = &self.table.target;
         let is_misplaced =
             self.access.doubts.may_have_misplaced_rows(&target.schema, &target.table.name)
-                || Box::pin(self.finds_misplaced_rows()).await?;
+                || self.finds_misplaced_rows().await?;
         let mut lane = self.lane().await?;
         let deadline = lane.deadline();
-        let plan = Box::pin(Comparison::plan(&self.table, &mut lane.sides.replica, is_misplaced));
+        let plan = Comparison::plan(&self.table, &mut lane.sides.replica, is_misplaced);
         let comparison = deadline.limit(plan).await?;
         lane.give_back().await?;
         Ok(comparison)

@@ -51,7 +51,7 @@ pub(super) async fn run(
     let mut repair = RowRepair::new(access, name);
     let mut attempts = Attempts::after(0);
     loop {
-        let why = match Box::pin(attempt(access, snapshots, name, request, &mut repair)).await {
+        let why = match attempt(access, snapshots, name, request, &mut repair).await {
             Ok(verdict) => return Ok(verdict),
             Err(why) => why,
         };
@@ -105,12 +105,12 @@ async fn attempt(
     repair: &mut RowRepair,
 ) -> Result<Verdict, Interruption> {
     if access.context.tables.with(name, |state| state.is_view) == Some(true) {
-        return Ok(Box::pin(compare_view(access, name, request.at)).await?);
+        return Ok(compare_view(access, name, request.at).await?);
     }
-    let compared_table = Box::pin(ComparedTable::find(access, snapshots, name, request.at)).await?;
+    let compared_table = ComparedTable::find(access, snapshots, name, request.at).await?;
     let result = tokio::select! {
-        result = Box::pin(compare_table(&compared_table, request, repair)) => result,
-        failed = Box::pin(compared_table.show_progress()) => failed.map_err(Interruption::from),
+        result = compare_table(&compared_table, request, repair) => result,
+        failed = compared_table.show_progress() => failed.map_err(Interruption::from),
     };
     // A DDL makes any result meaningless, also an error.
     compared_table.expect_unchanged()?;
@@ -127,9 +127,7 @@ async fn compare_table(
             let totals = RangeTotals::open(compared_table, &comparison, request, repair);
             pipeline::compare(compared_table, comparison, totals).await
         }
-        Comparison::BySums(comparison) => {
-            Box::pin(whole_table::compare(compared_table, comparison)).await
-        }
+        Comparison::BySums(comparison) => whole_table::compare(compared_table, comparison).await,
         Comparison::WrongDefinition(why) => {
             Ok(Verdict::on_whole(compared_table.defined_at, vec![why]))
         }

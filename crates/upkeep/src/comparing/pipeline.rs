@@ -46,15 +46,15 @@ pub(super) async fn compare(
     comparison.seek(totals.progress());
     while comparison.has_next() && !totals.needs_copy() {
         let (sender, receiver) = mpsc::channel(LANES - 1);
-        let starting = Box::pin(start_ranges(compared_table, &mut comparison, sender));
-        let collecting = Box::pin(collect_ranges(&mut totals, receiver));
+        let starting = start_ranges(compared_table, &mut comparison, sender);
+        let collecting = collect_ranges(&mut totals, receiver);
         // Each ends when the other has. A failed read must not cut a repair short.
         let (started, collected) = tokio::join!(starting, collecting);
         collected?;
         started?;
         comparison.seek(totals.progress());
     }
-    Ok(Box::pin(totals.close()).await?)
+    Ok(totals.close().await?)
 }
 
 async fn start_ranges(
@@ -87,8 +87,8 @@ async fn finish_range(
 ) -> Result<ComparedRange, Interruption> {
     let rows = range.rows();
     let deadline = lane.deadline();
-    let compared = deadline.limit(Box::pin(range.finish(&mut lane.sides))).await?;
-    Box::pin(lane.give_back()).await?;
+    let compared = deadline.limit(range.finish(&mut lane.sides)).await?;
+    lane.give_back().await?;
     *last_effort.lock() = RangeCost { rows, time: began.elapsed() };
     Ok(compared)
 }

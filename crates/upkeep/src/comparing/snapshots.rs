@@ -116,7 +116,7 @@ impl Snapshots {
                 });
             }
             retire(access, &newest).await;
-            *newest = Box::pin(Snapshot::open(access, since.position)).await?;
+            *newest = Snapshot::open(access, since.position).await?;
         }
     }
 

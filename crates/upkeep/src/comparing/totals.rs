@@ -165,7 +165,7 @@ impl<'a> RangeTotals<'a> {
         let ComparedTable { snapshots, name, table, defined_at, .. } = self.compared_table;
         let keys = std::mem::take(&mut self.waiting_keys);
         let written_before = repair.written_rows();
-        let outcome = Box::pin(repair.run(table, *defined_at, keys)).await;
+        let outcome = repair.run(table, *defined_at, keys).await;
         let written = repair.written_rows() - written_before;
         snapshots.outdate(name);
         self.count_repaired_rows(written);

@@ -72,7 +72,7 @@ async fn fill_tables(
         Ok(())
     };
     tokio::select! {
-        doubts = progress.watch(Box::pin(fill.run(&tables)), show) => doubts,
+        doubts = progress.watch(fill.run(&tables), show) => doubts,
         failure = holding => Err(failure),
     }
 }

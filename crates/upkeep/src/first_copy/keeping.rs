@@ -74,7 +74,7 @@ pub(super) async fn advance_all(
             journal.save_first_copy(Some(copy.clone())).await?;
             let Claim { table, target, .. } = claim.clone();
             let plan = CatchUpPlan { id, table, target, snapshot: finished.as_of };
-            let outcome = Box::pin(advance(access, &claim, plan, schema.at)).await?;
+            let outcome = advance(access, &claim, plan, schema.at).await?;
             cost.add(started_at.elapsed());
             outcome
         };
@@ -129,7 +129,7 @@ async fn advance(
         .context
         .replication
         .set_startup_wait(format!("the first copy: it brings {} up to date", claim.table));
-    match apply_changes(access, plan, snapshot).await {
+    match Box::pin(apply_changes(access, plan, snapshot)).await {
         Ok(()) => compare_counts(access, claim, snapshot).await,
         Err(Failure::Outdated(why) | Failure::Permanent(why)) => Ok(Outcome::Lost(why)),
         Err(passing) => Err(passing),

@@ -111,7 +111,7 @@ async fn end(
     snapshot: CommitTs,
 ) -> Result<(), Failure> {
     hold::release(context).await;
-    let mut session = Box::pin(Session::open_with_retry(destination)).await?;
+    let mut session = Session::open_with_retry(destination).await?;
     Fill::forget(&mut session, &context.settings.sink.checkpoint_schema, snapshot).await?;
     session.close().await;
     journal.save_first_copy(None).await?;
@@ -126,7 +126,7 @@ async fn copy_patiently(access: &Access, journal: &Journal) -> Result<CommitTs, 
     let mut snapshots = 1;
     let mut backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(10));
     loop {
-        match Box::pin(attempt(access, journal, given_up)).await {
+        match attempt(access, journal, given_up).await {
             Ok(snapshot) => return Ok(snapshot),
             Err(Failure::Transient(why) | Failure::Full(why)) => {
                 tracing::warn!(why, "the first copy waits");
@@ -163,9 +163,9 @@ async fn attempt(
         tracing::info!(snapshot = %copy.snapshot, "continuing the first copy");
         schema
     } else {
-        Box::pin(begin(access, journal, &mut copy)).await?
+        begin(access, journal, &mut copy).await?
     };
-    Box::pin(filling::run(access, &schema, &copy)).await?;
+    filling::run(access, &schema, &copy).await?;
     Ok(copy.snapshot)
 }
 
@@ -177,7 +177,7 @@ async fn begin(
 ) -> Result<Schema, Failure> {
     journal.discard_copies().await?;
     if journal.first_copy().is_some() {
-        Box::pin(leftovers::take_stock(access, journal, copy)).await?;
+        leftovers::take_stock(access, journal, copy).await?;
         leftovers::remove(access, journal, copy, |content| *content == Content::Obsolete).await?;
     }
     let snapshot = access.now().await?;
@@ -185,7 +185,7 @@ async fn begin(
     let schema = access.schema(snapshot).await?;
     let mut reader = access.reader_at(snapshot).await?;
     expect_no_ddl(&mut reader, &Vec::from_iter(schema.objects.values())).await?;
-    Box::pin(keeping::advance_all(access, journal, &schema, copy)).await?;
+    keeping::advance_all(access, journal, &schema, copy).await?;
     // Sequences go only now, because the default of a finished table may name one.
     leftovers::remove(access, journal, copy, |content| !matches!(content, Content::Finished(_)))
         .await?;
@@ -204,7 +204,7 @@ async fn begin(
         groups.push(&[]);
     }
     for objects in groups {
-        Box::pin(definitions::create_all(access, &mut reader, &schema, objects)).await?;
+        definitions::create_all(access, &mut reader, &schema, objects).await?;
         hold::renew(access, snapshot).await?;
     }
     reader.close().await;

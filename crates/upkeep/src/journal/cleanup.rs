@@ -27,7 +27,7 @@ pub(super) async fn run(
             state.progress = None;
             state.is_lossy = *is_lossy;
         });
-        report = Box::pin(finish_swap(context, destination, &copy.table, swap)).await?;
+        report = finish_swap(context, destination, &copy.table, swap).await?;
         report.problems.extend_from_slice(problems);
         if let Some(saved_in) = &report.saved_in {
             let note =
@@ -43,7 +43,7 @@ pub(super) async fn run(
             context.tables.save()?;
         }
     }
-    Box::pin(drop_tables(context, destination, copy)).await?;
+    drop_tables(context, destination, copy).await?;
     Ok(report.problems)
 }
 

@@ -53,27 +53,27 @@ impl Attempt<'_> {
         &self,
         saved: &mut Option<SavedTable>,
     ) -> Result<RepairedRows, BatchFailure> {
-        let mut prepared = Box::pin(self.prepare()).await?;
+        let mut prepared = self.prepare().await?;
         self.update_saved_table(&mut prepared.repair, saved).await?;
         let saved = saved.as_ref().map(|table| &table.rows);
         let ExactPause { pause, versions: _versions } =
             position::pause(self.access, self.defined_at).await?;
         let limit = prepared.pause_limit;
-        let written = timeout(limit, Box::pin(self.write(&mut prepared, &pause, saved))).await;
+        let written = timeout(limit, self.write(&mut prepared, &pause, saved)).await;
         let Prepared { source, repair, .. } = prepared;
         let rows = match written.unwrap_or(Err(BatchFailure::TooSlow)) {
             Ok(rows) => rows,
             Err(batch_failure) => {
                 // No COMMIT was sent, so the replication can go on.
                 drop(pause);
-                Box::pin(repair.abandon()).await;
+                repair.abandon().await;
                 return Err(batch_failure);
             }
         };
         let saved_in = saved.map(|saved| saved.quoted_name().to_owned());
         let commit = Commit { repair, pause, table: self.name.clone(), rows, saved_in };
         // The caller may drop this future, which must not end the pause during the COMMIT.
-        let committed = tokio::spawn(Box::pin(commit.run())).await;
+        let committed = tokio::spawn(commit.run()).await;
         source.close().await;
         committed.map_err(|error| Failure::Permanent(error.to_string()))??;
         Ok(rows)

@@ -40,27 +40,26 @@ pub(super) async fn run(job: &mut Job<'_>, attempts: &mut Attempts) -> Result<()
                 "it has {size}, and repair-max-size is {limit}"
             )));
         }
-        Box::pin(create(job, &mut reader)).await?;
+        create(job, &mut reader).await?;
     }
     reader.close().await;
     let snapshot = job.copy.snapshot;
     tracing::info!(table = %job.copy.table, %snapshot, resumed, "copying a table");
-    Box::pin(fill(job, size.rows, attempts)).await
+    fill(job, size.rows, attempts).await
 }
 
 async fn create(job: &mut Job<'_>, reader: &mut SnapshotReader) -> Result<(), Failure> {
     let table = &job.filled.source;
-    Box::pin(privileges::check(job.access, &[table])).await?;
+    privileges::check(job.access, &[table]).await?;
     expect_no_ddl(reader, &[table]).await?;
     if is_being_imported(&table.table.json) {
         return Err(Failure::Transient("an import is filling the table".to_owned()));
     }
-    let source = Box::pin(source_definitions(job, reader)).await?;
+    let source = source_definitions(job, reader).await?;
     job.journal.save(&job.copy).await?;
     let temporary = job.copy.temporary_name();
-    Box::pin(definitions::create_copy(job.access, reader, table, &source.present, &temporary))
-        .await?;
-    let blueprint = Box::pin(adapt(job, &source)).await;
+    definitions::create_copy(job.access, reader, table, &source.present, &temporary).await?;
+    let blueprint = adapt(job, &source).await;
     // A DDL of the source may be the cause of a refusal.
     job.show(PREPARING)?;
     job.copy.blueprint = blueprint?;
@@ -131,8 +130,7 @@ async fn fill(
         max_bytes: job.access.copy_limit(job.copy.request).map(|limit| limit.0),
         ..job.access.fill(job.copy.snapshot)
     };
-    let work =
-        async { Box::pin(fill.run(std::slice::from_ref(&job.filled))).await.map_err(explain) };
+    let work = async { fill.run(std::slice::from_ref(&job.filled)).await.map_err(explain) };
     let title = format!("copying {}", job.copy.table);
     let progress = Progress { title, rows: &fill.rows, expected_rows };
     let doubts = progress.watch(work, |text| job.show(&text)).await;

@@ -44,26 +44,28 @@ impl<'a> Job<'a> {
     }
 
     /// Runs `work`, and drops it as soon as [`Job::show`] fails.
-    pub(super) async fn watch<T>(
+    pub(super) fn watch<T>(
         &self,
         activity: &str,
         work: impl Future<Output = T>,
-    ) -> Result<T, Failure> {
-        while_ok(|| self.show(activity), work).await
+    ) -> impl Future<Output = Result<T, Failure>> {
+        while_ok(|| self.show(activity), work)
     }
 }
 
 /// Runs `work`, and drops it as soon as `check` fails.
-pub(super) async fn while_ok<T>(
+pub(super) fn while_ok<T>(
     check: impl Fn() -> Result<(), Failure>,
     work: impl Future<Output = T>,
-) -> Result<T, Failure> {
+) -> impl Future<Output = Result<T, Failure>> {
     let mut work = Box::pin(work);
-    loop {
-        check()?;
-        tokio::select! {
-            result = &mut work => return Ok(result),
-            () = sleep(POLL_INTERVAL) => {}
+    async move {
+        loop {
+            check()?;
+            tokio::select! {
+                result = &mut work => return Ok(result),
+                () = sleep(POLL_INTERVAL) => {}
+            }
         }
     }
 }

@@ -37,7 +37,7 @@ pub(crate) async fn finish_swaps(
         if (has_moved || plans_again) && swap.is_untouched(&mut session).await? {
             session.close().await;
             journal.save(&unswapped).await?;
-        } else if let Some(why) = Box::pin(run(context, journal, &copy, session)).await? {
+        } else if let Some(why) = run(context, journal, &copy, session).await? {
             tracing::info!(table = %copy.table, %why, "the swap is put off");
         }
     }
@@ -53,7 +53,7 @@ pub(super) async fn run(
     mut session: SwapSession,
 ) -> Result<Option<SwapError>, Failure> {
     let Stage::Swapping { position, swap, doubts } = &copy.stage else { return Ok(None) };
-    let outcome = Box::pin(swap.run(&mut session)).await?;
+    let outcome = swap.run(&mut session).await?;
     session.close().await;
     match outcome {
         SwapOutcome::Refused(why) => {

@@ -74,7 +74,7 @@ pub(super) async fn run(job: &Job<'_>, attempts: &mut Attempts) -> Result<Vec<St
         attempts,
         preparation_time: FIRST_PREPARATION_TIME,
     };
-    Box::pin(swapper.catch_up.resume()).await?;
+    swapper.catch_up.resume().await?;
     let problems = swapper.try_until_swapped().await?;
     swapper.catch_up.close().await;
     Ok(problems)
@@ -85,7 +85,7 @@ impl Swapper<'_> {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(10));
         let mut waits_since = None;
         loop {
-            let what = match Box::pin(self.try_once()).await {
+            let what = match self.try_once().await {
                 Ok(problems) => return Ok(problems),
                 Err(SwapFailure::Failed(failure)) => return Err(failure),
                 Err(SwapFailure::Wait(what)) => what,
@@ -141,9 +141,8 @@ impl Swapper<'_> {
     async fn catch_up(&mut self) -> Result<(), Failure> {
         for _ in 0..MAX_ROUNDS {
             let started_at = Instant::now();
-            let round = Box::pin(
-                self.catch_up.advance(self.job.access.context.replication.applied_through()),
-            );
+            let round =
+                self.catch_up.advance(self.job.access.context.replication.applied_through());
             let result = self.job.watch(CATCHING_UP, round).await?;
             self.attempts.note(CopyStep::Position(self.catch_up.position()));
             result?;
@@ -208,7 +207,7 @@ async fn rename(
         job.journal.save(&copy).await?;
         renaming::run(&job.access.context, job.journal, &copy, session).await
     };
-    match Box::pin(renamed).await {
+    match renamed.await {
         Ok(None) => {
             pause.set_outcome(PauseOutcome::Swapped);
             Ok(pause)

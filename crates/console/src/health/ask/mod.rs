@@ -72,7 +72,7 @@ impl Doctor {
         let addresses = pd_addresses(self.pd_urls());
         let hosts = addresses.split_terminator(',');
         let pd = join_all(hosts.map(|host| asker.ask(host, "/version", |_| async { Ok(()) })));
-        let (oracle, pd, mut state) = join!(oracle, pd, Box::pin(self.ask_nodes(tables)));
+        let (oracle, pd, mut state) = join!(oracle, pd, self.ask_nodes(tables));
         if let Ok(oracle) = &oracle {
             state.now = Ts::compose(
                 state.now.physical().saturating_add_signed(oracle.clock.ahead_millis),
@@ -158,7 +158,7 @@ impl Doctor {
         (state.tidb, state.pumps, state.drainers) =
             join!(join_all(tidb), join_all(pumps), join_all(drainers));
         let asker = &self.asker();
-        let tables = Box::pin(tables::ask(asker, &state, earlier_tables));
+        let tables = tables::ask(asker, &state, earlier_tables);
         (state.restorable, state.tables) = join!(self.ask_restorable(&state), tables);
         state
     }

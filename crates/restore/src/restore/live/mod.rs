@@ -265,7 +265,7 @@ impl LiveDataCheck {
                 self.until_next_ddl,
                 context,
             );
-            differences = Box::pin(find).await?;
+            differences = find.await?;
         }
         let sampled = compare::find_differences(
             &mut session,

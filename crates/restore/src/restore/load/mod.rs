@@ -39,8 +39,17 @@ pub async fn restore_with_backup(
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<Summary, Error> {
+    // Boxed, because drills and undos of DDLs would hold the state of a whole restore.
+    Box::pin(load_and_restore(settings, context, log)).await
+}
+
+async fn load_and_restore(
+    settings: &RestoreSettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<Summary, Error> {
     let (Some(backup), Some(destination)) = (&settings.backup, settings.database()) else {
-        return Box::pin(restore(settings, context, log)).await;
+        return restore(settings, context, log).await;
     };
     settings.check_stop()?;
     let mut settings = settings.clone();
@@ -53,14 +62,14 @@ pub async fn restore_with_backup(
         // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
         let form = context.dump_form.clone();
-        let loading = Box::pin(load(&settings, &plan, destination, form, omissions.clone()));
+        let loading = load(&settings, &plan, destination, form, omissions.clone());
         tokio::select! {
             loaded = loading => loaded?,
             () = context.stopped() => return Err(Error::LoadInterrupted),
         }
         settings.is_newly_loaded = true;
     }
-    let mut summary = match Box::pin(restore(&settings, context, log)).await {
+    let mut summary = match restore(&settings, context, log).await {
         Err(Error::LiveDestination { rows }) if settings.is_newly_loaded => {
             let why = format!(
                 "it lacks rows that the binlogs change, or has other values: {rows}. Was it made \
@@ -87,14 +96,14 @@ pub async fn plan_with_backup(
     context: &Context,
 ) -> Result<Plan, Error> {
     let (Some(backup), Some(destination)) = (&settings.backup, settings.database()) else {
-        return Box::pin(crate::restore::plan::plan(settings, context)).await;
+        return crate::restore::plan::plan(settings, context).await;
     };
     let load = LoadPlan::open(settings, backup, destination).await;
     let mut settings = settings.clone();
     if let Ok(load) = &load {
         settings.loaded_tables = load.table_names();
     }
-    let mut plan = Box::pin(crate::restore::plan::plan(&settings, context)).await?;
+    let mut plan = crate::restore::plan::plan(&settings, context).await?;
     match load {
         Ok(load) => plan.backup_lines.push(load.description()),
         Err(refusal) => plan.refusals.insert(0, refusal.to_string()),
@@ -105,8 +114,8 @@ pub async fn plan_with_backup(
 /// Checks that the binlogs after the backup are complete, and that the destination is not the
 /// source. Runs before the load.
 async fn check_range(settings: &RestoreSettings) -> Result<Range, Error> {
-    let mut range = Box::pin(CheckedRange::open_unchecked(&settings.range)).await?;
-    Box::pin(LiveDataCheck::open(settings, &range, None)).await?;
+    let mut range = CheckedRange::open_unchecked(&settings.range).await?;
+    LiveDataCheck::open(settings, &range, None).await?;
     let after = range.requested_range.after;
     range.check_and_wait(after, settings.range.allow_gaps).await?;
     Ok(range.range)

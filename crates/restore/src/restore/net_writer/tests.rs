@@ -347,14 +347,14 @@ async fn check_history(destination: &Destination, seed: u64) -> bool {
             sink.checkpoint().await.unwrap().map_or(CommitTs::ZERO, |saved| saved.commit_ts);
         let mut queue = SinkQueue::new(sink, saved);
         if interruptions == 0 {
-            Box::pin(restore(&mut queue, &source.events, &mut rng)).await;
+            restore(&mut queue, &source.events, &mut rng).await;
             queue.sink.close().await.unwrap();
             break;
         }
         let events = source.events.get(..rng.random_range(1..=source.events.len())).unwrap();
         let pause = Duration::from_micros(rng.random_range(0..60_000));
         if rng.random_bool(0.5) {
-            let restoring = Box::pin(restore(&mut queue, events, &mut rng));
+            let restoring = restore(&mut queue, events, &mut rng);
             has_cancelled |= tokio::time::timeout(pause, restoring).await.is_err();
         } else {
             // All submitted events are durable, but the collected rows and the position are not.
@@ -407,7 +407,7 @@ async fn check_seeds(count: u64, check: impl AsyncFn(u64) -> bool) {
 async fn interrupted_restores_into_a_file_end_with_the_rows_of_the_source() {
     check_seeds(40, async |seed: u64| {
         let folder = tempfile::tempdir().unwrap();
-        Box::pin(check_history(&Destination::Sqlite(folder.path().join("restored.db")), seed)).await
+        check_history(&Destination::Sqlite(folder.path().join("restored.db")), seed).await
     })
     .await;
 }
@@ -426,7 +426,7 @@ async fn interrupted_restores_into_mariadb_end_with_the_rows_of_the_source() {
         for database in [SCHEMA, "tidb_binlog", "tidb_binlog_recycle_bin"] {
             server.sql(&format!("DROP DATABASE IF EXISTS {database}")).unwrap();
         }
-        Box::pin(check_history(&destination, seed)).await
+        check_history(&destination, seed).await
     })
     .await;
 }

@@ -214,7 +214,7 @@ impl DestinationColumns {
             && own_indexes.are_expired(now, known_tables)
             && pipeline.has_done(own_indexes.readable_after)
         {
-            let read = Box::pin(own_indexes.read(connection, table)).await;
+            let read = own_indexes.read(connection, table).await;
             read.map_err(Error::cannot("read the destination's indexes"))?;
         }
         Ok(())

@@ -61,8 +61,7 @@ impl DdlRun {
                 && let Some(tables) = sink_tables
             {
                 let DdlRun { ddl, compares_bytes, .. } = self;
-                Box::pin(earlier_rows::protect(connection, ddl, &tables.schema, *compares_bytes))
-                    .await?;
+                earlier_rows::protect(connection, ddl, &tables.schema, *compares_bytes).await?;
             }
             // After a crash, the intent means that all earlier rows of these tables are applied.
             self.save_intent(connection, sink_tables, intent).await?;
@@ -86,7 +85,7 @@ impl DdlRun {
                 Err(error) => {
                     // The statement may have left a transaction open.
                     connection.close_session().await;
-                    Box::pin(connection.doubts.set_aside_for_ddl(&self.ddl, error)).await?;
+                    connection.doubts.set_aside_for_ddl(&self.ddl, error).await?;
                     intent.is_done = true;
                     return self.save_intent(connection, sink_tables, intent).await;
                 }
@@ -173,7 +172,7 @@ impl DdlRun {
     /// Puts the tables in doubt that the DDL has defined in another way than in the source.
     async fn check_result(&self, connection: &mut Connection) -> Result<(), Error> {
         for change in &self.ddl.changes {
-            if let Some(difference) = Box::pin(ddl_result::difference(connection, change)).await?
+            if let Some(difference) = ddl_result::difference(connection, change).await?
                 && let Some(table) = change.tables().pop()
             {
                 let reason = format!("after a DDL, the destination {difference}");

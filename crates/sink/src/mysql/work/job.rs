@@ -44,7 +44,7 @@ impl Job {
         loop {
             match self.attempt(connection, sink_tables).await {
                 Err(error) if !matches!(self, Job::Ddl(_)) => {
-                    Box::pin(connection.doubts.set_aside_for_rows(error)).await?;
+                    connection.doubts.set_aside_for_rows(error).await?;
                 }
                 result => return result,
             }
@@ -58,12 +58,12 @@ impl Job {
     ) -> Result<(), Error> {
         match self.run_once(connection, sink_tables).await {
             Err(error) if error.is_failed_assertion() => {
-                Box::pin(self.run_despite_misplaced_rows(connection, sink_tables, error)).await
+                self.run_despite_misplaced_rows(connection, sink_tables, error).await
             }
             // Let each statement check its keys, to learn which table has the duplicate.
             Err(error) if error.is_duplicate_at_commit() => {
                 let setting = "tidb_constraint_check_in_place = 1";
-                Box::pin(self.run_with(setting, connection, sink_tables)).await
+                self.run_with(setting, connection, sink_tables).await
             }
             result => result,
         }
@@ -139,7 +139,7 @@ impl Job {
                 Ok(())
             }
             Job::ProgressTransaction(transaction) => transaction.run(connection, sink_tables).await,
-            Job::Large(step) => Box::pin(step.run(connection, sink_tables)).await,
+            Job::Large(step) => step.run(connection, sink_tables).await,
             Job::Ddl(ddl_run) => ddl_run.run(connection, sink_tables).await,
         }
     }

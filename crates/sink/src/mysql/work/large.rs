@@ -41,7 +41,7 @@ impl LargeStep {
         connection.rollback().await;
         let why = error.to_string();
         if !error.is_retryable() {
-            Box::pin(connection.doubts.set_aside_for_rows(error)).await?;
+            connection.doubts.set_aside_for_rows(error).await?;
         }
         Err(Error::Interrupted { commit_ts: self.location().commit_ts, why })
     }

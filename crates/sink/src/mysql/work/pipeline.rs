@@ -223,9 +223,9 @@ async fn run_jobs(
                 Some(tables),
             ) => {
                 let writer = SerialWriter::new(&mut connection, tables, max_allowed_packet);
-                Box::pin(run_batches(&shared, writer, vec![(id, first)])).await
+                run_batches(&shared, writer, vec![(id, first)]).await
             }
-            (job, _, tables) => Box::pin(job.run(&mut connection, tables)).await,
+            (job, _, tables) => job.run(&mut connection, tables).await,
         };
         {
             let mut state = shared.lock();

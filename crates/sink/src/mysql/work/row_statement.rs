@@ -230,7 +230,7 @@ impl SingleRowStatement {
         }
         for obstacle in self.guard.iter().flat_map(|guard| &guard.obstacles) {
             if result.as_ref().is_err_and(is_duplicate) {
-                Box::pin(self.displace(connection, in_transaction, obstacle)).await?;
+                self.displace(connection, in_transaction, obstacle).await?;
                 result = connection.execute_single_row(sql, in_transaction).await;
             }
         }

@@ -102,7 +102,7 @@ impl<'a> SerialWriter<'a> {
         }
         for (id, transaction) in earlier.into_iter().chain(next) {
             let job = Job::ProgressTransaction(transaction);
-            let result = Box::pin(job.run(self.connection, Some(self.sink_tables))).await;
+            let result = job.run(self.connection, Some(self.sink_tables)).await;
             result.map_err(Error::with_exceeded_limit)?;
             finish(id);
         }
@@ -164,7 +164,7 @@ impl<'a> SerialWriter<'a> {
             | TxnPart::BulkDelete(_)
             | TxnPart::MassDelete(_) => {
                 self.flush().await?;
-                let result = Box::pin(part.run(self.connection, false)).await;
+                let result = part.run(self.connection, false).await;
                 result.map_err(|error| error.into_error().into())
             }
         }

@@ -36,7 +36,7 @@ async fn in_each_way(
     for batch_rows in [None, Some(7)] {
         reset();
         let settings = UndoSettings { batch_rows, ..skipping(server) };
-        check(&Box::pin(run(&settings, plan())).await.unwrap().outcome());
+        check(&run(&settings, plan()).await.unwrap().outcome());
     }
 }
 
