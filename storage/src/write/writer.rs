@@ -57,6 +57,11 @@ pub(crate) struct Writer {
     group_wait: GroupCommitWait,
     /// Set if the last step has left a backlog.
     backlog_pause: Option<BacklogPause>,
+    /// How much of the present backlog is copied.
+    copied_backlog_bytes: usize,
+    /// Whether a backlog of more than a file has ended since the last cycle. Its prewrites take
+    /// space until their deletions are flushed, and an idle store would not flush for hours.
+    has_backlog_to_free: bool,
     pace: Pace,
 }
 
@@ -80,6 +85,8 @@ impl Writer {
             last_flush_at,
             group_wait,
             backlog_pause,
+            copied_backlog_bytes: 0,
+            has_backlog_to_free: false,
             pace: Pace::default(),
         }
     }
@@ -309,6 +316,7 @@ impl Writer {
         self.shared.counters.missing_prewrites.add(stats.missing_prewrites);
         self.shared.counters.settled_bytes.add(stats.bytes);
         self.shared.counters.read_back_records.add(stats.read_back_records);
+        self.count_backlog_step(stats.bytes);
         self.shared.publish_watermark(advance.watermark);
         if has_no_records {
             // The next batch may come much later. Store the watermark now, for programs that
@@ -317,6 +325,15 @@ impl Writer {
         }
         self.flush_if_due()?;
         Ok(true)
+    }
+
+    fn count_backlog_step(&mut self, bytes: usize) {
+        if self.backlog_pause.is_some() {
+            self.copied_backlog_bytes += bytes;
+        } else if std::mem::take(&mut self.copied_backlog_bytes) > self.shared.tuning.log_file_bytes
+        {
+            self.has_backlog_to_free = true;
+        }
     }
 
     /// Writes records into `log`, and commits the small writes that arrive meanwhile.
@@ -367,7 +384,7 @@ impl Writer {
         let now = self.shared.clock.monotonic();
         let is_overdue =
             is_captured && now.saturating_sub(self.last_flush_at) >= tuning.captured_flush_interval;
-        if !many_watermarks && !has_bytes_for(1) && !is_overdue {
+        if !many_watermarks && !has_bytes_for(1) && !is_overdue && !self.has_backlog_to_free {
             return Ok(());
         }
         if self.flusher.has_running_cycle() {
@@ -381,7 +398,8 @@ impl Writer {
         let deletions = self.log_writer.take_deletions();
         // Each flush of `log` begins a new write-ahead log. A captured store writes little to that
         // log, so flush the other column families right away. RocksDB can then delete the old log.
-        let flush_others = is_captured
+        let flush_others = std::mem::take(&mut self.has_backlog_to_free)
+            || is_captured
             || many_watermarks
             || 2 * self.committer.prewrite_bytes >= tuning.prewrite_flush_bytes;
         if flush_others {

@@ -275,3 +275,25 @@ fn no_compaction_rewrites_the_prewrites_of_a_backlog() {
     assert_eq!(families_without_compactions(&dir), 0);
     assert!(rows(&store) == backlog());
 }
+
+#[test]
+fn the_space_of_a_backlog_returns_without_new_writes() {
+    let mut options = unsynced();
+    options.tuning = Tuning { log_file_bytes: 4 << 20, ..Tuning::default() };
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), options).unwrap();
+    write_backlog(&store);
+    store.flush().unwrap();
+    assert_ne!(metric(&store, "pending_file_bytes"), 0);
+
+    store.write(rollback(STALLING)).unwrap();
+    let mut now = 1000;
+    eventually("the prewrites are gone", || {
+        // An idle pump does both from time to time.
+        now += 1;
+        store.offer_ts(CommitTs::new(now));
+        store.gc(CommitTs::ZERO).unwrap();
+        metric(&store, "pending_file_bytes") == 0
+    });
+    assert_eq!(rows(&store), backlog());
+}
