@@ -35,13 +35,27 @@ pub(crate) fn gc(
     target: CommitTs,
     read_through: Option<CommitTs>,
 ) -> Result<CommitTs, Error> {
+    let safe_point = delete_records(shared, target, read_through)?;
+    // Tombstones also pile up while a hold keeps all records. Their compaction may take minutes, so
+    // it runs without GC's lock. During a backlog, it would rewrite the prewrites just before their
+    // deletion.
+    if !shared.pairing.lock().has_backlog() {
+        shared.writable_db()?.drop_tombstones(&[Cf::Bundle, Cf::Pending, Cf::Commit])?;
+    }
+    Ok(safe_point)
+}
+
+fn delete_records(
+    shared: &Shared,
+    target: CommitTs,
+    read_through: Option<CommitTs>,
+) -> Result<CommitTs, Error> {
     let _one_at_a_time = shared.gc_lock.lock();
     let db = shared.writable_db()?;
     let old_safe_point = shared.safe_point();
     let safe_point = target.min(shared.watermark());
     if safe_point <= old_safe_point {
-        // Tombstones also pile up while a hold keeps all records.
-        free_space(shared, old_safe_point)?;
+        delete_files(shared, old_safe_point)?;
         return Ok(old_safe_point);
     }
     let mut gaps = shared.stored_gaps.lock().purged_unread.clone();
@@ -68,12 +82,12 @@ pub(crate) fn gc(
     // Sending fails if the store is being closed. Then recovery deletes these gaps at the next
     // start.
     let _ = shared.queue.push(WriterCommand::ForgetGaps(safe_point));
-    free_space(shared, safe_point)?;
+    delete_files(shared, safe_point)?;
     tracing::info!(%safe_point, "GC deletes the binlogs at or below the safe point");
     Ok(safe_point)
 }
 
-fn free_space(shared: &Shared, safe_point: CommitTs) -> Result<(), Error> {
+fn delete_files(shared: &Shared, safe_point: CommitTs) -> Result<(), Error> {
     let last_deleted = LogKey {
         commit_ts: safe_point,
         start_ts: binlog_types::StartTs::new(u64::MAX),
@@ -87,12 +101,7 @@ fn free_space(shared: &Shared, safe_point: CommitTs) -> Result<(), Error> {
         std::thread::sleep(PAUSE_FACTOR * begun.elapsed());
     }
     let db = shared.writable_db()?;
-    db.delete_files_through(Cf::Log, &last_deleted, |key| is_overdue(shared, key))?;
-    if shared.pairing.lock().has_backlog() {
-        // A compaction would rewrite the prewrites of the backlog just before their deletion.
-        return Ok(());
-    }
-    db.drop_tombstones(&[Cf::Bundle, Cf::Pending, Cf::Commit])
+    db.delete_files_through(Cf::Log, &last_deleted, |key| is_overdue(shared, key))
 }
 
 /// Whether a purged record has waited long enough for the rest of its file to expire.

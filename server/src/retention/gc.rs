@@ -82,24 +82,30 @@ fn checkpoint(node: &NodeStatus) -> CommitTs {
 }
 
 /// Runs GC 90 seconds after the start, then at its interval and on request, until the pump stops.
+///
+/// A stop does not wait for a run, which may be in a long compaction. The store cancels that
+/// compaction when it closes.
 pub(crate) async fn run(context: SharedContext) {
+    context.stop.run_until_cancelled(repeat(&context)).await;
+}
+
+async fn repeat(context: &SharedContext) {
     let mut next_run = Instant::now() + FIRST_RUN_AFTER;
     let mut next_schema_run = next_run;
     loop {
         tokio::select! {
-            () = context.stop.cancelled() => return,
             () = tokio::time::sleep_until(next_run) => {}
             () = context.gc.wait_for_request() => next_schema_run = Instant::now(),
         }
         context.gc.set_running(true);
-        if let Some(plan) = plan_run(&context).await {
+        if let Some(plan) = plan_run(context).await {
             let with_schema = next_schema_run <= Instant::now();
-            delete_old_binlogs(&context, &plan, with_schema).await;
+            delete_old_binlogs(context, &plan, with_schema).await;
             if with_schema {
                 next_schema_run = Instant::now() + SCHEMA_INTERVAL;
             }
         } else {
-            free_space(&context).await;
+            free_space(context).await;
         }
         context.gc.set_running(false);
         next_run = next_run.max(Instant::now() + interval(context.settings.retention));

@@ -1,10 +1,12 @@
 //! Spreads a long compaction over time, so that it leaves disk and processors to the commits.
 //!
 //! The store's compactions read obsolete entries, and write next to nothing. So the limit applies
-//! to reads. Flushes only write, and RocksDB does not count the reads of cursors and lookups.
+//! to reads. RocksDB does not count those of cursors and lookups. A flush reads only the end of its
+//! new file, and goes first.
 //!
-//! RocksDB tunes the limit itself. After a rest, it allows a twentieth of [`MAX_BYTES_PER_SECOND`].
-//! It adds 5 % for each second in which compactions wait, so they also keep up with a fast writer.
+//! RocksDB tunes the limit itself, up to [`MAX_BYTES_PER_SECOND`]. It allows half of that just after
+//! a start, and a twentieth after a rest. It adds 5 % for each second in which compactions wait
+//! nearly all the time, so they keep up with a fast writer.
 //! See `GenericRateLimiter::TuneLocked` in
 //! <https://github.com/facebook/rocksdb/blob/main/util/rate_limiter.cc>.
 
@@ -14,7 +16,7 @@ use rocksdb::{AsRawPtr as _, Options};
 const MAX_BYTES_PER_SECOND: i64 = 400 << 20;
 /// RocksDB hands out bytes once in each period, and tunes the limit after a hundred periods.
 const REFILL_PERIOD_MICROS: i64 = 10_000;
-/// RocksDB's default. It matters only if flushes wait, too.
+/// RocksDB's default: in one of so many periods, a compaction goes before a flush.
 const FAIRNESS: i32 = 10;
 /// `RateLimiter::Mode::kReadsOnly`.
 const READS_ONLY: i32 = 0;
@@ -50,7 +52,7 @@ mod tests {
 
     /// Checks only a lower bound for the time, which a slow machine cannot miss.
     #[test]
-    fn a_compaction_waits_for_the_limit_but_flushes_and_cursors_do_not() {
+    fn a_compaction_waits_for_the_limit_but_writes_and_cursors_do_not() {
         let dir = tempfile::tempdir().unwrap();
         let settings = DbSettings { memtable_bytes: 64 << 20, ..DbSettings::small() };
         let db = Db::open(dir.path(), &settings).unwrap();
