@@ -66,7 +66,8 @@ async fn is_in_doubt(folder: &Path, after: u64, through: u64) -> bool {
     let out = tempfile::tempdir().unwrap();
     let text = DestinationSettings::Text { format: Format::Print, path: out.path().join("out") };
     let settings = RestoreSettings::new(range, text);
-    let summary = restore(&settings, &Context::default(), &mut ActionLog::new(None)).await.unwrap();
+    let summary =
+        Box::pin(restore(&settings, &Context::default(), &mut ActionLog::new(None))).await.unwrap();
     summary.tables_in_doubt().count() > 0
 }
 

@@ -20,9 +20,8 @@ async fn printed_files(name: &str) -> Vec<u8> {
     let dir = tempfile::tempdir().unwrap();
     binlog_testkit::fixtures::unpack_drainer_files(name, dir.path()).unwrap();
     let out = dir.path().join("printed.txt");
-    restore(&print_files(dir.path(), out.clone()), &Context::default(), &mut ActionLog::new(None))
-        .await
-        .unwrap();
+    let settings = print_files(dir.path(), out.clone());
+    Box::pin(restore(&settings, &Context::default(), &mut ActionLog::new(None))).await.unwrap();
     std::fs::read(out).unwrap()
 }
 
@@ -38,7 +37,7 @@ async fn a_corrupt_record_is_skipped_only_with_allow_gaps() {
     let print = async |allow_gaps: bool| {
         let mut settings = print_files(dir.path(), dir.path().join(format!("{allow_gaps}.txt")));
         settings.range.allow_gaps = allow_gaps;
-        restore(&settings, &Context::default(), &mut ActionLog::new(None)).await
+        Box::pin(restore(&settings, &Context::default(), &mut ActionLog::new(None))).await
     };
     let error = format!("{:#}", anyhow::Error::from(print(false).await.unwrap_err()));
     assert!(error.contains("is corrupt"), "{error}");

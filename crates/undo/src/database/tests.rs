@@ -59,7 +59,7 @@ async fn open(settings: &UndoSettings) -> Result<UndoInDatabase, Error> {
 }
 
 async fn run(settings: &UndoSettings, plan: UndoPlan) -> Result<UndoReport, Error> {
-    open(settings).await?.run(plan, settings, &Context::default()).await
+    Box::pin(open(settings).await?.run(plan, settings, &Context::default())).await
 }
 
 /// Returns why the undo did not start or did not finish, without what it says about the changes.

@@ -131,8 +131,7 @@ impl Shop {
         let settings = UndoSettings { batch_rows, skip_conflicts, ..settings(server) };
         let undo = open(&settings).await.map_err(|error| error.to_string())?;
         let plan = self.plan(column_options(), undo.earlier_run().earlier_runs, usize::MAX);
-        let report = undo
-            .run(plan, &settings, &Context::default())
+        let report = Box::pin(undo.run(plan, &settings, &Context::default()))
             .await
             .map_err(|error| cause(&error).to_string())?;
         Ok(format!("{report}\n{}\n", report.outcome()))
