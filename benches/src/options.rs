@@ -124,6 +124,9 @@ fn millis(text: &str) -> Result<Duration, std::num::ParseIntError> {
 impl Options {
     /// The settings in one line.
     pub(crate) fn headline(&self) -> String {
+        if self.benchmarks == ["soak"] {
+            return format!("mixed sizes, {} writers, seed {}", self.writers(), self.seed);
+        }
         let length = match self.duration {
             Some(duration) => format!("{} s", duration.as_secs_f64()),
             None => format!("{} transactions", self.num),
