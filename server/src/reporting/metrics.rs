@@ -7,8 +7,8 @@ use binlog_types::CommitTs;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
-    Registry, TextEncoder, exponential_buckets,
+    CounterVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
+    IntGaugeVec, Opts, Registry, TextEncoder, exponential_buckets,
 };
 
 use crate::reporting::task_metrics::TaskMetrics;
@@ -38,6 +38,7 @@ pub(crate) struct Metrics {
     pub(crate) last_eviction: IntGauge,
     pub(crate) archive_lag: IntGauge,
     pub(crate) archive_errors: IntCounter,
+    pub(crate) reader_seconds: CounterVec,
     pub(crate) max_commit_ts: IntGauge,
     pub(crate) storage_size: IntGaugeVec,
     pub(crate) tikv_queries: IntCounter,
@@ -142,6 +143,14 @@ impl Metrics {
                 "binlog_pump_archive_errors_total",
                 "How many uploads to the archive have failed.",
             )?,
+            reader_seconds: CounterVec::new(
+                Opts::new(
+                    "binlog_pump_reader_seconds_total",
+                    "How long the scans and pulls that are behind have run, waited for a processor, \
+                     or rested for the writes.",
+                ),
+                &["state"],
+            )?,
             max_commit_ts: gauge("binlog_pump_storage_max_commit_ts", "max commit ts of storage")?,
             storage_size: IntGaugeVec::new(
                 Opts::new("binlog_pump_storage_storage_size_bytes", "storage size info"),
@@ -182,7 +191,8 @@ impl Metrics {
             )
             .buckets(exponential_buckets(0.001, 2.0, 22)?),
         )?;
-        let all: [Box<dyn Collector>; 23] = [
+        let all: [Box<dyn Collector>; 24] = [
+            Box::new(metrics.reader_seconds.clone()),
             Box::new(metrics.saved_bytes.clone()),
             Box::new(metrics.last_unsaved.clone()),
             Box::new(metrics.last_eviction.clone()),

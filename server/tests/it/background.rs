@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use binlog_cluster::{EmbeddedCluster, Hold};
+use binlog_proto::store::ScanRequest;
 use binlog_testkit::FarServer;
 use binlog_types::Ts;
 use tokio::time::{sleep, timeout};
 
 use crate::harness::{Client, TestPump, prewrite, rollback};
 use crate::http::{request, storage_metric};
+use crate::scan::scan;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -55,6 +57,33 @@ async fn a_watcher_that_waits_for_a_schema_shows_its_lag_and_has_a_low_priority(
     let stat = stats.find(|stat| stat.contains("(watcher)")).unwrap();
     assert!(stat.split(' ').nth(18).unwrap().parse::<i32>().unwrap() >= 10, "{stat}");
     pump.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scans_and_pulls_count_their_time_and_do_not_rest_without_writes() {
+    for is_pull in [false, true] {
+        let mut pump = TestPump::start().await;
+        let (commit_ts, _) = pump.client.transaction(1, 4 << 20).await;
+        let seconds = async |state: &str| {
+            let series = format!("binlog_pump_reader_seconds_total{{state=\"{state}\"}} ");
+            let metrics = request(&pump.addr, "GET", "/metrics").await;
+            metrics.lines().find_map(|line| line.strip_prefix(&series)?.parse::<f64>().ok())
+        };
+        let has_run = async || {
+            let mut client = Client::connect(&pump.addr).await;
+            if is_pull {
+                client.pull(0, commit_ts).await;
+            } else {
+                let through = commit_ts.cast_unsigned();
+                let request = ScanRequest { through, wait_millis: 60_000, ..Default::default() };
+                scan(&mut client, request).await.unwrap();
+            }
+            seconds("running").await > Some(0.0)
+        };
+        until("no time is counted", has_run).await;
+        assert_eq!(seconds("resting").await, Some(0.0));
+        pump.stop().await;
+    }
 }
 
 /// TiDB waits 15 s. At 20 ms, that is 750 round trips for 100 MB. This link is slower, so that the

@@ -4,7 +4,8 @@
 //! `pump` answers `WriteBinlog`: `mapping` decodes the binlog, and `malformed` explains decoding
 //! errors. `pull` answers `PullBinlogs`. `store` implements our own services, with the streams in
 //! `scan` and `schema`; `tables` filters a scan. The streams read the disk through `reader`, and
-//! `status` builds the gRPC errors. Uncompressed writes reach `pump` through `plain_write`.
+//! `rest` says how long they pause for the writes. `status` builds the gRPC errors. Uncompressed
+//! writes reach `pump` through `plain_write`.
 
 mod malformed;
 mod mapping;
@@ -12,6 +13,7 @@ mod plain_write;
 mod pull;
 mod pump;
 mod reader;
+mod rest;
 mod saved;
 mod scan;
 pub(crate) mod schema;

@@ -15,6 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 use super::reader::{self, ReadError, run_blocking};
+use super::rest::BatchMeter;
 use super::status;
 use super::tables::TableMatcher;
 use crate::context::{CountedPuller, SharedContext};
@@ -125,8 +126,12 @@ impl ScanStream {
                 return Err(status::stopping());
             }
             if self.scan.is_some() || self.open_scan()? {
-                let read = move || self.read_while_there_is_room(place).map(|()| self);
-                self = run_blocking(read).await.map_err(ReadError::into_status)??;
+                let read = move || self.read_while_there_is_room(place).map(|rest| (self, rest));
+                let rest;
+                (self, rest) = run_blocking(read).await.map_err(ReadError::into_status)??;
+                if !rest.is_zero() && !self.has_ended {
+                    self.context.stop.run_until_cancelled(tokio::time::sleep(rest)).await;
+                }
             } else if self.through.is_some_and(|through| self.complete_through >= through) {
                 self.has_ended = true;
                 place.send(self.empty_response());
@@ -137,18 +142,22 @@ impl ScanStream {
         Ok(())
     }
 
-    /// Never waits for the client, so a client that has stopped reading holds no thread.
+    /// Never waits for the client, so a client that has stopped reading holds no thread. Ends
+    /// early if the scan must rest, and returns for how long.
     fn read_while_there_is_room(
         &mut self,
         mut place: OwnedPermit<wire::ScanResponse>,
-    ) -> Result<(), Status> {
-        while let Some(response) = self.read_batch()?
-            && let Ok(next_place) = place.send(response).try_reserve_owned()
-            && !self.context.stop.is_cancelled()
-        {
-            place = next_place;
+    ) -> Result<Duration, Status> {
+        let context = self.context.clone();
+        loop {
+            let meter = BatchMeter::start(&context, self.complete_through);
+            let Some(response) = self.read_batch()? else { return Ok(Duration::ZERO) };
+            let rest = meter.map_or(Duration::ZERO, |it| it.rest(&context, self.complete_through));
+            match place.send(response).try_reserve_owned() {
+                Ok(next) if rest.is_zero() && !context.stop.is_cancelled() => place = next,
+                _ => return Ok(rest),
+            }
         }
-        Ok(())
     }
 
     /// Opens a scan. It ends at `through`, at the watermark or at the first gap that the client

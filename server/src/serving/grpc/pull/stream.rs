@@ -11,12 +11,14 @@ use binlog_types::{CommitTs, Gap, GapReason, Range};
 use bytes::Bytes;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;
 
 use super::frames::MessageEncoder;
 use super::joiner::Joiner;
 use crate::context::SharedContext;
 use crate::serving::grpc::reader::{self, RangeReader, ReadError};
+use crate::serving::grpc::rest::BatchMeter;
 use crate::serving::grpc::status;
 use crate::settings::config::PurgedPull;
 
@@ -45,6 +47,8 @@ pub(super) struct PullStream {
     ready_chunks: VecDeque<Bytes>,
     /// The error that follows after `ready_chunks`.
     pending_error: Option<ReadError>,
+    /// The end of the rest that follows after `ready_chunks`.
+    rests_until: Option<Instant>,
 }
 
 impl PullStream {
@@ -63,6 +67,7 @@ impl PullStream {
             encoder: Some(MessageEncoder::new(gzip, joiner)),
             ready_chunks: VecDeque::new(),
             pending_error: None,
+            rests_until: None,
         }
     }
 
@@ -77,6 +82,9 @@ impl PullStream {
             if let Some(bytes) = self.ready_chunks.pop_front() {
                 self.last_sent_at = Some(self.context.clock.monotonic());
                 return Ok(Some(bytes));
+            }
+            if let Some(end) = self.rests_until.take() {
+                self.context.stop.run_until_cancelled(sleep_until(end)).await;
             }
             if self.context.stop.is_cancelled() {
                 return Ok(None);
@@ -119,13 +127,17 @@ impl PullStream {
         let Some(reader) = &mut self.reader else { return Ok(false) };
         let through = reader.through;
         let Some(mut encoder) = self.encoder.take() else { return Err(status::stopping().into()) };
+        let context = self.context.clone();
         let read = move |scan: &mut Scan| {
             // Not in the stream's own future, which a stuck client may keep from being polled.
             let _turn = Handle::current().block_on(READ_TURNS.acquire());
+            let meter = BatchMeter::start(&context, scan.complete_through());
             let encoded = encoder.read(scan, MAX_BATCH_BYTES);
-            (encoder, encoded, scan.complete_through())
+            let rest = meter.map(|meter| meter.rest(&context, scan.complete_through()));
+            (encoder, encoded, scan.complete_through(), rest)
         };
-        let (encoder, encoded, complete_through) = reader.run(read).await?;
+        let (encoder, encoded, complete_through, rest) = reader.run(read).await?;
+        self.rests_until = rest.filter(|rest| !rest.is_zero()).map(|rest| Instant::now() + rest);
         self.encoder = Some(encoder);
         self.ready_chunks = encoded.chunks;
         self.last_sent_ts = encoded.last_commit_ts.unwrap_or(self.last_sent_ts);
@@ -183,7 +195,7 @@ impl PullStream {
         Ok(tokio::select! {
             () = self.context.stop.cancelled() => false,
             changed = self.watermark.changed() => changed.is_ok(),
-            () = tokio::time::sleep(until_fake.max(Duration::from_millis(1))) => true,
+            () = sleep(until_fake.max(Duration::from_millis(1))) => true,
         })
     }
 
