@@ -9,7 +9,7 @@
 //! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of
 //! them are still needed. Unresolved prewrites are never deleted, however old they are.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use binlog_types::{CommitTs, Range};
 
@@ -21,11 +21,6 @@ use crate::rocks::{Cf, Durability};
 use crate::shared::Shared;
 use crate::stored_gaps::{self, StoredGaps};
 use crate::write::queue::WriterCommand;
-
-/// A sync of the write-ahead log may wait while the file system frees blocks. After a hold, that
-/// may be terabytes. So GC deletes a few files at a time, and then pauses so many times as long.
-const FILES_PER_STEP: usize = 2;
-const PAUSE_FACTOR: u32 = 4;
 
 /// Raises the safe point to `target`, but not above the watermark, and returns the resulting safe
 /// point. If `read_through` is set, drainers have read only that far, and the deleted range above
@@ -94,11 +89,10 @@ fn delete_files(shared: &Shared, safe_point: CommitTs) -> Result<(), Error> {
         fragment: u32::MAX,
     }
     .encode();
-    let ends = shared.writable_db()?.ends_of_files_through(Cf::Log, &last_deleted)?;
-    for step in ends.chunks_exact(FILES_PER_STEP) {
-        let begun = Instant::now();
-        shared.writable_db()?.drop_files_through(Cf::Log, &step[FILES_PER_STEP - 1])?;
-        std::thread::sleep(PAUSE_FACTOR * begun.elapsed());
+    let files = shared.writable_db()?.expired_files(Cf::Log, &last_deleted)?;
+    // After a hold, these may be terabytes. The store can close between two files.
+    for file in &files {
+        shared.writable_db()?.delete_file(Cf::Log, file)?;
     }
     let db = shared.writable_db()?;
     db.delete_files_through(Cf::Log, &last_deleted, |key| is_overdue(shared, key))

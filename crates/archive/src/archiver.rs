@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use binlog_bucket::{Bucket, WriterLock};
+use binlog_disk::ScratchDir;
 use binlog_index::{IndexSource as _, Level};
 use binlog_storage::internals::Feature;
 use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
@@ -258,7 +259,7 @@ impl Archiver {
     /// Exports and uploads the records of `range`. Returns the end of the segment, which is earlier
     /// than `range.through` if `max_bytes` is reached.
     fn upload_segment(&mut self, range: Range, max_bytes: usize) -> Result<CommitTs, Error> {
-        let dir = self.archive.cache.temporary_dir()?;
+        let dir = ScratchDir::from(self.archive.cache.temporary_dir()?);
         let file = dir.path().join("upload");
         let Some(range) = self.history.store().export(range, max_bytes, &file)? else {
             let name = Name::of_range(Kind::NoRecords, range);

@@ -5,6 +5,7 @@
 //! - [`Spool`] and [`private_temp_dir`] keep rows that do not fit into memory. No other user can
 //!   read them.
 //! - [`replace_file`], [`rename`] and [`create_dir`] make changes that survive a power failure.
+//! - [`HeldFile`] and [`ScratchDir`] free large files in steps, so that no sync waits for them.
 //! - [`FileLock`] keeps a second process away. [`DirLock`] and [`ReadLock`] use it for a data
 //!   directory.
 //! - [`checksum`] protects a text file that operators may edit.
@@ -12,10 +13,12 @@
 pub mod checksum;
 mod data_dir;
 mod durable;
+mod freeing;
 mod lock;
 mod spool;
 
 pub use data_dir::{DirLock, DirLockError, ReadLock};
 pub use durable::{create_dir, rename, replace_file, replace_shared_file, sync_dir};
+pub use freeing::{FREEING_STEP_BYTES, HeldFile, ScratchDir};
 pub use lock::FileLock;
 pub use spool::{Span, Spool, private_temp_dir};

@@ -3,15 +3,20 @@
 
 use std::sync::atomic::Ordering;
 
-use rocksdb::properties::num_files_at_level;
+use binlog_disk::FREEING_STEP_BYTES;
+use rocksdb::properties::{LIVE_SST_FILES_SIZE, num_files_at_level};
 use rocksdb::{BottommostLevelCompaction, CompactOptions, LiveFile};
 
 use super::error::db_error;
+use super::held_files::{ExpiredFile, path_of};
 use super::{Cf, Db};
 use crate::Error;
 
 /// A lookup may read a block of each file in level 0, so compactions wait for at most so many.
 const MAX_POSTPONED_FILES: u64 = 16;
+/// RocksDB lists the files of all column families at once, which is slow in a large store. Below
+/// this size, the files of prewrites are not worth that.
+const MIN_BACKLOG_BYTES: u64 = 4 * FREEING_STEP_BYTES;
 
 impl Db {
     /// Stops or resumes RocksDB's own compactions of the `families`, which must be the same in each
@@ -50,10 +55,11 @@ impl Db {
         let family = self.family(cf);
         // List the files first. Otherwise both steps would miss a file that leaves level 0 between
         // them.
-        let mut files = self.live_files()?;
-        files.retain(|file| file.column_family_name == cf.name());
-        self.drop_files_through(cf, last_key)?;
+        let files = self.files_of(&[cf])?;
+        let dropped = self.db.delete_file_in_range_cf(family, &[][..], last_key);
+        dropped.map_err(db_error("delete old files", &self.dir))?;
         for file in files {
+            let path = path_of(&self.dir, &file);
             let Some((start, end)) = file.start_key.zip(file.end_key) else { continue };
             let needs_compaction = if end.as_slice() <= last_key {
                 // `delete_file_in_range_cf` skips level-0 files, which can linger for a long time.
@@ -63,35 +69,38 @@ impl Db {
                 start.as_slice() <= last_key && is_overdue(&start)
             };
             if needs_compaction {
+                self.held_files.hold([path]);
                 self.db.compact_range_cf(family, Some(start), Some(end));
             }
         }
         Ok(())
     }
 
-    /// The last keys of the files whose keys are all at or below `last_key`, in order.
-    pub(crate) fn ends_of_files_through(
-        &self,
-        cf: Cf,
-        last_key: &[u8],
-    ) -> Result<Vec<Vec<u8>>, Error> {
-        let own =
-            self.live_files()?.into_iter().filter(|file| file.column_family_name == cf.name());
-        let mut ends = Vec::from_iter(own.filter_map(|file| file.end_key));
-        ends.retain(|end| end.as_slice() <= last_key);
-        ends.sort_unstable();
-        Ok(ends)
+    /// The files below level 0 whose keys are all at or below `last_key`, in order.
+    pub(crate) fn expired_files(&self, cf: Cf, last_key: &[u8]) -> Result<Vec<ExpiredFile>, Error> {
+        Ok(ExpiredFile::among(self.files_of(&[cf])?, &self.dir, &[], last_key))
     }
 
-    /// Deletes the files below level 0 whose keys are all at or below `last_key`.
-    pub(crate) fn drop_files_through(&self, cf: Cf, last_key: &[u8]) -> Result<(), Error> {
-        let dropped = self.db.delete_file_in_range_cf(self.family(cf), &[][..], last_key);
-        dropped.map_err(db_error("delete old files", &self.dir))
+    /// Deletes a file, and frees its space in steps.
+    pub(crate) fn delete_file(&self, cf: Cf, file: &ExpiredFile) -> Result<(), Error> {
+        let deleted = self.held_files.delete(&self.db, self.family(cf), file);
+        deleted.map_err(db_error("delete an old file", &self.dir))
+    }
+
+    /// Lets the compaction after a backlog free the files of its prewrites in steps.
+    pub(crate) fn hold_backlog(&self) {
+        const FAMILIES: [Cf; 2] = [Cf::Bundle, Cf::Pending];
+        let size = |cf| self.db.property_int_value_cf(self.family(cf), LIVE_SST_FILES_SIZE).ok()?;
+        if FAMILIES.into_iter().filter_map(size).sum::<u64>() >= MIN_BACKLOG_BYTES {
+            let files = self.files_of(&FAMILIES).unwrap_or_default();
+            self.held_files.hold_for_long(files.iter().map(|file| path_of(&self.dir, file)));
+        }
     }
 
     /// Compacts the `families` whose files have many tombstones.
     pub(crate) fn drop_tombstones(&self, families: &[Cf]) -> Result<(), Error> {
-        let files = self.live_files()?;
+        self.hold_backlog();
+        let files = self.files_of(families)?;
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         for &cf in families {
@@ -110,8 +119,10 @@ impl Db {
         Ok(())
     }
 
-    fn live_files(&self) -> Result<Vec<LiveFile>, Error> {
-        self.db.live_files().map_err(db_error("list its files", &self.dir))
+    fn files_of(&self, families: &[Cf]) -> Result<Vec<LiveFile>, Error> {
+        let mut files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
+        files.retain(|file| families.iter().any(|cf| file.column_family_name == cf.name()));
+        Ok(files)
     }
 }
 

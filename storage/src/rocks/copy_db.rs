@@ -17,10 +17,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use binlog_types::{CommitTs, JobId};
 use rocksdb::{
     BlockBasedOptions, ColumnFamily, CompactionDecision, DB, DBCompressionType, Direction,
-    IteratorMode, LogLevel, Options, WriteBatch,
+    IteratorMode, LiveFile, LogLevel, Options, WriteBatch,
 };
 
 use super::error::db_error;
+use super::held_files::{ExpiredFile, HeldFiles, path_of};
 use crate::Error;
 use crate::format::checked;
 
@@ -57,6 +58,7 @@ pub struct CopyDb {
     dir: PathBuf,
     /// The compaction filter removes the copies at or below this commit_ts.
     safe_point: Arc<AtomicU64>,
+    held_files: HeldFiles,
 }
 
 #[allow(clippy::missing_errors_doc, reason = "all fail with the disk, or on damaged files")]
@@ -73,6 +75,7 @@ impl CopyDb {
             db: db.map_err(db_error("open its copies", dir))?,
             dir: dir.into(),
             safe_point,
+            held_files: HeldFiles::default(),
         })
     }
 
@@ -80,7 +83,12 @@ impl CopyDb {
     pub fn open_read_only(dir: &Path) -> Result<Self, Error> {
         let db = DB::open_cf_for_read_only(&db_options(), dir, [HEADERS, PAGES], false);
         let db = db.map_err(db_error("open its copies", dir))?;
-        Ok(CopyDb { db, dir: dir.into(), safe_point: Arc::default() })
+        Ok(CopyDb {
+            db,
+            dir: dir.into(),
+            safe_point: Arc::default(),
+            held_files: HeldFiles::default(),
+        })
     }
 
     /// All headers, oldest first.
@@ -146,7 +154,14 @@ impl CopyDb {
 
     fn compact(&self, first: &[u8], last: &[u8]) -> Result<(), Error> {
         // Whole files go first, because that needs no free space.
-        self.db.delete_file_in_range_cf(self.family(PAGES), first, last).map_err(self.failure())?;
+        for file in ExpiredFile::among(self.files_of_pages()?, &self.dir, first, last) {
+            self.held_files.delete(&self.db, self.family(PAGES), &file).map_err(self.failure())?;
+        }
+        let mut rewritten = self.files_of_pages()?;
+        rewritten.retain(|file| {
+            file.start_key.as_deref() <= Some(last) && file.end_key.as_deref() >= Some(first)
+        });
+        self.held_files.hold(rewritten.iter().map(|file| path_of(&self.dir, file)));
         for family in [PAGES, HEADERS].map(|name| self.family(name)) {
             // Once both are flushed, RocksDB deletes the write-ahead log.
             self.db.flush_cf(family).map_err(self.failure())?;
@@ -154,6 +169,12 @@ impl CopyDb {
         }
         // A compaction returns no error, but after its failure all writes do.
         self.write_synced(WriteBatch::default())
+    }
+
+    fn files_of_pages(&self) -> Result<Vec<LiveFile>, Error> {
+        let mut files = self.db.live_files().map_err(self.failure())?;
+        files.retain(|file| file.column_family_name == PAGES);
+        Ok(files)
     }
 
     fn family(&self, name: &str) -> &ColumnFamily {

@@ -4,7 +4,8 @@
 //! reads any file, `log_files` and `log_entry` check the write-ahead logs and the MANIFEST, and
 //! `trailer` checks the SST files (the *sorted files*). `flaw` repairs the damage that they find,
 //! while `lock` keeps other writers out. `cursor` iterates over entries, and `sorted_file` exports
-//! and imports standalone SST files. `copy_db` is a second, independent database.
+//! and imports standalone SST files. `held_files` frees deleted files in steps. `copy_db` is a
+//! second, independent database.
 
 mod column_family;
 mod compaction;
@@ -15,6 +16,7 @@ mod error;
 mod flaw;
 #[cfg(test)]
 mod fuzz;
+mod held_files;
 mod lock;
 mod log_entry;
 mod log_files;
@@ -33,6 +35,7 @@ use tempfile::TempDir;
 use crate::Error;
 use error::db_error;
 use flaw::Flaw;
+use held_files::HeldFiles;
 use lock::WriterLock;
 
 pub(crate) use column_family::Cf;
@@ -61,6 +64,7 @@ pub(crate) struct Db {
     reads_meta_copy: bool,
     /// See [`Db::postpone_compactions`].
     postpones_compactions: AtomicBool,
+    held_files: HeldFiles,
     /// The directory that a read-only database reads in place of `dir`. This field is declared
     /// after `db`, so that the directory outlives the database.
     _mended_copy: Option<TempDir>,
@@ -103,6 +107,7 @@ impl Db {
             dir: dir.to_owned(),
             reads_meta_copy: false,
             postpones_compactions: AtomicBool::new(false),
+            held_files: HeldFiles::default(),
             _mended_copy: None,
             _lock: Some(lock),
         })
@@ -187,6 +192,11 @@ impl Db {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         self.db.flush_cf_opt(self.family(cf), &options).map_err(db_error("flush", &self.dir))
+    }
+
+    /// Lets a flush that makes the write-ahead logs obsolete free them in steps.
+    pub(crate) fn hold_write_ahead_logs(&self) {
+        self.held_files.hold(log_files::write_ahead_logs(&self.dir).unwrap_or_default());
     }
 
     /// The size of all files that have keys below `upper`.

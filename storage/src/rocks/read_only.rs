@@ -8,6 +8,7 @@ use rocksdb::{DB, Options};
 use super::column_family::Cf;
 use super::error::db_error;
 use super::flaw::{self, FlawKind};
+use super::held_files::HeldFiles;
 use super::{Db, DbSettings, ReadPattern, find_flaws};
 use crate::Error;
 
@@ -63,6 +64,7 @@ impl Db {
             dir: dir.to_owned(),
             reads_meta_copy: false,
             postpones_compactions: AtomicBool::new(false),
+            held_files: HeldFiles::default(),
             _mended_copy: mended_copy,
             _lock: None,
         };

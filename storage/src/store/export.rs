@@ -194,6 +194,6 @@ fn read_only_state(
         Default::default(),
         Some(Default::default()),
     );
-    shared.temporary_dir = Some(dir);
+    shared.temporary_dir = Some(dir.into());
     Arc::new(shared)
 }

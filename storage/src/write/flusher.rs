@@ -84,9 +84,11 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
     db.postpone_compactions(&[Cf::Bundle, Cf::Pending], *has_backlog)?;
     if *flush_others {
         failpoints.hit(FailPoint::BeforeOtherFlushes)?;
+        db.hold_write_ahead_logs();
         for cf in [Cf::Bundle, Cf::Pending, Cf::Commit, Cf::Meta, Cf::MetaCopy, Cf::Schema] {
             db.flush(cf)?;
         }
+        db.hold_backlog();
         failpoints.hit(FailPoint::AfterOtherFlushes)?;
     }
     shared.counters.log_flushes.add(1);

@@ -7,6 +7,7 @@ mod corruption;
 mod crash;
 mod failures;
 mod fixture;
+mod freeing;
 mod gaps;
 mod gc;
 mod large_prewrites;

@@ -1,0 +1,164 @@
+//! Frees the large files that RocksDB deletes in steps, because a sync waits for each step.
+//!
+//! RocksDB does not announce a deletion. So the store opens the files that will go next: the
+//! write-ahead logs, the files of prewrites, and those of a step of GC. RocksDB then only removes
+//! their names, and a thread frees their blocks. A file that is not held is freed at once.
+//!
+//! RocksDB's `SstFileManager` has steps, too. But its C API fixes them at 64 MiB, and it also
+//! truncates a file that another process is reading.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use binlog_disk::HeldFile;
+use parking_lot::Mutex;
+use rocksdb::{ColumnFamily, DB, LiveFile};
+
+/// The space of a deleted file begins to return within this time.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// With pauses, a slow disk may free less than a fast writer deletes. Then the pauses end.
+const HURRY_AFTER: Duration = Duration::from_secs(30);
+/// Each needs a descriptor, and the store must still be able to open its own files.
+const MAX_FILES: usize = 96;
+/// The files of a backlog may stay for hours. They leave this many places to the others.
+const PLACES_FOR_OTHERS: usize = 16;
+/// A flush or a cursor keeps all files that existed when it began, so RocksDB may delete late.
+const MAX_DELETION_WAIT: Duration = Duration::from_secs(2);
+const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+pub(super) fn path_of(dir: &Path, file: &LiveFile) -> PathBuf {
+    dir.join(file.name.trim_start_matches('/'))
+}
+
+/// A file that can be deleted without a compaction.
+pub(crate) struct ExpiredFile {
+    path: PathBuf,
+    first_key: Vec<u8>,
+    last_key: Vec<u8>,
+}
+
+impl ExpiredFile {
+    /// Those of the `files` of one column family whose keys are all within `first..=last`, in
+    /// order. Leaves out level 0, where RocksDB deletes no file on request.
+    pub(super) fn among(files: Vec<LiveFile>, dir: &Path, first: &[u8], last: &[u8]) -> Vec<Self> {
+        let below_level_0 = files.into_iter().filter(|file| file.level > 0);
+        let mut expired = Vec::from_iter(below_level_0.filter_map(|file| {
+            let path = path_of(dir, &file);
+            Some(ExpiredFile { path, first_key: file.start_key?, last_key: file.end_key? })
+        }));
+        expired.retain(|file| first <= &file.first_key[..] && &file.last_key[..] <= last);
+        expired.sort_unstable_by(|a, b| a.last_key.cmp(&b.last_key));
+        expired
+    }
+}
+
+type Files = Mutex<Vec<HeldFile>>;
+
+#[derive(Debug, Default)]
+pub(super) struct HeldFiles {
+    files: Arc<Files>,
+    /// Starts with the first large file. False if it could not start.
+    has_thread: OnceLock<bool>,
+}
+
+impl HeldFiles {
+    pub(super) fn hold(&self, paths: impl IntoIterator<Item = PathBuf>) {
+        self.hold_up_to(MAX_FILES, paths);
+    }
+
+    pub(super) fn hold_for_long(&self, paths: impl IntoIterator<Item = PathBuf>) {
+        self.hold_up_to(MAX_FILES - PLACES_FOR_OTHERS, paths);
+    }
+
+    fn hold_up_to(&self, max_files: usize, paths: impl IntoIterator<Item = PathBuf>) {
+        for path in paths {
+            let mut files = self.files.lock();
+            if files.len() < max_files
+                && files.iter().all(|file| file.path() != path)
+                && let Some(file) = HeldFile::open(&path)
+                && *self.has_thread.get_or_init(|| start_thread(Arc::downgrade(&self.files)))
+            {
+                files.push(file);
+            }
+        }
+    }
+
+    /// Deletes a file, and frees it on the calling thread.
+    pub(super) fn delete(
+        &self,
+        db: &DB,
+        family: &ColumnFamily,
+        file: &ExpiredFile,
+    ) -> Result<(), rocksdb::Error> {
+        let held = HeldFile::open(&file.path);
+        db.delete_file_in_range_cf(family, &file.first_key, &file.last_key)?;
+        let Some(held) = held else { return Ok(()) };
+        let begun = Instant::now();
+        while !held.is_deleted() {
+            if begun.elapsed() > MAX_DELETION_WAIT {
+                self.hold([file.path.clone()]);
+                return Ok(());
+            }
+            std::thread::sleep(DELETION_POLL_INTERVAL);
+        }
+        held.free();
+        Ok(())
+    }
+}
+
+fn free(deleted: Vec<HeldFile>) {
+    let begun = Instant::now();
+    for file in deleted {
+        if begun.elapsed() < HURRY_AFTER { file.free() } else { file.free_in_a_hurry() }
+    }
+}
+
+fn take_deleted(files: &Files) -> Vec<HeldFile> {
+    files.lock().extract_if(.., |file| file.is_deleted()).collect()
+}
+
+/// The thread ends with its database.
+fn start_thread(files: Weak<Files>) -> bool {
+    let free_until_closed = move || {
+        while let Some(deleted) = files.upgrade().map(|files| take_deleted(&files)) {
+            free(deleted);
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    };
+    let thread = std::thread::Builder::new().name("binlog-freer".to_owned());
+    let warn = |error: &std::io::Error| tracing::warn!(%error, "cannot start a thread; files are freed at once");
+    thread.spawn(free_until_closed).inspect_err(warn).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::{self, File};
+
+    use binlog_disk::FREEING_STEP_BYTES;
+
+    use super::*;
+
+    #[test]
+    fn the_descriptors_have_a_limit_and_return_with_their_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths =
+            Vec::from_iter((0..=MAX_FILES).map(|number| dir.path().join(number.to_string())));
+        for path in &paths {
+            File::create(path).unwrap().set_len(FREEING_STEP_BYTES + 1).unwrap();
+        }
+        let held = HeldFiles::default();
+        held.hold([paths[0].clone(), paths[0].clone()]);
+        assert_eq!(held.files.lock().len(), 1);
+        held.hold_for_long(paths.clone());
+        assert_eq!(held.files.lock().len(), MAX_FILES - PLACES_FOR_OTHERS);
+        held.hold(paths.clone());
+        assert_eq!(held.files.lock().len(), MAX_FILES);
+        paths[1..].iter().for_each(|path| fs::remove_file(path).unwrap());
+        let begun = Instant::now();
+        while held.files.lock().len() > 1 {
+            assert!(begun.elapsed() < Duration::from_secs(60), "the descriptors stay");
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
