@@ -14,8 +14,8 @@ use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-/// File descriptors reserved for other uses: RocksDB keeps up to 512 files open, the store up to
-/// 96 that it is going to delete, and this pump connects to PD, TiKV and drainers.
+/// File descriptors reserved for other uses: RocksDB keeps up to 512 files open, the store about
+/// 100 that it is going to delete, and this pump connects to PD, TiKV and drainers.
 const RESERVED_FILES: u64 = 768;
 /// A cap well above what a cluster needs, because each connection takes some memory.
 const MAX_CONNECTIONS: u64 = 16_384;

@@ -15,7 +15,7 @@ use binlog_disk::HeldFile;
 use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DB, LiveFile};
 
-/// The space of a deleted file begins to return within this time.
+/// How often the thread looks for deleted files.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// With pauses, a slow disk may free less than a fast writer deletes. Then the pauses end.
 const HURRY_AFTER: Duration = Duration::from_secs(30);
@@ -107,28 +107,28 @@ impl HeldFiles {
     }
 }
 
-fn free(deleted: Vec<HeldFile>) {
-    let begun = Instant::now();
-    for file in deleted {
-        if begun.elapsed() < HURRY_AFTER { file.free() } else { file.free_in_a_hurry() }
-    }
-}
-
-fn take_deleted(files: &Files) -> Vec<HeldFile> {
-    files.lock().extract_if(.., |file| file.is_deleted()).collect()
+/// Takes only one, so that the others still count against the limit.
+fn take_deleted(files: &Weak<Files>) -> Option<HeldFile> {
+    files.upgrade()?.lock().extract_if(.., |file| file.is_deleted()).next()
 }
 
 /// The thread ends with its database.
 fn start_thread(files: Weak<Files>) -> bool {
     let free_until_closed = move || {
-        while let Some(deleted) = files.upgrade().map(|files| take_deleted(&files)) {
-            free(deleted);
+        while files.strong_count() > 0 {
+            let begun = Instant::now();
+            while let Some(file) = take_deleted(&files) {
+                if begun.elapsed() < HURRY_AFTER { file.free() } else { file.free_in_a_hurry() }
+            }
             std::thread::sleep(POLL_INTERVAL);
         }
     };
     let thread = std::thread::Builder::new().name("binlog-freer".to_owned());
-    let warn = |error: &std::io::Error| tracing::warn!(%error, "cannot start a thread; files are freed at once");
-    thread.spawn(free_until_closed).inspect_err(warn).is_ok()
+    let started = thread.spawn(free_until_closed);
+    if let Err(error) = &started {
+        tracing::warn!(%error, "cannot start a thread; deleted files are freed at once");
+    }
+    started.is_ok()
 }
 
 #[cfg(test)]

@@ -60,8 +60,8 @@ impl DbSettings {
         // The store has already compressed the large values.
         options.set_wal_compression_type(DBCompressionType::None);
         // RocksDB must never flush because of this limit: the store decides when to flush, and
-        // therefore when a write-ahead log can be deleted. The limit also bounds the space that
-        // RocksDB preallocates for a WAL file.
+        // therefore when a write-ahead log can be deleted. RocksDB preallocates a little more than
+        // `write_buffer_size` for each of them.
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
         compaction_speed::limit(&mut options);

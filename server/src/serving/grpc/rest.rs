@@ -22,9 +22,9 @@ const MIN_LAG: Duration = Duration::from_secs(1);
 const REST_PER_WAIT: u32 = 8;
 /// If the writes are few, other programs have kept the processors busy. Resting would not help.
 const MAX_REST_PER_WRITE: Duration = Duration::from_millis(1);
-/// A reader keeps a tenth of a processor.
+/// Its rests leave a reader a tenth of a processor.
 const TIME_PER_WORK: u32 = 10;
-/// A reader keeps the time to read so many seconds of binlogs in a second. So it also catches up
+/// They also leave it the time to read so many seconds of binlogs in a second. So it catches up
 /// if a tenth is too little, as with gzip.
 const CATCH_UP_SPEED: u32 = 4;
 
@@ -172,7 +172,11 @@ mod tests {
         let meter = BatchMeter::counting(&writes, at(1000)).unwrap();
         std::thread::scope(|scope| {
             for _ in 0..4 * std::thread::available_parallelism().unwrap().get() {
-                scope.spawn(|| while !has_ended.load(Ordering::Relaxed) {});
+                scope.spawn(|| {
+                    while !has_ended.load(Ordering::Relaxed) {
+                        std::hint::spin_loop()
+                    }
+                });
             }
             let begun = Instant::now();
             while begun.elapsed() < Duration::from_millis(100) {}
