@@ -2,8 +2,8 @@
 //!
 //! A file system frees a file's blocks when the file has lost its last name and its last
 //! descriptor. If it discards them right then, as ext4 without a journal does, each sync waits for
-//! all of that. In the pause between two truncations, syncs are fast. A file system with a journal may
-//! still discard several steps together.
+//! all of that. In the pause between two truncations, syncs are fast. A file system with a journal
+//! may still discard several steps together.
 
 use std::fs::{self, File};
 use std::io;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 /// A virtual disk with `discard` needs about 3 ms for a step.
 pub const FREEING_STEP_BYTES: u64 = 4 << 20;
-/// Most file systems need less for a step. Then no pause follows.
+/// No pause follows a step that is shorter.
 const HARMLESS_STEP: Duration = Duration::from_millis(1);
 /// If each sync waited for a step, fewer commits would pass than arrive.
 const PAUSE_FACTOR: u32 = 4;
@@ -50,9 +50,9 @@ impl HeldFile {
         matches!(self.path.try_exists(), Ok(false))
     }
 
-    /// Frees the blocks in steps, with pauses. Leaves the file whole if it still has a name, for example a hard
-    /// link in a backup, or if it is open elsewhere on this machine. Only the owner of a file can
-    /// find that out.
+    /// Frees the blocks in steps, with pauses. Leaves the file whole if it still has a name, for
+    /// example a hard link in a backup, or if it is open elsewhere on this machine. Only the owner
+    /// of a file can find that out.
     pub fn free(self) {
         // After an error, closing the file frees the rest.
         let _ = self.free_with(|file, len| {
