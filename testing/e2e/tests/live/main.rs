@@ -134,7 +134,12 @@ fn main() -> anyhow::Result<ExitCode> {
         }
         let test = shop::without_accidents;
         trials.push(live.with_own_cluster(mode, "rescue_finds_nothing_in_a_quiet_shop", test));
-        trials.push(live.with_own_cluster(mode, "upgrade", shop::upgrade::under_writes));
+        for release in shop::upgrade::RELEASES {
+            let name = format!("upgrade_from_{}", release.commit);
+            trials.push(live.with_own_cluster(mode, &name, move |programs, mode| {
+                shop::upgrade::under_writes(programs, mode, release)
+            }));
+        }
         for (name, test) in undo_ddl::saved::TESTS {
             trials.push(live.with_own_cluster(mode, name, move |programs, mode| {
                 saving_site::run(programs, mode, test)

@@ -1,10 +1,10 @@
-//! Upgrades a cluster with TLS from the programs in `$BINLOG_EARLIER`, in the order of the manual,
-//! while the shop writes. Its ledger judges the source, and the source judges all copies.
+//! Upgrades a cluster with TLS from an earlier release, in the order of the manual, while the shop
+//! writes. Its ledger judges the source, and the source judges all copies.
 
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_e2e::{Manual, checkpoint, program};
+use binlog_e2e::{Manual, checkpoint, printed_command, program};
 use binlog_testkit::{
     Authority, BinlogServer, Mysql, Process, S3Server, SqlServer, TidbCluster, TidbPart,
     TidbPrograms, free_port, mysql_client, wait_until,
@@ -16,11 +16,24 @@ use super::check_rows;
 use crate::node::Node;
 use crate::site::{Mode, PATIENCE, ends_of_logs, expect_contents};
 
-pub(crate) fn under_writes(programs: &TidbPrograms, mode: Mode) -> Result<()> {
-    let mut site = Site::start(programs, mode)?;
+#[derive(Clone, Copy)]
+pub(crate) struct Release {
+    /// `./dev` reads it from the test's name, and builds it into `$BINLOG_RELEASES/COMMIT`.
+    pub(crate) commit: &'static str,
+    has_rescue: bool,
+}
+
+/// 0.2.0 and 0.3.0.
+pub(crate) const RELEASES: [Release; 2] = [
+    Release { commit: "2bec81ae", has_rescue: false },
+    Release { commit: "f47048d6", has_rescue: true },
+];
+
+pub(crate) fn under_writes(programs: &TidbPrograms, mode: Mode, from: Release) -> Result<()> {
+    let mut site = Site::start(programs, mode, from)?;
     let client = site.source.client();
     let mut shop = Application::install(&client, 1)?;
-    let result = shop.beside(client, || site.upgrade());
+    let result = shop.beside(client, || site.upgrade(from));
     result.with_context(|| ends_of_logs(&site.pumps))?;
     check_rows(&client, &shop.ledger, "")?;
     site.expect_equal_copies()
@@ -47,9 +60,9 @@ struct Site {
 }
 
 impl Site {
-    fn start(programs: &TidbPrograms, mode: Mode) -> Result<Self> {
-        let earlier = std::env::var_os("BINLOG_EARLIER").context("run ./dev test --cluster DIR")?;
-        let earlier = PathBuf::from(earlier);
+    fn start(programs: &TidbPrograms, mode: Mode, from: Release) -> Result<Self> {
+        let built = std::env::var_os("BINLOG_RELEASES").context("run ./dev test --cluster DIR")?;
+        let earlier = PathBuf::from(built).join(from.commit);
         let size = |file: PathBuf| file.metadata().map(|file| file.len());
         ensure!(
             size(earlier.join("tools"))? != size(program("tools"))?,
@@ -119,10 +132,11 @@ impl Site {
         })
     }
 
-    fn upgrade(&mut self) -> Result<()> {
+    fn upgrade(&mut self, from: Release) -> Result<()> {
         let client = self.source.client();
         self.expect_replication("earlier")?;
         self.finish_an_undo()?;
+        let killed_rescue = from.has_rescue.then(|| self.kill_an_earlier_rescue()).transpose()?;
         let before_accidents = self.source.now()?;
         client.sql("UPDATE shop.products SET added = NULL")?;
 
@@ -133,6 +147,9 @@ impl Site {
         for index in 0..self.pumps.len() {
             stop(&mut self.pumps[index])?.restart()?;
             self.expect_replication(&format!("pump{index}"))?;
+        }
+        if let Some(command) = killed_rescue {
+            self.finish_the_rescue(&command)?;
         }
 
         for index in 0..self.pumps.len() {
@@ -176,11 +193,46 @@ impl Site {
         Ok(())
     }
 
+    /// Kills the earlier reparo in the rescue of a counter that the shop keeps changing. Returns
+    /// the command.
+    fn kill_an_earlier_rescue(&self) -> Result<String> {
+        let client = self.source.client();
+        let start = self.source.now()?;
+        client.sql("UPDATE shop.customers SET balance = balance + 100000000")?;
+        let reparo = self.earlier.join("reparo");
+        let list = self.shell.paste(&format!("{} {}", reparo.display(), self.list_since(start)))?;
+        let printed = printed_command(&list, "rescue -live", "-incident")?;
+        let arguments = format!("{printed} -counters shop.customers.balance -yes");
+
+        let customers_with = |condition: &str| {
+            let count = format!("SELECT COUNT(*) FROM shop.customers WHERE {condition}");
+            client.sql(&count).ok().and_then(|rows| rows.trim().parse::<u32>().ok())
+        };
+        let slowly = format!("{arguments} -batch=10 -rate=20");
+        let mut earlier = Process::start(reparo, slowly.split_whitespace())?;
+        earlier.wait_for(PATIENCE, "progress", |_| customers_with("balance < 9999") >= Some(50))?;
+        earlier.kill9();
+        ensure!(customers_with("balance > 9999") > Some(0), "the rescue has ended before the kill");
+        Ok(format!("reparo {arguments}"))
+    }
+
+    /// The ledger shows later whether each balance was corrected exactly once.
+    fn finish_the_rescue(&self, command: &str) -> Result<()> {
+        for run in ["first", "second"] {
+            let verdict = self.shell.paste(command)?;
+            ensure!(verdict.contains("incident is undone"), "the {run} run:\n{verdict}");
+        }
+        Ok(())
+    }
+
+    /// Reparo's arguments for the list of incidents.
+    fn list_since(&self, start: Ts) -> String {
+        format!("rescue -live={} -start={start} {}", self.source.client().url(), self.tls)
+    }
+
     /// The earlier pumps have stored one of them, and today's the other.
     fn rescue_two_accidents(&self, start: Ts) -> Result<()> {
-        let live = self.source.client().url();
-        let list = format!("reparo rescue -live={live} -start={start} {}", self.tls);
-        let list = self.shell.paste(&list)?;
+        let list = self.shell.paste(&format!("reparo {}", self.list_since(start)))?;
         let commands =
             Vec::from_iter(list.lines().filter(|line| line.trim().starts_with("reparo rescue")));
         ensure!(commands.len() == 2, "{list}");
