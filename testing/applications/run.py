@@ -58,7 +58,8 @@ class Run:
         work.mkdir(parents=True)
         app = kind(self._cache, work, f"{kind.name}_{self._id}", cleanup)
         started = time.monotonic()
-        trial = Trial(app, arguments.live, arguments.reparo.resolve(), cleanup)
+        # Do not resolve the path: in a package it is a link, whose name chooses the program.
+        trial = Trial(app, arguments.live, arguments.reparo.absolute(), cleanup)
         print(f"{app.db} is ready after {time.monotonic() - started:.0f} s", flush=True)
         if arguments.quiet_minutes is not None:
             self.checks.append(trial.quiet(arguments.quiet_minutes))
