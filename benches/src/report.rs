@@ -26,7 +26,8 @@ pub(crate) struct Report {
     pub(crate) latency_micros: Option<Percentiles>,
     pub(crate) cpu_micros_per_op: f64,
     cpu_seconds: f64,
-    /// Bytes that the process wrote for each byte of payload. `None` if it wrote nothing.
+    /// Bytes that the process wrote for each byte of payload. `None` if it wrote nothing, or if the
+    /// benchmark has no payload.
     pub(crate) written_per_payload_byte: Option<f64>,
     peak_memory_mb: f64,
     /// The figures that only this benchmark has, by name.
@@ -55,8 +56,8 @@ impl Report {
             latency_micros: None,
             cpu_micros_per_op: per_op(usage.cpu * 1e6),
             cpu_seconds: usage.cpu,
-            written_per_payload_byte: (usage.written > 0)
-                .then(|| usage.written as f64 / payload.max(1) as f64),
+            written_per_payload_byte: (usage.written > 0 && payload > 0)
+                .then(|| usage.written as f64 / payload as f64),
             peak_memory_mb: usage.peak as f64 / 1e6,
             figures: BTreeMap::new(),
             note: String::new(),
@@ -158,4 +159,19 @@ pub(crate) fn print(line: &str) {
 /// Prints a line on standard error.
 pub(crate) fn print_error(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn written_bytes_have_a_ratio_only_to_a_payload() {
+        let usage = Usage { elapsed: Duration::from_secs(1), cpu: 1.0, written: 3000, peak: 0 };
+        let ratio = |payload| Report::new("any", 1, payload, &usage).written_per_payload_byte;
+        assert_eq!(ratio(1000), Some(3.0));
+        assert_eq!(ratio(0), None);
+    }
 }
