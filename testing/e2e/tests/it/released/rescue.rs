@@ -42,6 +42,20 @@ impl Site {
         Ok(fs::write(self.folder.path(&format!("{name}.sh")), command)?)
     }
 
+    /// The list begins now.
+    fn save_list_command(&self) -> Result<()> {
+        let start = self.tidb.now();
+        self.save_command("list", &format!("reparo rescue -from pd://PD -live TIDB -start {start}"))
+    }
+
+    fn create_table(&self, table: &str) -> Result<()> {
+        self.tidb.sql(&format!(
+            "CREATE TABLE shop.{table} (id INT PRIMARY KEY, balance INT);
+             INSERT INTO shop.{table} SELECT seq, seq FROM shop.seq_1_to_1000"
+        ))?;
+        Ok(())
+    }
+
     fn command(&self, name: &str) -> Result<String> {
         let command = fs::read_to_string(self.folder.path(&format!("{name}.sh")))?;
         let fill_in = |text: String, (word, address): (&str, String)| text.replace(word, &address);
@@ -56,14 +70,14 @@ impl Site {
         Ok(output)
     }
 
-    /// Runs a mistake, and saves the command that reparo prints for it.
+    /// Runs a mistake, and saves the command that reparo prints for it. The command keeps all other
+    /// transactions.
     fn make_mistake(&self, name: &str, sql: &str) -> Result<()> {
         self.tidb.sql(sql)?;
         let incident = format!("-incident {}", self.tidb.last_commit());
-        self.save_command(
-            name,
-            printed_command(&self.run("list", "", 0)?, "reparo rescue", &incident)?,
-        )
+        let list = self.run("list", "", 0)?;
+        let printed = printed_command(&list, "reparo rescue", &incident)?;
+        self.save_command(name, &format!("{printed} -except others"))
     }
 
     /// The number of rows, and by how much their balances differ from the first ones.
@@ -85,19 +99,43 @@ impl Site {
     }
 }
 
+/// The fields of a search, and of a plan and a verdict that have an open question.
+fn fields_with_a_question() -> Result<Facts> {
+    let site = Site::start(Folder::new())?;
+    site.save_list_command()?;
+    site.tidb.sql("CREATE DATABASE shop; CREATE DATABASE tidb_binlog_reparo")?;
+    site.create_table("accounts")?;
+    site.tidb.sql("DELETE FROM shop.accounts WHERE id = 777")?;
+    site.tidb.sql("UPDATE shop.accounts SET balance = 0 WHERE id = 1")?;
+
+    let found = site.run("list", "-find 777 -format json", 0)?;
+    let list: Value = serde_json::from_str(&found)?;
+    let command = list["incidents"][0]["rescue"].as_str().context(found.clone())?;
+    site.save_command("click", command)?;
+    let mut facts = json_fields("search", &found);
+    facts.extend(json_fields("plan", &site.run("click", "-format json", 1)?));
+    facts.extend(json_fields("verdict", &site.run("click", "-format json -yes", 1)?));
+    Ok(facts)
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_question_keeps_its_fields() -> Result<()> {
+    assert_kept("question", &fields_with_a_question()?);
+    Ok(())
+}
+
 #[test]
 #[ignore = "./dev freeze"]
 fn freeze() -> Result<()> {
+    freeze_facts("question", &fields_with_a_question()?);
+
     let site = Site::start(Folder::new())?;
     let tidb = &site.tidb;
-    let start = tidb.now();
-    site.save_command("list", &format!("reparo rescue -from pd://PD -live TIDB -start {start}"))?;
+    site.save_list_command()?;
     tidb.sql("CREATE DATABASE shop; CREATE DATABASE tidb_binlog_reparo")?;
     for table in TABLES {
-        tidb.sql(&format!(
-            "CREATE TABLE shop.{table} (id INT PRIMARY KEY, balance INT);
-             INSERT INTO shop.{table} SELECT seq, seq FROM shop.seq_1_to_1000"
-        ))?;
+        site.create_table(table)?;
     }
     tidb.store_rows_in_tikv("shop", "dropped")?;
     site.make_mistake("dropped", "DROP TABLE shop.dropped")?;
@@ -113,7 +151,8 @@ fn freeze() -> Result<()> {
     site.make_mistake("reversed", "DELETE FROM shop.reversed")?;
     let verdict = site.run("reversed", "-yes", 0)?;
     tidb.commit_outside_tables_and_writes()?;
-    site.shell.run(printed_command(&verdict, "reparo undo", "-of-undo")?, 0)?;
+    let revert = printed_command(&verdict, "reparo rescue", "-revert")?;
+    site.shell.run(&format!("{revert} -yes"), 0)?;
     tidb.commit_outside_tables_and_writes()?;
 
     site.make_mistake("killed", "DELETE FROM shop.killed")?;
