@@ -37,6 +37,7 @@ mod results;
 mod runner;
 mod saving_site;
 mod scenario;
+mod schema_oracle;
 mod sessions;
 mod shared_capture;
 mod shop;

@@ -12,22 +12,34 @@
 //! | `-- drainer-flags: …`, `-- syncer: TOML` | flags, and a line of `[syncer]`; before routes |
 //! | `-- differs: db.t \| text \| …` | `binlogctl compare` must end with 3, and print each text |
 //! | `-- copy-table: db.t,…` | `binlogctl copy-table` must succeed |
-//! | `-- compare` | `binlogctl compare` and the test must both find all tables equal |
+//! | `-- mistake`, `-- end`, `-- undo: FLAGS => codes` | `reparo undo` of that range must end with one of the codes, by default 0. `-into` needs no address |
+//! | `-- undo-ddl: USER` | `reparo undo -with-ddl` of the DDL after `-- mistake`, as this account |
+//! | `-- as-before` | the source must be as it was at `-- mistake` |
+//! | `-- other: SQL` | runs in a second connection to the source |
+//! | `-- background: SQL`, `-- join` | starts a statement in a new connection; waits for all of these |
+//! | `-- wait` | waits for the drainer |
+//! | `-- restore` | drops the databases in the destination, and restores them from `reparo backup` |
+//! | `-- compare` | `binlogctl compare` and the test must both find all tables equal, and the pumps must have TiDB's schema |
 //!
 //! Each file ends with `-- compare`. `-- down mysql: …` limits a step to that destination.
 //! `BINLOG_STAGED=a,b` runs only the files whose names have one of these texts.
 
+mod recovery;
+
 use std::collections::HashMap;
+use std::thread::JoinHandle;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use binlog_e2e::program;
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{Replica, SqlClient, wait_until};
+use binlog_testkit::{Replica, SqlClient, TidbVersion, wait_until};
+use binlog_types::Ts;
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
+use crate::schema_oracle::expect_history;
 use crate::sessions::Sessions;
-use crate::site::{PATIENCE, Site, Target};
+use crate::site::{PATIENCE, Site, Target, expect_contents};
 
 const ROWS_BEFORE_KILL: u64 = 3000;
 /// Writes a SELECT for each table. It names the columns, and reads ENUM and SET as numbers.
@@ -50,6 +62,11 @@ pub(crate) fn all_files(site: &mut Site) -> Result<()> {
             continue;
         }
         let text = std::fs::read_to_string(&path)?;
+        let needs = text.lines().find_map(|line| line.strip_prefix("-- needs: "));
+        if site.programs.version < needs.map_or(Ok(TidbVersion::default()), str::parse)? {
+            eprintln!("{} needs a later TiDB", path.display());
+            continue;
+        }
         for target in Target::ALL {
             eprintln!("{} into {target:?}", path.display());
             if let Err(error) = Stage::new(site, target)?.run(&text) {
@@ -79,6 +96,9 @@ struct Stage<'a> {
     routes: HashMap<String, String>,
     changed_globals: Vec<ChangedGlobal>,
     source: Sessions,
+    background: Vec<JoinHandle<Result<String>>>,
+    /// The times of `-- mistake` and `-- end`.
+    mistake: (Ts, Ts),
     runtime: Runtime,
 }
 
@@ -97,6 +117,8 @@ impl<'a> Stage<'a> {
             routes: HashMap::new(),
             changed_globals: Vec::new(),
             source: Sessions::new(source),
+            background: Vec::new(),
+            mistake: (Ts::ZERO, Ts::ZERO),
             runtime: Runtime::new()?,
         })
     }
@@ -116,16 +138,40 @@ impl<'a> Stage<'a> {
             return self.runtime.block_on(self.source.run(0, line))?.map_err(|why| anyhow!(why));
         };
         let (head, value) = comment.split_once(": ").unwrap_or((comment, ""));
+        // Other comments begin with a capital letter.
+        if head == "see also" || head.starts_with(char::is_uppercase) {
+            return Ok(());
+        }
         let (key, targets) = head.split_once(' ').unwrap_or((head, self.target.db_type()));
         if !targets.split(',').any(|target| target == self.target.db_type()) {
             return Ok(());
         }
-        if self.is_replicating {
+        // The drainer cannot pass a DDL that waits for the second connection.
+        if self.is_replicating && !matches!(key, "other" | "background" | "join") {
             let now = self.site.source.now()?.raw();
             self.replica.wait_for_status(|status| status["LastTS"].as_u64() >= Some(now))?;
         }
         match key {
-            "source" | "symptom" | "needs" | "kind" | "expect" => Ok(()),
+            "source" | "symptom" | "needs" | "kind" | "expect" | "wait" => Ok(()),
+            "other" => {
+                self.runtime.block_on(self.source.run(1, value))?.map_err(|why| anyhow!(why))
+            }
+            "background" => {
+                let (source, sql) = (self.site.source.client(), value.to_owned());
+                self.background.push(std::thread::spawn(move || source.sql(&sql)));
+                Ok(())
+            }
+            "join" => self.background.drain(..).try_for_each(|statement| {
+                statement.join().ok().context("a statement has panicked")?.map(drop)
+            }),
+            "mistake" => self.site.source.now().map(|now| self.mistake.0 = now),
+            "end" => self.site.source.now().map(|now| self.mistake.1 = now),
+            "undo" => recovery::undo(self.site, self.mistake, value),
+            "undo-ddl" => recovery::undo_ddl(self.site, self.mistake.0, value),
+            "as-before" => {
+                expect_contents(&self.site.source.client(), &self.site.truth(self.mistake.0)?)
+            }
+            "restore" => recovery::restore(self.site, self.destination),
             "copy" => {
                 self.is_replicating = true;
                 self.replica.start(&Vec::from_iter(self.flags.split(' ')))
@@ -204,6 +250,7 @@ impl<'a> Stage<'a> {
 
     fn expect_equal(&self) -> Result<()> {
         self.replica.ctl("compare", 0)?;
+        expect_history(self.site, &[self.site.source.now()?])?;
         let source = self.site.source.client();
         let queries = source.sql(ROW_QUERIES)?;
         ensure!(!queries.is_empty(), "the name of the file's database must begin with `case`");
