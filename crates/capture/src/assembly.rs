@@ -43,12 +43,18 @@ struct Transaction {
 }
 
 impl Transaction {
-    /// The changes in the order of their keys. Of duplicates, the first one stays.
+    /// The changes in the order of their keys. Duplicates are merged.
     fn sorted(&mut self) -> &mut VecDeque<Change> {
         if std::mem::take(&mut self.needs_sort) {
             let mut changes = Vec::from(std::mem::take(&mut self.changes));
             changes.sort_by(|a, b| a.key.cmp(&b.key));
-            changes.dedup_by(|a, b| a.key == b.key);
+            changes.dedup_by(|later, kept| {
+                let is_duplicate = later.key == kept.key;
+                if is_duplicate {
+                    kept.images.merge(std::mem::take(&mut later.images));
+                }
+                is_duplicate
+            });
             self.changes = changes.into();
         }
         &mut self.changes
@@ -81,7 +87,7 @@ impl Assembly {
             && split_row_key(key).is_some_and(|(id, _)| id <= MAX_GLOBAL_ID)
     }
 
-    /// Adds a sorted run. If an earlier run has the same change, the images of the new run win.
+    /// Adds a sorted run. If an earlier run has the same change and generation, the new run wins.
     pub(crate) fn add_run(&mut self, run: SortedRun) {
         self.last_run_number += 1;
         self.runs.push(Reverse(Run { run, number: self.last_run_number }));
@@ -120,14 +126,17 @@ impl Assembly {
     /// Removes the next change at or below `resolved`, in order of transactions, then of keys.
     pub(crate) fn next(&mut self, resolved: CommitTs) -> io::Result<Option<Change>> {
         loop {
-            let Some(change) = self.take_first(resolved)? else { return Ok(None) };
+            let Some(mut change) = self.take_first(resolved)? else { return Ok(None) };
             // The same change may be in several runs.
             while let Some(Reverse(next)) = self.runs.peek()
                 && sort_key(next.run.first()) == sort_key(&change)
+                && let Some(duplicate) = self.take_first_of_runs()?
             {
-                self.take_first_of_runs()?;
+                change.images.merge(duplicate.images);
             }
             if !change.images.is_no_change() {
+                // A scan after the commit returns the same change without its generation.
+                change.images.generation = 0;
                 return Ok(Some(change));
             }
         }
@@ -203,7 +212,7 @@ mod tests {
     fn change(commit_ts: u64, start_ts: u64, key: &str, new: Option<&str>) -> Change {
         let transaction =
             RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
-        let images = Images { new: new.map(|new| new.as_bytes().into()), old: None };
+        let images = Images { new: new.map(|new| new.as_bytes().into()), ..Images::default() };
         Change { transaction, key: key.as_bytes().into(), images }
     }
 

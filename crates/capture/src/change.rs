@@ -23,9 +23,27 @@ pub struct Images {
     pub new: Option<Box<[u8]>>,
     /// The value before the change; `None` if there was none.
     pub old: Option<Box<[u8]>>,
+    /// The number of the flush that wrote `new`. Pipelined DML flushes its writes while the
+    /// statement runs, and can write a key in several flushes. 0 for other transactions.
+    pub generation: u64,
 }
 
 impl Images {
+    /// Combines two prewrites of one key and transaction, in whichever order they arrived. The new
+    /// value is that of the higher generation, or of `self` on a tie.
+    ///
+    /// The old value is from before the transaction, but TiKV omits it if a flush inserts a key
+    /// that an earlier flush has deleted: see `MutationType::Insert` in
+    /// <https://github.com/tikv/tikv/blob/v8.5.0/src/storage/txn/actions/prewrite.rs#L170>.
+    pub(crate) fn merge(&mut self, mut other: Images) {
+        if other.generation > self.generation {
+            std::mem::swap(self, &mut other);
+        }
+        if self.generation > 0 && self.old.is_none() {
+            self.old = other.old;
+        }
+    }
+
     /// Whether the key had no value before, and has none now. This happens if a transaction deletes
     /// a row that it has inserted.
     pub(crate) fn is_no_change(&self) -> bool {

@@ -62,6 +62,10 @@ pub(crate) struct Row<'a> {
     pub(crate) key: &'a [u8],
     pub(crate) value: &'a [u8],
     pub(crate) old_value: &'a [u8],
+    /// See [`Images::generation`](crate::Images::generation). This is field 10 of
+    /// <https://github.com/pingcap/kvproto/blob/release-8.5/proto/cdcpb.proto>. Our `cdcpb.proto`
+    /// omits it, because a new field in the generated struct would break its users.
+    pub(crate) generation: u64,
 }
 
 /// Why a row cannot be read.
@@ -101,6 +105,7 @@ fn decode_row(mut encoded: &[u8]) -> Result<Row<'_>, BadRow> {
             (5, LengthDelimited) => row.key = take_bytes(input)?,
             (6, LengthDelimited) => row.value = take_bytes(input)?,
             (7, LengthDelimited) => row.old_value = take_bytes(input)?,
+            (10, Varint) => row.generation = decode_varint(input)?,
             (1..=7, _) => return Err(BadRow::Field),
             (field, wire_type) => skip_field(wire_type, field, input, DecodeContext::default())?,
         }
@@ -134,11 +139,13 @@ mod tests {
                     key: &row.key,
                     value: &row.value,
                     old_value: &row.old_value,
+                    generation: 0,
                 })
             });
             rows.collect()
         });
         let rows = std::iter::from_fn(|| next_row(&mut encoded).transpose());
+        let rows = rows.map(|row| row.map(|row| Row { generation: 0, ..row }));
         assert_eq!(rows.collect::<Result<Vec<_>, _>>().ok(), expected);
     }
 

@@ -39,6 +39,7 @@ impl SpoolFile {
         let Change { transaction, key, images } = change;
         self.writer.write_all(&transaction.commit_ts.raw().to_be_bytes())?;
         self.writer.write_all(&transaction.start_ts.raw().to_be_bytes())?;
+        self.writer.write_all(&images.generation.to_be_bytes())?;
         for part in [Some(key), images.new.as_ref(), images.old.as_ref()] {
             let len = part.map_or(Ok(MISSING), |part| u32::try_from(part.len()));
             self.writer.write_all(&len.map_err(|_| io::ErrorKind::FileTooLarge)?.to_be_bytes())?;
@@ -93,10 +94,15 @@ fn read_change(input: &mut impl Read) -> io::Result<Change> {
         commit_ts: CommitTs::new(u64::from_be_bytes(read_array(input)?)),
         start_ts: StartTs::new(u64::from_be_bytes(read_array(input)?)),
     };
+    let generation = u64::from_be_bytes(read_array(input)?);
     let key = read_part(input)?;
     let new = read_part(input)?;
     let old = read_part(input)?;
-    Ok(Change { transaction, key: key.unwrap_or_default(), images: Images { new, old } })
+    Ok(Change {
+        transaction,
+        key: key.unwrap_or_default(),
+        images: Images { new, old, generation },
+    })
 }
 
 fn read_part(input: &mut impl Read) -> io::Result<Option<Box<[u8]>>> {
@@ -125,8 +131,11 @@ mod tests {
 
     fn change(start_ts: u64, new: Option<&str>) -> Change {
         let transaction = RecordId { commit_ts: CommitTs::ZERO, start_ts: StartTs::new(start_ts) };
-        let images =
-            Images { new: new.map(|new| new.as_bytes().into()), old: Some(Box::default()) };
+        let images = Images {
+            new: new.map(|new| new.as_bytes().into()),
+            old: Some(Box::default()),
+            generation: start_ts,
+        };
         Change { transaction, key: Box::from(&b"key"[..]), images }
     }
 

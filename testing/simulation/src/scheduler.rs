@@ -15,6 +15,7 @@ pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(900);
 #[derive(Debug)]
 pub(crate) struct Scheduler {
     pub(crate) now: Duration,
+    pub(crate) seed: u64,
     pub(crate) rng: SmallRng,
     /// The faults that still happen.
     pub(crate) faults: Faults,
@@ -34,6 +35,7 @@ impl Scheduler {
         let faults = Faults::random(&mut rng);
         Scheduler {
             now: Duration::ZERO,
+            seed,
             rng,
             faults,
             faults_ended_at: None,

@@ -6,6 +6,10 @@
 //! prewrites, commits and rollbacks arrive at the same time. So until the scan has ended, a commit
 //! or a rollback may arrive before its prewrite.
 //!
+//! Pipelined DML can prewrite a key several times, and the scan's prewrite may arrive after a newer
+//! one. TiKV numbers them with a rising generation, by which [`Images::merge`] combines them, here
+//! or, for those in files, in the assembly.
+//!
 //! The next subscription of a region gets all open prewrites again. So a `Matching` can be dropped
 //! with its subscription.
 //!
@@ -35,7 +39,8 @@ pub(crate) enum Mismatch {
     /// change.
     #[error("a commit arrived without its prewrite")]
     MissingPrewrite,
-    /// A bulk DML has written the row twice. During a scan, the order of the prewrites is unknown.
+    /// Two prewrites have the same generation and different values. During a scan, their order is
+    /// unknown.
     #[error("two different prewrites of a row arrived during the scan")]
     AmbiguousPrewrite,
     /// TiKV sent a commit at or below the resolved timestamp.
@@ -152,7 +157,7 @@ impl Matching {
                 let is_ahead = transaction.commit_ts > self.after.max(self.resolved);
                 if import.is_some() && is_ahead && self.last_import != import {
                     self.last_import = import;
-                    let images = Images { new: Some(Box::default()), old: None };
+                    let images = Images { new: Some(Box::default()), ..Images::default() };
                     assembly.add(Change { transaction, key: key.into(), images });
                 }
                 Ok(())
@@ -227,7 +232,7 @@ impl Matching {
         &mut self,
         start_ts: StartTs,
         key: Box<[u8]>,
-        images: Images,
+        mut images: Images,
         assembly: &mut Assembly,
     ) -> Result<(), Mismatch> {
         let spooled = self.spooled.get(&start_ts);
@@ -249,10 +254,14 @@ impl Matching {
             }
             Entry::Occupied(mut entry) => {
                 let differs = entry.get().new != images.new && !lacks_value(entry.get());
-                if differs && self.is_scanning {
+                if differs && self.is_scanning && entry.get().generation == images.generation {
                     return Err(Mismatch::AmbiguousPrewrite);
                 }
-                self.memory = self.memory + memory - entry.get().memory(entry.key());
+                self.memory -= entry.get().memory(entry.key());
+                if !lacks_value(entry.get()) {
+                    images.merge(std::mem::take(entry.get_mut()));
+                }
+                self.memory += images.memory(entry.key());
                 entry.insert(images);
             }
         }
@@ -273,8 +282,9 @@ impl Matching {
             return Ok(true);
         }
         let Some((key, images)) = self.take_prewrite(start_ts, key) else { return Ok(false) };
-        if op == OpType::Put && lacks_value(&images) {
-            // The scan may still bring the value.
+        let is_pipelined = images.generation > 0;
+        if op == OpType::Put && lacks_value(&images) || is_pipelined && self.is_scanning {
+            // The scan may still bring the value, or another generation.
             self.add_prewrite(start_ts, key, images, assembly)?;
             return Ok(false);
         }
@@ -293,6 +303,10 @@ impl Matching {
         let RecordId { commit_ts, start_ts } = transaction;
         let before = self.spooled.insert(start_ts, Spooled::Committed(commit_ts));
         let Some(Spooled::Open { runs, .. }) = before else { return Ok(()) };
+        let mut in_memory = self.open.get(&start_ts).into_iter().flat_map(Prewrites::values);
+        if !self.is_scanning && in_memory.any(lacks_value) {
+            return Err(Mismatch::MissingPrewrite);
+        }
         if self.is_new(transaction)? {
             for mut run in runs {
                 run.set_commit_ts(commit_ts);
@@ -301,9 +315,6 @@ impl Matching {
         }
         for (key, images) in self.open.remove(&start_ts).into_iter().flatten() {
             self.memory -= images.memory(&key);
-            if lacks_value(&images) && !self.is_scanning {
-                return Err(Mismatch::MissingPrewrite);
-            }
             self.add_prewrite(start_ts, key, images, assembly)?;
         }
         Ok(())
@@ -339,7 +350,7 @@ impl Matching {
 fn images(row: &Row<'_>) -> Images {
     let old = (!row.old_value.is_empty()).then(|| Box::from(row.old_value));
     let new = (row.operation != OpType::Delete).then(|| Box::from(row.value));
-    Images { new, old }
+    Images { new, old, generation: row.generation }
 }
 
 /// Whether these are the images of a repeated prewrite without its value. TiDB writes no empty

@@ -191,3 +191,24 @@ fn prewrites_in_files_are_committed_together() {
         [key(&put, "a"), key(&put, "b"), key(&row(LogType::Rollback, 12, 0, None), "a")];
     assert_eq!(run_with_files(&rolled_back, &[], 2), Ok(Vec::new()));
 }
+
+#[test]
+fn the_last_flush_of_pipelined_dml_wins_wherever_the_scan_puts_the_first() {
+    let scanned = Row { generation: 1, ..prewrite(12, Some("first")) };
+    let deleted = Row { generation: 2, ..prewrite(12, None) };
+    let inserted = Row { generation: 3, old_value: b"", ..prewrite(12, Some("last")) };
+    for place in 0..=3 {
+        let mut rows = vec![deleted.clone(), inserted.clone(), commit(12, 20)];
+        rows.insert(place, scanned.clone());
+        for scan_length in place + 1..=rows.len() {
+            let (scan, live) = rows.split_at(scan_length);
+            for number in 0..=rows.len() {
+                assert_eq!(
+                    run_with_files(scan, live, number),
+                    Ok(vec![(20, "last".to_owned())]),
+                    "first flush at {place}, scanned {scan_length}, spooled from {number}"
+                );
+            }
+        }
+    }
+}

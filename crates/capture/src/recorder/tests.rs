@@ -41,11 +41,14 @@ type Write = (Box<[u8]>, Images);
 /// The change of a row, by its old and new `code`.
 fn code(table: i64, id: i64, old: Option<i64>, new: Option<i64>) -> Write {
     let image = |code: Option<i64>| code.map(|code| stored(&[(2, Datum::Int(code))]));
-    (row_key(table, id), Images { old: image(old), new: image(new) })
+    (row_key(table, id), Images { old: image(old), new: image(new), generation: 0 })
 }
 
 fn put(key: Bytes, value: Option<Vec<u8>>) -> Write {
-    (key.as_ref().into(), Images { new: value.map(Into::into), old: Some([1].into()) })
+    (
+        key.as_ref().into(),
+        Images { new: value.map(Into::into), old: Some([1].into()), generation: 0 },
+    )
 }
 
 /// The writes of a DDL step that leaves `table`.
@@ -67,7 +70,7 @@ fn done_job(job_type: u8, schema_version: i64, table: &Table) -> Write {
         ..JobSpec::default()
     };
     let row = stored(&[(5, Datum::Bytes(meta::job_json(&spec).into()))]);
-    (row_key(JOB_TABLE_ID, 90), Images { old: None, new: Some(row) })
+    (row_key(JOB_TABLE_ID, 90), Images { old: None, new: Some(row), generation: 0 })
 }
 
 /// Converts the transactions, and describes each event: the kinds of its changes, or that it is a
@@ -182,9 +185,9 @@ fn a_large_transaction_goes_through_a_file() {
         (
             row_key(10, id),
             if id % 2 == 0 {
-                Images { old: None, new: note() }
+                Images { old: None, new: note(), generation: 0 }
             } else {
-                Images { old: note(), new: None }
+                Images { old: note(), new: None, generation: 0 }
             },
         )
     };
@@ -232,7 +235,11 @@ fn partitions_are_truncated_before_their_first_new_rows() {
         Some(stored(&[(5, Datum::Bytes(job.into()))]))
     };
     let job_step = |version, old, new| {
-        [step(version, &table(10)), vec![(row_key(JOB_TABLE_ID, 90), Images { old, new })]].concat()
+        [
+            step(version, &table(10)),
+            vec![(row_key(JOB_TABLE_ID, 90), Images { old, new, generation: 0 })],
+        ]
+        .concat()
     };
     let transactions = vec![
         job_step(2, job_row(1, 5), job_row(1, 2)),
@@ -261,7 +268,7 @@ fn job_step(kind: u8, version: i64, table: &Table, old: (u8, &str), new: (u8, &s
     };
     [
         step(version, table),
-        vec![(row_key(JOB_TABLE_ID, 90), Images { old: row(old), new: row(new) })],
+        vec![(row_key(JOB_TABLE_ID, 90), Images { old: row(old), new: row(new), generation: 0 })],
     ]
     .concat()
 }
@@ -337,7 +344,7 @@ fn copies_under_the_own_id_of_a_partitioned_table_are_skipped() {
 #[test]
 fn imported_rows_put_their_table_in_doubt() {
     let insert = |id| vec![code(10, id, None, Some(id))];
-    let imported = (row_key(10, 2), Images { old: None, new: Some(Box::default()) });
+    let imported = (row_key(10, 2), Images { old: None, new: Some(Box::default()), generation: 0 });
     assert_eq!(events(vec![insert(1), vec![imported], insert(3)]), ["I", "doubt d.t", "I"]);
 }
 
@@ -385,7 +392,8 @@ fn rows_of_a_table_that_no_ddl_has_created_put_every_table_in_doubt() {
 fn a_notice_never_takes_the_identity_of_another_record() {
     let mut recorder = recorder(&snapshot());
     let both = |id| vec![code(10, id, None, Some(id)), code(77, id, None, Some(id))];
-    let imported = vec![(row_key(10, 9), Images { old: None, new: Some(Box::default()) })];
+    let imported =
+        vec![(row_key(10, 9), Images { old: None, new: Some(Box::default()), generation: 0 })];
     let transactions = [(16, both(1)), (18, both(2)), (19, both(3)), (20, imported)];
     let mut changes = transactions.into_iter().flat_map(|(start_ts, writes)| {
         let transaction =

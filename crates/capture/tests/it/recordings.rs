@@ -66,8 +66,11 @@ fn all_transactions(frames: &[Frame]) -> Transactions {
         let is_committed = matches!(row.r#type(), LogType::Commit | LogType::Committed);
         let is_schema_or_row = row.key.starts_with(b"m") || row.key.get(9..11) == Some(b"_r");
         let with_values = values.get(&(row.start_ts, row.key.clone()));
-        let images =
-            with_values.map(|row| Images { new: image(&row.value), old: image(&row.old_value) });
+        let images = with_values.map(|row| Images {
+            new: image(&row.value),
+            old: image(&row.old_value),
+            generation: 0,
+        });
         if let Some(images) = images.filter(|images| images.new.is_some() || images.old.is_some())
             && is_committed
             && is_schema_or_row

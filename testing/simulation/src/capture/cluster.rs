@@ -3,12 +3,12 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use binlog_proto::cdcpb::event::Row;
 use rand::Rng as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 
 use super::subscriber::Subscriber;
 use super::tikv::regions::encode;
+use super::tikv::wire::Row;
 use super::tikv::{STORES, Tikv};
 use crate::scheduler::Scheduler;
 

@@ -42,7 +42,11 @@ impl Capture {
         let replica = scheduler.rng.random_range(0..self.replicas.len());
         let tikv = &mut self.cluster.tikv;
         match scheduler.rng.random_range(0..1000) {
-            0..50 => tikv.transactions.begin(&tikv.keys, &mut scheduler.rng),
+            0..50 => {
+                // Half of the schedules have pipelined DML.
+                let may_pipeline = scheduler.seed % 2 == 1;
+                tikv.transactions.begin(&tikv.keys, may_pipeline, &mut scheduler.rng);
+            }
             50..60 => self.cluster.change_region(scheduler),
             60..62 => self.cluster.fail_store(scheduler),
             62 => self.cluster.subscribers[replica].feed.silence(&mut scheduler.rng),

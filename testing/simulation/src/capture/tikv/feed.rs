@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use binlog_capture::{KeyRange, Request};
-use binlog_proto::cdcpb::event::{Entries, Event as Body, LogType, Row};
-use binlog_proto::cdcpb::{ChangeDataEvent, Congested, Error, Event, ResolvedTs};
+use binlog_capture::{FeedMessage, KeyRange, Request};
+use binlog_proto::cdcpb::event::LogType;
+use binlog_proto::cdcpb::{Congested, Error, ResolvedTs};
 use binlog_proto::errorpb::{EpochNotMatch, NotLeader, RegionNotFound, ServerIsBusy};
 use binlog_proto::metapb::Peer;
 use rand::Rng as _;
@@ -12,6 +12,7 @@ use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 
 use super::regions::{Regions, encode};
+use super::wire::{Body, ChangeDataEvent, Entries, Event, Row};
 
 const MAX_WAITING: usize = 100;
 
@@ -92,7 +93,7 @@ impl Feed {
                 return;
             }
         };
-        stream.live.push_back(message(&request, Body::Error(error)));
+        stream.live.push_back(message(&request, Body::Error(error.into())));
     }
 
     pub(crate) fn unsubscribe(&mut self, store: u64, region: u64, request_id: u64) {
@@ -204,7 +205,7 @@ impl Feed {
             self.subscriptions.extract_if(.., |subscription| subscription.request.region == region)
         {
             let stream = self.streams.get_mut(&ended.request.store).unwrap();
-            stream.live.push_back(message(&ended.request, Body::Error(error.clone())));
+            stream.live.push_back(message(&ended.request, Body::Error(error.clone().into())));
         }
     }
 
@@ -222,14 +223,10 @@ impl Feed {
     }
 
     /// Takes the next message of a store, which may contain several events.
-    pub(crate) fn next_message(
-        &mut self,
-        store: u64,
-        rng: &mut SmallRng,
-    ) -> Option<ChangeDataEvent> {
+    pub(crate) fn next_message(&mut self, store: u64, rng: &mut SmallRng) -> Option<FeedMessage> {
         let stream = self.streams.get_mut(&store)?;
         if stream.scans.is_empty() || (!stream.live.is_empty() && rng.random()) {
-            return stream.live.pop_front();
+            return stream.live.pop_front().map(ChangeDataEvent::transmit);
         }
         let count = rng.random_range(1..=stream.scans.len().min(3));
         let events: Vec<Event> = stream.scans.drain(..count).collect();
@@ -246,7 +243,7 @@ impl Feed {
                 subscription.state = State::Live;
             }
         }
-        Some(ChangeDataEvent { events, resolved_ts: None })
+        Some(ChangeDataEvent { events, resolved_ts: None }.transmit())
     }
 }
 

@@ -2,11 +2,13 @@
 //!
 //! - `regions`: regions that split, merge and move, and PD, which learns of it later;
 //! - `transactions`: concurrent transactions of all kinds, some of which are abandoned;
-//! - `feed`: the subscriptions of one pump, and the order in which messages arrive.
+//! - `feed`: the subscriptions of one pump, and the order in which messages arrive;
+//! - `wire`: the encoding of these messages.
 
 pub(super) mod feed;
 pub(super) mod regions;
 pub(crate) mod transactions;
+pub(super) mod wire;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

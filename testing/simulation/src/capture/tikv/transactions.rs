@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use binlog_capture::{Images, KeyRange};
-use binlog_proto::cdcpb::event::{LogType, Row, row::OpType};
+use binlog_proto::cdcpb::event::{LogType, row::OpType};
 use binlog_types::{CommitTs, RecordId, StartTs, Ts};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
 use super::regions::{Regions, encode};
+use super::wire::Row;
 
 pub(crate) type Key = Vec<u8>;
 pub(crate) type Value = Option<Box<[u8]>>;
@@ -24,6 +25,8 @@ pub(crate) enum Mode {
     TwoPhase,
     /// Committed as soon as all keys have a prewrite. The keys' stores choose the commit_ts.
     Async,
+    /// Prewrites its keys in this many flushes, each time with other values.
+    Pipelined(u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -42,6 +45,8 @@ struct Transaction {
     /// The keys that the current phase has not reached. The primary key comes first.
     todo: Vec<Key>,
     commit_ts: u64,
+    /// The number of the present flush, if it is pipelined.
+    generation: u64,
     /// Its TiDB has died. Others may finish it after this time.
     abandoned: Option<Duration>,
 }
@@ -51,6 +56,7 @@ struct Lock {
     start_ts: u64,
     /// Otherwise, it is a pessimistic lock.
     is_prewrite: bool,
+    generation: u64,
 }
 
 #[derive(Debug, Default)]
@@ -116,20 +122,19 @@ impl Transactions {
         self.running.len()
     }
 
-    pub(crate) fn begin(&mut self, keys: &[Key], rng: &mut SmallRng) {
+    pub(crate) fn begin(&mut self, keys: &[Key], may_pipeline: bool, rng: &mut SmallRng) {
         let count = if rng.random_bool(0.1) { keys.len() } else { rng.random_range(1..=4) };
         let written: Vec<Key> = keys.choose_multiple(rng, count).cloned().collect();
         let start_ts = self.next_ts();
-        let value = |rng: &mut SmallRng| {
-            // Only prewrites have long values.
-            let length = if rng.random() { 300 } else { 8 };
-            rng.random_bool(0.8).then(|| (0..length).map(|_| rng.random()).collect())
-        };
+        let modes = [Mode::OnePhase, Mode::TwoPhase, Mode::Async, Mode::Pipelined(4)];
+        let mode = *modes[..3 + usize::from(may_pipeline)].choose(rng).unwrap();
+        let is_pipelined = matches!(mode, Mode::Pipelined(_));
         let transaction = Transaction {
-            mode: *[Mode::OnePhase, Mode::TwoPhase, Mode::Async].choose(rng).unwrap(),
-            phase: if rng.random() { Phase::Locking } else { Phase::Prewriting },
-            writes: written.iter().map(|key| (key.clone(), value(rng))).collect(),
+            mode,
+            phase: if !is_pipelined && rng.random() { Phase::Locking } else { Phase::Prewriting },
+            writes: written.iter().map(|key| (key.clone(), random_value(rng))).collect(),
             todo: written,
+            generation: is_pipelined.into(),
             commit_ts: 0,
             abandoned: None,
         };
@@ -141,7 +146,8 @@ impl Transactions {
         let start_ts = self.next_ts();
         let todo = writes.keys().cloned().collect();
         let phase = Phase::Prewriting;
-        let transaction = Transaction { mode, phase, writes, todo, commit_ts: 0, abandoned: None };
+        let transaction =
+            Transaction { mode, phase, writes, todo, commit_ts: 0, generation: 0, abandoned: None };
         self.running.insert(start_ts, transaction);
         StartTs::new(start_ts)
     }
@@ -283,6 +289,11 @@ impl Transactions {
             transaction.phase = Phase::Prewriting;
             return;
         }
+        if matches!(transaction.mode, Mode::Pipelined(flushes) if transaction.generation < flushes)
+        {
+            transaction.generation += 1;
+            return;
+        }
         transaction.phase = Phase::Committing;
         if transaction.mode != Mode::Async {
             transaction.commit_ts = commit_ts;
@@ -299,7 +310,8 @@ impl Transactions {
     }
 
     fn lock(&mut self, key: &Key, start_ts: u64, is_prewrite: bool) {
-        self.keys.get_mut(key).unwrap().lock = Some(Lock { start_ts, is_prewrite });
+        let generation = self.running[&start_ts].generation;
+        self.keys.get_mut(key).unwrap().lock = Some(Lock { start_ts, is_prewrite, generation });
     }
 
     fn prewrite(&mut self, start_ts: u64, keys: &[Key], rng: &mut SmallRng) -> Vec<Row> {
@@ -310,7 +322,18 @@ impl Transactions {
             let transaction = self.running.get_mut(&start_ts).unwrap();
             let min_commit_ts = self.max_ts.max(start_ts).max(newest) + 1;
             transaction.commit_ts = transaction.commit_ts.max(min_commit_ts);
-            rows.push(self.prewrite_row(key, start_ts));
+            let mut is_insert = false;
+            if transaction.generation > 1 {
+                let value = random_value(rng);
+                is_insert = value.is_some() && transaction.writes[key].is_none();
+                transaction.writes.insert(key.clone(), value);
+            }
+            let mut row = self.prewrite_row(key, start_ts);
+            if is_insert {
+                // TiKV does not look for the old value of an insert. Only a scan does.
+                row.old_value.clear();
+            }
+            rows.push(row);
         }
         // TiKV repeats some prewrites.
         if rng.random_bool(0.1) {
@@ -321,7 +344,11 @@ impl Transactions {
 
     fn prewrite_row(&self, key: &Key, start_ts: u64) -> Row {
         let new = self.running[&start_ts].writes[key].as_deref();
-        change_row(LogType::Prewrite, (0, start_ts), key, new, self.keys[key].last().1.as_deref())
+        let versions = &self.keys[key];
+        Row {
+            generation: versions.lock.unwrap().generation,
+            ..change_row(LogType::Prewrite, (0, start_ts), key, new, versions.last().1.as_deref())
+        }
     }
 
     fn commit(&mut self, start_ts: u64, key: &Key, kind: LogType) -> Row {
@@ -345,7 +372,7 @@ impl Transactions {
             let id =
                 RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
             let changes = self.committed.entry(id).or_default();
-            changes.insert(key.as_slice().into(), Images { new, old });
+            changes.insert(key.as_slice().into(), Images { new, old, generation: 0 });
         }
         row
     }
@@ -390,8 +417,14 @@ impl Transaction {
     }
 }
 
+fn random_value(rng: &mut SmallRng) -> Value {
+    // Only prewrites have long values.
+    let length = if rng.random() { 300 } else { 8 };
+    rng.random_bool(0.8).then(|| (0..length).map(|_| rng.random()).collect())
+}
+
 fn row(kind: LogType, start_ts: u64, key: &Key) -> Row {
-    Row { r#type: kind as i32, start_ts, key: key.clone().into(), ..Row::default() }
+    Row { r#type: kind as i32, start_ts, key: key.clone(), ..Row::default() }
 }
 
 fn change_row(
@@ -404,8 +437,8 @@ fn change_row(
     Row {
         commit_ts,
         op_type: if new.is_some() { OpType::Put } else { OpType::Delete } as i32,
-        value: new.unwrap_or_default().to_vec().into(),
-        old_value: old.unwrap_or_default().to_vec().into(),
+        value: new.unwrap_or_default().to_vec(),
+        old_value: old.unwrap_or_default().to_vec(),
         ..row(kind, start_ts, key)
     }
 }
