@@ -8,7 +8,8 @@ pub use crate::dml::statement::{
 };
 pub use crate::sql::generated::{computed, depends_on_zone, known, with_inputs};
 pub use crate::sql::json::{
-    is_plain as json_is_plain, order_by_types as json_order_by_types, parsed as json_parsed,
+    condition as json_condition, is_plain as json_is_plain, order_by_types as json_order_by_types,
+    parsed as json_parsed, type_position as json_type_position, value as json_value,
     with_exact_doubles as json_with_exact_doubles,
 };
 pub use crate::sql::layout::Layout;

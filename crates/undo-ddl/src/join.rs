@@ -109,6 +109,7 @@ pub(super) fn zero_value(ty: &ColumnType) -> &'static str {
     match ty.tp {
         tp::ENUM => "1",
         tp::JSON => "'null'",
+        tp::VECTOR_FLOAT32 => "'[]'",
         _ if ty.is_string() => "''",
         _ => "0",
     }

@@ -183,6 +183,8 @@ impl SqlClient {
                 "bit" => {
                     format!("IF({quoted} IS NULL, '-', HEX(CONCAT(CAST({quoted} AS UNSIGNED))))")
                 }
+                // TiDB truncates a vector that becomes text implicitly.
+                "vector" => format!("IF({quoted} IS NULL, '-', HEX(VEC_AS_TEXT({quoted})))"),
                 _ => format!(
                     "IF({quoted} IS NULL, '-', HEX(CONVERT(CONCAT({quoted}) USING utf8mb4)))"
                 ),

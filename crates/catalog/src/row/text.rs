@@ -181,6 +181,7 @@ pub(crate) fn zero_value(ty: &ColumnType) -> Value {
         tp::DOUBLE => Value::Double(0.0),
         tp::DURATION => Value::Duration { nanos: 0, fsp: ty.fsp() },
         tp::JSON => Value::Json(JsonBinary { type_code: 0x04, body: Bytes::from_static(&[0]) }),
+        tp::VECTOR_FLOAT32 => Value::Text(Bytes::from_static(b"[]")),
         _ if ty.is_integer() && ty.is_unsigned() => Value::UInt(0),
         _ if ty.is_integer() => Value::Int(0),
         tp::STRING if ty.is_bytes() => {

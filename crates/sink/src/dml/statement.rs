@@ -15,6 +15,18 @@ pub fn quoted_column(layout: &Layout, offset: usize) -> String {
     layout.column(offset).map(|c| backtick(&c.name)).unwrap_or_default()
 }
 
+/// Writes the expression for a column's text in UTF-8. `None`: its values are not text.
+pub(crate) fn utf8_text(column: &Column) -> Option<String> {
+    let name = backtick(&column.name);
+    if column.ty.tp == tp::VECTOR_FLOAT32 {
+        // An implicit cast would truncate the text to as many characters as the vector has
+        // dimensions: see `WrapWithCastAsString` in
+        // <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/expression/builtin_cast.go>.
+        return Some(format!("CAST({name} AS CHAR)"));
+    }
+    column.ty.is_text().then(|| format!("CONVERT({name} USING utf8mb4)"))
+}
+
 /// Returns `` `schema`.`table` ``.
 pub fn quoted_table(layout: &Layout) -> String {
     mysql_table(&layout.table.schema, &layout.table.table.name)
@@ -259,7 +271,9 @@ pub fn equal_row_condition(layout: &Layout, row: &Row) -> String {
             Value::Text(bytes) => match stored_text(layout, bytes, column) {
                 None => out.push_str(&format!("{name} <=> {literal}")),
                 Some(text) => {
-                    let stored_bytes = format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)");
+                    let stored = utf8_text(column)
+                        .unwrap_or_else(|| format!("CONVERT({name} USING utf8mb4)"));
+                    let stored_bytes = format!("CAST({stored} AS BINARY)");
                     let hex = literal::hex(text.as_bytes());
                     let lossy = if layout.kind == DbKind::TiDb {
                         None
@@ -305,6 +319,42 @@ mod tests {
     use binlog_types::{SchemaVersion, TableId};
 
     use super::*;
+
+    /// TiDB truncates a vector that becomes text implicitly, and TiKV rejects some JSON paths.
+    #[test]
+    fn conditions_cast_vectors_and_keep_json_paths_out_of_tikv() {
+        let vector = ColumnType { tp: tp::VECTOR_FLOAT32, flen: 1, ..ColumnType::default() };
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+            .column("v", vector)
+            .column("j", ColumnType::json())
+            .build();
+        let json = Value::from_text(br#"{"": 1}"#, &table.columns[1]).unwrap();
+        let table = TableRef { schema: "d".into(), table: Arc::new(table) };
+        let layout = Layout::for_server(&table, Some(DbKind::TiDb));
+        let row = |n: u8| vec![Some(Value::Text(format!("[{n}]").into())), Some(json.clone())];
+        assert_eq!(
+            best_row_condition(&layout, &row(1)),
+            "`v` <=> '[1]' AND CAST(CAST(`v` AS CHAR) AS BINARY) <=> 0x5B315D AND \
+             `j` <=> CAST('{\"\": 1}' AS JSON) ORDER BY ((NOT FIND_IN_SET(JSON_TYPE(\
+             JSON_EXTRACT(`j`, CONVERT(0x242E2222 USING utf8mb4))), 'DOUBLE'))) DESC"
+        );
+        let rows = [1, 2, 3, 4].map(row);
+        let fingerprints = crate::Fingerprints::new(&layout, &rows.each_ref()).unwrap();
+        assert!(fingerprints.hash_sql().contains("SHA2(CAST(`v` AS CHAR), 256)"));
+    }
+
+    #[test]
+    fn a_script_replaces_nothing_under_the_key_that_tidb_takes_for_a_wildcard() {
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+            .column("j", ColumnType::json())
+            .build();
+        let value = Value::from_text(br#"{"$": 1, "*": [2.0, 1e-30]}"#, &table.columns[0]).unwrap();
+        let layout =
+            Layout::for_server(&TableRef { schema: "d".into(), table: table.into() }, None);
+        let mut sql = String::new();
+        push_value(&mut sql, &layout, 0, &vec![Some(value)]);
+        assert_eq!(sql, r#"'{"$": 1, "*": [2, 1e-30]}'"#);
+    }
 
     #[test]
     fn whole_numbers_stay_doubles_in_json_columns() {

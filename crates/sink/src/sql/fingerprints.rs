@@ -159,9 +159,11 @@ fn fingerprint_sql(hash: &str, printed: impl Iterator<Item = String>) -> String 
 /// The expression that gives the [`hashed_text`] of a column. `None`: servers print this type in
 /// different ways.
 fn hashed_sql(column: &Column) -> Option<String> {
+    if let Some(text) = statement::utf8_text(column) {
+        return Some(format!("SHA2({text}, 256)"));
+    }
     let name = backtick(&column.name);
     Some(match column.ty.tp {
-        _ if column.ty.is_text() => format!("SHA2(CONVERT({name} USING utf8mb4), 256)"),
         _ if column.ty.is_bytes() => format!("SHA2({name}, 256)"),
         // The addition removes the zeros of ZEROFILL.
         number if column.ty.is_integer() || number == tp::NEW_DECIMAL => format!("{name} + 0"),

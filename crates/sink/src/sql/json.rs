@@ -53,12 +53,20 @@ fn double_replacements(layout: &Layout, text: &str) -> String {
     if !may_misread_doubles(layout) {
         return String::new();
     }
-    arguments(text, if layout.is_portable { path_literal } else { literal::text })
+    let parts = exact_parts(text).into_iter().filter(|part| can_replace(layout, &part.path));
+    arguments(parts, if layout.is_portable { path_literal } else { literal::text })
 }
 
-fn arguments(text: &str, quote: fn(&str) -> String) -> String {
+/// Whether `JSON_REPLACE` changes the value at `path`, and no other. TiDB takes the key `"*"` for a
+/// wildcard, and would overwrite the object's first member: see `extractTo` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/types/json_binary_functions.go#L302>.
+fn can_replace(layout: &Layout, path: &str) -> bool {
+    !(layout.is_portable || layout.kind == DbKind::TiDb) || !path.contains(r#"."*""#)
+}
+
+fn arguments(parts: impl IntoIterator<Item = ExactPart>, quote: fn(&str) -> String) -> String {
     let mut arguments = String::new();
-    for ExactPart { path, sql } in exact_parts(text) {
+    for ExactPart { path, sql } in parts {
         let _ = write!(arguments, ",{},{sql}", quote(&path));
     }
     arguments
@@ -67,7 +75,7 @@ fn arguments(text: &str, quote: fn(&str) -> String) -> String {
 /// Wraps the expression `sql`, whose value is the JSON `text`, so that each MySQL stores its doubles
 /// exactly. `None`: it does so anyway.
 pub fn with_exact_doubles(sql: &str, text: &str) -> Option<String> {
-    let arguments = arguments(text, literal::text);
+    let arguments = arguments(exact_parts(text), literal::text);
     (!arguments.is_empty()).then(|| format!("JSON_REPLACE({sql}{arguments})"))
 }
 
@@ -93,6 +101,19 @@ pub fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
 /// Writes a JSON path in hexadecimal, because a user's key could contain `*/` and end a comment.
 fn path_literal(path: &str) -> String {
     format!("CONVERT({} USING utf8mb4)", literal::hex(path.as_bytes()))
+}
+
+/// Writes the position in `types`, from 1, of the `JSON_TYPE` at `path` in the column `name`. It is
+/// 0 for another type, and NULL if the path does not exist. Each line of `path` applies to the
+/// result of the one before.
+///
+/// TiDB does not push `FIND_IN_SET` down to TiKV, which rejects a path whose key is empty, or has a
+/// quote or a control character: see `key_selection_key` in
+/// <https://github.com/tikv/tikv/blob/v8.5.0/components/tidb_query_datatype/src/codec/mysql/json/path_expr.rs#L131>.
+pub fn type_position(name: &str, path: &str, types: &[&str]) -> String {
+    let extract = |json, step| format!("JSON_EXTRACT({json}, {})", path_literal(step));
+    let value = path.lines().fold(name.to_owned(), extract);
+    format!("FIND_IN_SET(JSON_TYPE({value}), '{}')", types.join(","))
 }
 
 /// Writes an expression with the scalar's value and type. Returns `None` if this server has no such
@@ -126,7 +147,9 @@ fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
 fn type_replacements(layout: &Layout, json: &JsonBinary) -> String {
     let mut replacements = String::new();
     for scalar in hidden_types(layout, json) {
-        if let Some(value) = scalar_literal(layout, &scalar) {
+        if can_replace(layout, &scalar.path)
+            && let Some(value) = scalar_literal(layout, &scalar)
+        {
             let _ = write!(replacements, ",{},{value}", path_literal(&scalar.path));
         }
     }
@@ -146,7 +169,7 @@ fn replaced(layout: &Layout, text: &str, replacements: &str) -> String {
 }
 
 /// Writes the value for an INSERT or an UPDATE.
-pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
+pub fn value(layout: &Layout, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
     let doubles = double_replacements(layout, &text);
     replaced(layout, &text, &(type_replacements(layout, json) + &doubles))
@@ -159,7 +182,7 @@ pub(crate) fn printed_value(layout: &Layout, text: &str) -> String {
 
 /// Writes the condition that the column `name` has this value. A row that came from a dump has lost
 /// the types inside its JSON, and matches, too. So does a row whose doubles MySQL has misread.
-pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
+pub fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
     let written = |replacements: &str| parsed(layout, &replaced(layout, &text, replacements));
     let equals = |replacements: &str| format!("{name} <=> {}", written(replacements));
@@ -202,13 +225,13 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
         let mut scalars = json.scalars(|_| true);
         scalars.sort_by_key(|scalar| scalar.ty == ScalarType::Integer);
         for scalar in scalars.iter().take(MAX_COMPARED_TYPES - conditions.len()) {
-            let test = match scalar.ty {
-                ScalarType::Integer | ScalarType::Unsigned => "<> 'DOUBLE'",
-                ScalarType::WholeDouble => "= 'DOUBLE'",
-                _ => "<> 'STRING'",
+            let (negation, json_type) = match scalar.ty {
+                ScalarType::Integer | ScalarType::Unsigned => ("NOT ", "DOUBLE"),
+                ScalarType::WholeDouble => ("", "DOUBLE"),
+                _ => ("NOT ", "STRING"),
             };
-            let path = path_literal(&scalar.path);
-            conditions.push(format!("JSON_TYPE(JSON_EXTRACT({name}, {path})) {test}"));
+            let position = type_position(&name, &scalar.path, &[json_type]);
+            conditions.push(format!("({negation}{position})"));
         }
     }
     conditions.extend(exact_values);

@@ -44,9 +44,7 @@ impl RowPattern<'_> {
         }
         for digest in self.digests {
             let Some(column) = layout.column(digest.column_offset) else { continue };
-            let name = backtick(&column.name);
-            let value =
-                if column.ty.is_text() { format!("CONVERT({name} USING utf8mb4)") } else { name };
+            let value = statement::utf8_text(column).unwrap_or_else(|| backtick(&column.name));
             let mut checksum = String::new();
             literal::push_hex_digits(&mut checksum, &digest.sha256);
             parts.push(format!(
