@@ -5,6 +5,7 @@
 
 pub use crate::captured::{Coverage, Held, Hole, ListInUse};
 pub use crate::cascades::{Cascade, cascades_in, reachable_cascades, related_tables};
+pub use crate::codec::json_printed::PrintedJson;
 pub use crate::column_pairs::{new_column_ids, unpaired_column};
 pub use crate::cursor::{Cursor, split_at_commas};
 pub use crate::ddl::kind::{DdlKind, Object, Verb};

@@ -20,6 +20,8 @@ mod definition;
 mod dump;
 mod error;
 mod fill;
+#[cfg(test)]
+mod json_tests;
 mod kept_versions;
 mod load;
 mod moment;
@@ -29,6 +31,7 @@ mod ranges;
 mod reader;
 mod repair;
 mod schema_check;
+mod snapshot_rows;
 mod source_table;
 mod swap;
 mod table_pair;
@@ -52,9 +55,10 @@ pub use moment::read_before_drops;
 pub use new_name::NewName;
 pub use pace::Pace;
 pub use ranges::{Bound, Side};
-pub use reader::{SnapshotReader, SnapshotRows, TableSize};
+pub use reader::{SnapshotReader, TableSize};
 pub use repair::{Repair, RepairError, RepairedRows, SavedRows};
 pub use schema_check::{check_schema, shows_column};
+pub use snapshot_rows::SnapshotRows;
 pub use source_table::SourceTable;
 pub use swap::{
     Blueprint, Keep, SourceDefinitions, Swap, SwapError, SwapOutcome, SwapPlanner, SwapReport,

@@ -2,7 +2,6 @@
 //!
 //! [`SnapshotReader`] runs only queries. In addition, the server rejects writes in its session.
 
-mod rows;
 mod schema;
 #[cfg(test)]
 mod tests;
@@ -16,7 +15,6 @@ use binlog_types::CommitTs;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 
-pub use self::rows::SnapshotRows;
 use crate::error::Error;
 use crate::text_rows::TextRows;
 

@@ -339,6 +339,17 @@ pub(super) fn core_time(bits: u64) -> PackedTime {
     }
 }
 
+/// The reverse of [`core_time`].
+pub(super) fn core_time_bits(time: PackedTime) -> u64 {
+    u64::from(time.year) << 50
+        | u64::from(time.month) << 46
+        | u64::from(time.day) << 41
+        | u64::from(time.hour) << 36
+        | u64::from(time.minute) << 30
+        | u64::from(time.second) << 24
+        | u64::from(time.micros) << 4
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

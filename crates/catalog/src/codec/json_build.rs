@@ -12,14 +12,29 @@ impl TryFrom<&Value> for JsonBinary {
 
     /// Encodes a JSON value. Sorts the keys of objects, as TiDB does.
     fn try_from(value: &Value) -> Result<Self, CodecError> {
-        let mut body = Vec::new();
-        let type_code = build(value, &mut body)?;
-        Ok(JsonBinary { type_code, body: body.into() })
+        encode_with(value, &mut |_| None)
     }
 }
 
+/// Gets each scalar, in the order of the text with sorted keys, and may return a replacement.
+type Replace<'a> = &'a mut dyn FnMut(&Value) -> Option<JsonBinary>;
+
+/// Encodes a JSON value, in which `replace` may give scalars another type.
+pub(super) fn encode_with(value: &Value, replace: Replace<'_>) -> Result<JsonBinary, CodecError> {
+    let mut body = Vec::new();
+    let type_code = build(value, &mut body, replace)?;
+    Ok(JsonBinary { type_code, body: body.into() })
+}
+
 /// Appends the body of a value to `out`, and returns its type code.
-fn build(value: &Value, out: &mut Vec<u8>) -> Result<u8, CodecError> {
+fn build(value: &Value, out: &mut Vec<u8>, replace: Replace<'_>) -> Result<u8, CodecError> {
+    if !value.is_array()
+        && !value.is_object()
+        && let Some(scalar) = replace(value)
+    {
+        out.extend_from_slice(&scalar.body);
+        return Ok(scalar.type_code);
+    }
     Ok(match value {
         Value::Null => write_literal(0, out),
         Value::Bool(true) => write_literal(1, out),
@@ -41,14 +56,14 @@ fn build(value: &Value, out: &mut Vec<u8>) -> Result<u8, CodecError> {
             STRING
         }
         Value::Array(items) => {
-            write_container(None, items.iter(), out)?;
+            write_container(None, items.iter(), out, replace)?;
             ARRAY
         }
         Value::Object(map) => {
             let mut fields: Vec<(&String, &Value)> = map.iter().collect();
             fields.sort_by_key(|(key, _)| *key);
             let keys: Vec<&str> = fields.iter().map(|(key, _)| key.as_str()).collect();
-            write_container(Some(&keys), fields.iter().map(|(_, value)| *value), out)?;
+            write_container(Some(&keys), fields.iter().map(|(_, value)| *value), out, replace)?;
             OBJECT
         }
     })
@@ -63,6 +78,7 @@ fn write_container<'a>(
     keys: Option<&[&str]>,
     items: impl ExactSizeIterator<Item = &'a Value>,
     out: &mut Vec<u8>,
+    replace: Replace<'_>,
 ) -> Result<(), CodecError> {
     let size = |n: usize| u32::try_from(n).map_err(|_| CodecError::invalid("JSON beyond 4 GiB"));
     let start = out.len();
@@ -86,7 +102,7 @@ fn write_container<'a>(
     }
     for item in items {
         let at = out.len();
-        let tp = build(item, out)?;
+        let tp = build(item, out, replace)?;
         let inline = if tp == LITERAL {
             let which = out.pop().unwrap_or_default();
             u32::from(which)

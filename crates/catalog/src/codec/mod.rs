@@ -3,7 +3,7 @@
 //!
 //! `datum` decodes one value from a [`Reader`], and calls `decimal`, `json` and `bytes_key` for
 //! their types. `time` and `float` convert values to text. The `json_*` files build binary JSON,
-//! convert it for MySQL, and search it.
+//! recover it from its text, convert it for MySQL, and search it.
 
 mod bytes_key;
 pub(crate) mod datum;
@@ -12,6 +12,7 @@ mod float;
 pub(crate) mod json;
 mod json_build;
 mod json_mysql;
+pub(crate) mod json_printed;
 mod json_scalars;
 mod reader;
 mod time;

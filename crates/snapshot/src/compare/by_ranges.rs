@@ -45,9 +45,16 @@ impl RangeComparison {
         replica: &mut Side,
     ) -> Result<Self, Error> {
         let columns = layout.offsets();
-        let passes = plan_passes(pair, &columns, &key, replica).await?;
+        let typed_json = layout.typed_json();
+        let passes = plan_passes(pair, &columns, &typed_json, &key, replica).await?;
         let partition_ids = meta::partition_ids(&pair.source.table.json);
-        let table = KeyedTable { pair: pair.clone(), layout, columns, key: key.in_source.clone() };
+        let table = KeyedTable {
+            pair: pair.clone(),
+            layout,
+            columns,
+            typed_json,
+            key: key.in_source.clone(),
+        };
         let table = Arc::new(table);
         Ok(RangeComparison { table, passes, key, partition_ids, cursor: Cursor::default() })
     }
@@ -148,6 +155,7 @@ impl RangeComparison {
 async fn plan_passes(
     TablePair { source, target }: &TablePair,
     columns: &[usize],
+    typed_json: &[usize],
     key: &CommonKey,
     replica: &mut Side,
 ) -> Result<Vec<Pass>, Error> {
@@ -160,6 +168,7 @@ async fn plan_passes(
         let walks = Walk::by_key(source, columns, &key.in_source);
         let twins = Walk::in_replica(replica, target, columns, &key.in_replica).await?;
         for (walk, twin) in walks.iter().cloned().zip(twins) {
+            let [walk, twin] = [walk, twin].map(|walk| walk.with_typed_json(typed_json));
             passes.push(Pass { walk, other_half: OtherHalf::SameBounds(Box::new(twin)) });
         }
         walks
@@ -167,6 +176,7 @@ async fn plan_passes(
         Walk::by_handle(source, columns)
     };
     for walk in source_walks {
+        let walk = walk.with_typed_json(typed_json);
         passes.push(Pass { walk, other_half: OtherHalf::RowsInReplica });
     }
     for walk in replica_walks {

@@ -16,7 +16,7 @@ use super::layout::{Field, RowLayout};
 use super::range::Sides;
 use crate::error::Error;
 use crate::pace::Pace;
-use crate::ranges::{RawRow, Side};
+use crate::ranges::{AllRows, RawRow, Selection, Side, select_list};
 use crate::table_pair::TablePair;
 
 const BUCKETS: usize = 1 << 16;
@@ -210,7 +210,15 @@ impl Scan<'_> {
 
     /// Calls `visit` for each row, at the given pace.
     async fn for_each(&mut self, mut visit: impl FnMut(&RawRow, Hashes)) -> Result<(), Error> {
-        let mut rows = self.side.rows(self.table, &self.layout.offsets())?;
+        let columns = self.layout.offsets();
+        let selection = Selection {
+            table: self.table.clone(),
+            select_list: select_list(&self.table.table, &columns, self.side.kind()),
+            columns,
+            typed_json: self.layout.typed_json(),
+            partitions: Vec::new(),
+        };
+        let mut rows = AllRows::new(self.side, selection)?;
         // Both sides draw on one budget, so each pays for half of its rows.
         let half_step = self.pace.max_step_rows().clamp(1, STEP_ROWS).div_ceil(2);
         let mut buffer = Vec::new();

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use binlog_catalog::codec::ScalarType;
 use binlog_catalog::{Column, tp};
 use binlog_database::DbKind;
 use binlog_database::literal::{decode_text, is_latin1};
@@ -10,15 +11,44 @@ use serde_json::Value as Json;
 
 use crate::ranges::RawRow;
 
+/// How much of the types inside a JSON value a comparison sees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum JsonTypes {
+    /// `2` equals `2.0`, because the replica stores only text, or computes the value itself.
+    Ignored,
+    /// Doubles differ from integers.
+    Numbers,
+    /// Dates and times also differ from strings. Bytes never do, because MySQL cannot store all of
+    /// TiDB's kinds.
+    NumbersAndTimes,
+}
+
 /// Returns the bytes by which a value of either side is compared. `None` is NULL.
-pub(crate) fn comparable(
-    row: &RawRow,
+pub(crate) fn comparable<'a>(
+    row: &'a RawRow,
     index: usize,
     column: &Column,
     replica: DbKind,
-) -> Option<Vec<u8>> {
+    json_types: JsonTypes,
+) -> Option<Cow<'a, [u8]>> {
     let text = stored_text(row, index, column, replica)?;
-    Some(canonical(&text, column).into_owned())
+    if json_types == JsonTypes::Ignored {
+        return Some(match text {
+            Cow::Borrowed(text) => canonical(text, column),
+            Cow::Owned(text) => canonical(&text, column).into_owned().into(),
+        });
+    }
+    let typed = row.typed_json(index);
+    let text =
+        typed.and_then(|json| json.typed_text().ok()).map_or(text, |t| t.into_bytes().into());
+    let Ok(mut json) = serde_json::from_slice::<Json>(&text) else { return Some(text) };
+    json.sort_all_objects();
+    let mut form = json.to_string();
+    if let Some(typed) = typed.filter(|_| json_types == JsonTypes::NumbersAndTimes) {
+        let is_time = |ty| matches!(ty, ScalarType::Date | ScalarType::DateTime | ScalarType::Time);
+        form.extend(typed.scalars(is_time).into_iter().map(|scalar| scalar.path));
+    }
+    Some(form.into_bytes().into())
 }
 
 /// Returns a value of either side as the replica stores it. SQLite stores the names of the members
@@ -31,7 +61,7 @@ pub(super) fn stored_text<'a>(
 ) -> Option<Cow<'a, [u8]>> {
     if replica == DbKind::Sqlite
         && has_members(column)
-        && matches!(row, RawRow::Server(_))
+        && matches!(row, RawRow::Server(..))
         && let Ok(value) = row.value(index, column)
     {
         return value.to_text(column).map(Cow::Owned);
@@ -45,7 +75,7 @@ pub(super) fn has_members(column: &Column) -> bool {
 
 /// Returns the normal form of a value of `column`, which is the source's column. Returns `text`
 /// unchanged if it is not valid for the column's type.
-pub(super) fn canonical<'a>(text: &'a [u8], column: &Column) -> Cow<'a, [u8]> {
+fn canonical<'a>(text: &'a [u8], column: &Column) -> Cow<'a, [u8]> {
     let double = || std::str::from_utf8(text).ok()?.parse::<f64>().ok();
     // Adding zero turns -0 into 0.
     let rewritten = match column.ty.tp {

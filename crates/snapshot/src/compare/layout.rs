@@ -1,10 +1,12 @@
 //! The columns that a comparison reads, and how it compares and shows their values.
 
+use std::borrow::Cow;
+
 use binlog_catalog::{Column, Table, tp};
 use binlog_database::{DbKind, literal};
 use binlog_sink::bulk::replicated_columns;
 
-use super::canonical::{canonical, comparable, stored_text};
+use super::canonical::{JsonTypes, comparable, stored_text};
 use crate::ranges::RawRow;
 
 const MAX_KEY_CHARS: usize = 200;
@@ -24,6 +26,7 @@ pub(super) struct Field {
     pub(super) column: Column,
     index: usize,
     replica: DbKind,
+    json_types: JsonTypes,
 }
 
 impl RowLayout {
@@ -31,6 +34,7 @@ impl RowLayout {
         table: &Table,
         replica: DbKind,
         replica_computes: impl Fn(&Column) -> bool,
+        json_types: impl Fn(&Column) -> JsonTypes,
     ) -> Self {
         let replicated = replicated_columns(table, replica);
         let key = table.key_columns().unwrap_or_else(|| replicated.clone());
@@ -43,7 +47,8 @@ impl RowLayout {
         });
         let mut count = 0;
         let mut next_field = |column: &Column| {
-            let field = Field { column: column.clone(), index: count, replica };
+            let json_types = json_types(column);
+            let field = Field { column: column.clone(), index: count, replica, json_types };
             count += 1;
             field
         };
@@ -60,6 +65,13 @@ impl RowLayout {
 
     pub(super) fn offsets(&self) -> Vec<usize> {
         self.columns().map(|column| column.offset).collect()
+    }
+
+    /// The offsets of the columns whose JSON must be read with its types.
+    pub(super) fn typed_json(&self) -> Vec<usize> {
+        let fields = self.key.iter().chain(&self.values);
+        let typed = fields.filter(|field| field.json_types != JsonTypes::Ignored);
+        typed.map(|field| field.column.offset).collect()
     }
 
     /// Returns bytes that are equal for two rows exactly if their keys are.
@@ -81,22 +93,20 @@ impl RowLayout {
 
 impl Field {
     pub(super) fn is_equal(&self, one: &RawRow, other: &RawRow) -> bool {
-        let one = stored_text(one, self.index, &self.column, self.replica);
-        let other = stored_text(other, self.index, &self.column, self.replica);
-        match (one, other) {
-            (Some(one), Some(other)) => {
-                one == other || canonical(&one, &self.column) == canonical(&other, &self.column)
-            }
-            (one, other) => one.is_none() && other.is_none(),
-        }
+        let text = |row| stored_text(row, self.index, &self.column, self.replica);
+        text(one) == text(other) && one.typed_json(self.index) == other.typed_json(self.index)
+            || self.normal_form(one) == self.normal_form(other)
     }
 
     /// Appends the value's length and its normal form.
     pub(super) fn push(&self, row: &RawRow, out: &mut Vec<u8>) {
-        let text = stored_text(row, self.index, &self.column, self.replica);
-        let value = text.as_deref().map(|text| canonical(text, &self.column));
+        let value = self.normal_form(row);
         out.extend(value.as_ref().map_or(u32::MAX, |value| value.len() as u32).to_le_bytes());
         out.extend_from_slice(&value.unwrap_or_default());
+    }
+
+    fn normal_form<'a>(&self, row: &'a RawRow) -> Option<Cow<'a, [u8]>> {
+        comparable(row, self.index, &self.column, self.replica, self.json_types)
     }
 
     fn shown(&self, row: &RawRow) -> String {
@@ -104,7 +114,9 @@ impl Field {
             return "?".to_owned();
         }
         // Members are shown by their names, which is how SQLite stores them.
-        let Some(value) = comparable(row, self.index, &self.column, DbKind::Sqlite) else {
+        let Some(value) =
+            comparable(row, self.index, &self.column, DbKind::Sqlite, JsonTypes::Ignored)
+        else {
             return "NULL".to_owned();
         };
         let ty = &self.column.ty;

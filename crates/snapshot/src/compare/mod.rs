@@ -15,16 +15,19 @@ mod progress;
 mod range;
 mod replica_table;
 
+use binlog_catalog::Column;
+use binlog_database::DbKind;
+
 pub use self::by_ranges::RangeComparison;
 pub use self::by_sums::SumComparison;
-pub(crate) use self::canonical::comparable;
+pub(crate) use self::canonical::{JsonTypes, comparable};
 pub use self::findings::Findings;
 use self::layout::RowLayout;
 pub use self::progress::CompareProgress;
 pub use self::range::{ComparedRange, HalfReadRange, Sides};
 use self::replica_table::{ReplicaTable, find_missing_object};
 use crate::error::Error;
-use crate::ranges::Side;
+use crate::ranges::{Side, comparable_json_columns};
 use crate::table_pair::TablePair;
 
 /// How a table can be compared with its replica.
@@ -56,8 +59,17 @@ impl Comparison {
         if let Some(why) = found.find_other_members(source) {
             return Ok(Comparison::WrongDefinition(why));
         }
-        let layout = RowLayout::new(source, replica.kind(), |column| found.computes(column));
-        match found.common_key(source).filter(|_| !may_have_misplaced_rows) {
+        let key = found.common_key(source).filter(|_| !may_have_misplaced_rows);
+        let typed = comparable_json_columns(replica, source, |c| found.has_json(c)).await?;
+        let kind = replica.kind();
+        let json_types = |column: &Column| match (&key, kind) {
+            _ if !typed.contains(&column.offset) => JsonTypes::Ignored,
+            // Without a key, MySQL cannot be asked about a row that it has sent.
+            (None, DbKind::MySql) => JsonTypes::Numbers,
+            _ => JsonTypes::NumbersAndTimes,
+        };
+        let layout = RowLayout::new(source, kind, |column| found.computes(column), json_types);
+        match key {
             Some(key) => {
                 let comparison = RangeComparison::new(table, layout, key, replica).await?;
                 Ok(Comparison::ByRanges(comparison))

@@ -34,17 +34,20 @@ pub(super) struct KeyedTable {
     pub(super) layout: RowLayout,
     /// The offsets of the layout's columns.
     pub(super) columns: Vec<usize>,
+    /// See [`RowLayout::typed_json`].
+    pub(super) typed_json: Vec<usize>,
     /// The first of `columns`.
     pub(super) key: Vec<usize>,
 }
 
 impl KeyedTable {
     fn rows_in_replica(&self) -> Lookup<'_> {
-        Lookup { table: &self.pair.target, columns: &self.columns, key: &self.key }
+        let KeyedTable { pair, columns, typed_json, key, .. } = self;
+        Lookup { table: &pair.target, columns, key, typed_json }
     }
 
     fn keys_in_source(&self) -> Lookup<'_> {
-        Lookup { table: &self.pair.source, columns: &self.key, key: &self.key }
+        Lookup { table: &self.pair.source, columns: &self.key, key: &self.key, typed_json: &[] }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The replica's own definition of a table. A user may have created or changed it.
 
-use binlog_catalog::{Column, Index, Table, TableRef};
+use binlog_catalog::{Column, Index, Table, TableRef, tp};
 use binlog_database::definitions::sqlite;
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
 use binlog_database::names::{backtick, mysql_table, sqlite_table};
@@ -78,6 +78,12 @@ impl ReplicaTable {
     pub(super) fn computes(&self, column: &Column) -> bool {
         let found = self.definition.column(&column.name);
         found.is_some_and(|found| found.is_generated() || !self.is_sqlite)
+    }
+
+    /// Whether the replica's column has the type JSON. In MariaDB, that is only a name for text.
+    pub(super) fn has_json(&self, column: &Column) -> bool {
+        let found = self.definition.column(&column.name);
+        !self.is_sqlite && found.is_some_and(|found| found.ty.tp == tp::JSON)
     }
 
     /// Describes an ENUM or SET whose numbers mean something else in the replica.

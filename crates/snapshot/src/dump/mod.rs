@@ -164,10 +164,10 @@ async fn dump_table(
 ) -> Result<BackedUpTable, Error> {
     let mut rows = reader.printed_rows(table);
     let mut files = TableFiles::new(&queue.directory, table, rows.columns());
-    while let Some(row) = rows.next_texts().await? {
+    while let Some(row) = rows.next_raw().await? {
         files.write_row(&row)?;
         queue.rows.fetch_add(1, Ordering::Relaxed);
-        // `next_texts` never yields if the server is faster than this loop. Yield here, or timers
+        // `next_raw` never yields if the server is faster than this loop. Yield here, or timers
         // and signals would be delayed until the end of the table.
         tokio::task::consume_budget().await;
     }

@@ -6,11 +6,13 @@ use binlog_bucket::{Location, NewFile};
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, TableRef, tp};
 use binlog_database::literal;
+use binlog_sink::row_sql::{Layout, json_value};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::error::Error;
+use crate::ranges::RawRow;
 
 /// Start a new INSERT statement when the current one reaches this size.
 const STATEMENT_BYTES: usize = 1 << 20;
@@ -56,6 +58,9 @@ impl FileChecksum {
 pub(super) struct TableFiles {
     directory: Location,
     columns: Vec<Column>,
+    /// Writes the types inside JSON into executable comments. A loader that skips these gets the
+    /// text that TiDB prints.
+    portable: Layout,
     /// The start of each statement.
     insert: String,
     /// The text that is not compressed yet.
@@ -87,6 +92,7 @@ impl TableFiles {
         TableFiles {
             directory: directory.clone(),
             columns,
+            portable: Layout::for_server(table, None),
             insert: insert + " VALUES\n",
             text: Vec::new(),
             has_open_statement: false,
@@ -100,13 +106,16 @@ impl TableFiles {
         }
     }
 
-    pub(super) fn write_row(&mut self, values: &[Option<Vec<u8>>]) -> Result<(), Error> {
+    pub(super) fn write_row(&mut self, row: &RawRow) -> Result<(), Error> {
         let before_row = if self.has_open_statement { ",\n" } else { self.insert.as_str() };
         self.text.extend_from_slice(before_row.as_bytes());
         self.has_open_statement = true;
-        for (index, (value, column)) in values.iter().zip(&self.columns).enumerate() {
+        for (index, column) in self.columns.iter().enumerate() {
             self.text.push(if index == 0 { b'(' } else { b',' });
-            push_value(&mut self.text, value.as_deref(), column);
+            match row.typed_json(index) {
+                Some(json) => self.text.extend(json_value(&self.portable, json).into_bytes()),
+                None => push_value(&mut self.text, row.text(index, column).as_deref(), column),
+            }
         }
         self.text.push(b')');
         self.table.rows += 1;

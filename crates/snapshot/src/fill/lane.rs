@@ -13,7 +13,7 @@ use super::run::Run;
 use super::tasks::Tasks;
 use crate::batch::{self, Batch};
 use crate::error::Error;
-use crate::ranges::{ExactRows, KeyRange, Side, Walk};
+use crate::ranges::{KeyRange, RawRow, Side, Walk};
 
 /// The size of a transaction. A kill loses one for each writer.
 const PAGE_BYTES: usize = 1 << 20;
@@ -71,8 +71,7 @@ impl Lane {
                 walk.expect_rows(reader, entry.end()).await?;
             }
             if rows > 0 || entry.is_last {
-                let rows = walk.exact(reader, page.rows).await?;
-                self.start_writing(writers, entry, rows).await?;
+                self.start_writing(writers, entry, page.rows).await?;
             }
             pace.rest(rows, started_at.elapsed()).await;
             if page.is_last {
@@ -88,14 +87,14 @@ impl Lane {
         self: &Arc<Self>,
         writers: &mut Tasks,
         entry: Entry,
-        rows: ExactRows,
+        rows: Vec<RawRow>,
     ) -> Result<(), Error> {
         writers.wait_for_room().await?;
         let memory = self.run.admit(entry.bytes as usize).await?;
         let mut session = self.run.writer().await?;
         let lane = Arc::clone(self);
         let write = async move {
-            let page = ParsedPage { lane: &lane, entry, rows: rows.parse()? };
+            let page = ParsedPage { lane: &lane, entry, rows: lane.walk.parse(rows)? };
             page.commit(&mut session).await?;
             session.give_back();
             drop(memory);

@@ -11,7 +11,7 @@ use super::progress::{FilledTable, LaneId};
 use super::run::{MAX_READERS, Run};
 use super::tasks::Tasks;
 use crate::error::Error;
-use crate::ranges::{Bound, KeyRange, Walk, count_in_steps};
+use crate::ranges::{Bound, KeyRange, Walk, count_in_steps, json_columns};
 use crate::table_pair::TablePair;
 
 /// A table whose integer handles are at least [`MIN_DIVIDED_SPAN`] apart has this many lanes. Each
@@ -45,6 +45,7 @@ async fn plan(run: &Arc<Run>, table: &TablePair) -> Result<Vec<Arc<Lane>>, Error
     // A fill of format 1 may have begun the table as one lane.
     let whole = LaneId::whole(table.source.table.id.0);
     let may_divide = !run.progress.has_entries(&mut session, whole).await?;
+    let typed_json = json_columns(&table.source.table, |_| session.kind().has_json_type());
     session.give_back();
     let mut lanes = Vec::new();
     let mut reader = run.reader().await?;
@@ -54,7 +55,7 @@ async fn plan(run: &Arc<Run>, table: &TablePair) -> Result<Vec<Arc<Lane>>, Error
             lanes.push(Arc::new(Lane {
                 run: Arc::clone(run),
                 id,
-                walk: walk.clone(),
+                walk: walk.clone().with_typed_json(&typed_json),
                 range,
                 target: table.target.clone(),
                 columns: columns.clone(),

@@ -12,7 +12,8 @@ pub(super) fn keep_exact(columns: &TypedColumns, batch: &mut Batch) {
     columns.rewrite(batch, |value, sql| {
         // mydumper puts the string into a CONVERT.
         let text = value.iter().find(|word| word.kind == TokenKind::Text)?;
-        if value.iter().any(|word| word.is_word("x")) {
+        // Our own backups write a value with hidden types exactly.
+        if value.iter().any(|word| word.is_word("x") || word.is_word("JSON_REPLACE")) {
             return None;
         }
         json_with_exact_doubles(sql, &unquoted_text(text.text))

@@ -267,7 +267,7 @@ fn all_of(conditions: &[String]) -> String {
 
 fn stored_value(row: &RawRow, place: usize, Column { ty, .. }: &Column) -> Option<KeyValue> {
     match row {
-        RawRow::Server(row) => {
+        RawRow::Server(row, _) => {
             let bytes = text(row, place)?;
             let digits = || std::str::from_utf8(bytes).ok();
             Some(match ty.tp {

@@ -1,15 +1,13 @@
 //! Reads the rows that have certain keys.
 
-use std::sync::Arc;
-
 use binlog_catalog::{Column, Row, TableRef, Value};
 use binlog_database::{DbKind, literal};
 
 use super::bound::{Bound, KeyValue};
-use super::json_doubles::ExactRows;
+use super::json_types::add_json_types;
 use super::key::Key;
 use super::scan::Scan;
-use super::side::{RawRow, Side};
+use super::side::{Queries, RawRow, Side};
 use crate::error::Error;
 use crate::text_rows::unreadable;
 
@@ -21,6 +19,8 @@ pub(crate) struct Lookup<'a> {
     pub(crate) columns: &'a [usize],
     /// The columns to search by.
     pub(crate) key: &'a [usize],
+    /// The columns whose JSON is read with its types. With these, the key must be unique.
+    pub(crate) typed_json: &'a [usize],
 }
 
 impl Lookup<'_> {
@@ -50,13 +50,28 @@ impl Lookup<'_> {
         keys: &[Vec<Value>],
         mut visit: impl FnMut(RawRow) + Send,
     ) -> Result<(), Error> {
-        let scan = self.scan(side.kind());
         for condition in self.conditions(side.kind(), keys) {
-            let mut rows = side.query(scan.select_rows(&condition))?;
-            while let Some(row) = rows.next().await? {
-                visit(row);
-            }
+            self.for_each_where(side, &condition, &mut visit).await?;
         }
+        Ok(())
+    }
+
+    /// Calls `visit` for each row that meets `condition`.
+    pub(crate) async fn for_each_where(
+        &self,
+        side: &mut dyn Queries,
+        condition: &str,
+        mut visit: impl FnMut(RawRow) + Send,
+    ) -> Result<(), Error> {
+        let scan = self.scan(side.kind());
+        let mut stream = side.query(scan.select_rows(condition))?;
+        let mut untyped = Vec::new();
+        while let Some(row) = stream.next().await? {
+            if self.typed_json.is_empty() { visit(row) } else { untyped.push(row) }
+        }
+        drop(stream);
+        Box::pin(add_json_types(side, &scan, &mut untyped)).await?;
+        untyped.into_iter().for_each(visit);
         Ok(())
     }
 
@@ -87,14 +102,17 @@ impl Lookup<'_> {
         side: &mut Side,
         keys: &[Vec<Value>],
     ) -> Result<Vec<Row>, Error> {
+        let scan = self.scan(side.kind());
         let mut rows = Vec::new();
-        self.for_each(side, keys, |row| rows.push(row)).await?;
-        let scan = Arc::new(self.scan(side.kind()));
-        ExactRows::read(side, scan, rows).await?.parse()
+        self.for_each(side, keys, |row| rows.push(scan.parse(&row))).await?;
+        rows.into_iter().collect()
     }
 
     fn scan(&self, kind: DbKind) -> Scan {
-        Scan::new(self.table, self.columns, Key::new(&self.table.table, self.key, kind))
+        let key = Key::new(&self.table.table, self.key, kind);
+        let mut scan = Scan::new(self.table, self.columns, key);
+        scan.typed_json = self.typed_json.to_vec();
+        scan
     }
 }
 

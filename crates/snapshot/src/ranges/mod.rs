@@ -2,13 +2,15 @@
 //!
 //! - [`Walk`] cuts a table into pages along a key. A [`Bound`] is the place between two pages.
 //! - [`Lookup`] reads the rows that have certain keys.
-//! - [`Side`] is the connection that both use, and [`RawRow`] what they return.
+//! - [`AllRows`] reads a whole table.
+//! - [`Side`] is the connection that they use, and [`RawRow`] what they return.
 //!
 //! Only the database compares keys, so this module needs to know no collation.
 
+mod all_rows;
 mod bound;
 mod count;
-mod json_doubles;
+mod json_types;
 mod key;
 mod lookup;
 mod scan;
@@ -17,12 +19,13 @@ mod side;
 mod tests;
 mod walk;
 
+pub(crate) use self::all_rows::{AllRows, Selection};
 pub use self::bound::Bound;
 pub(crate) use self::bound::{KeyRange, bounds_carry_over};
 pub(crate) use self::count::count_in_steps;
-pub(crate) use self::json_doubles::ExactRows;
+pub(crate) use self::json_types::{comparable_json_columns, json_columns};
 pub(crate) use self::lookup::Lookup;
 pub use self::side::Side;
-pub(crate) use self::side::{RawRow, Rows};
+pub(crate) use self::side::{Queries, RawRow, Rows};
 pub(crate) use self::walk::{Page, Walk};
 pub(crate) use crate::text_rows::select_list;

@@ -1,14 +1,14 @@
 //! Chooses the partitions and the index through which a walk reads a table.
 
-use binlog_catalog::{Index, Table, TableRef};
+use binlog_catalog::{Index, Row, Table, TableRef};
 use binlog_database::names::backtick;
 use binlog_database::{DbKind, definitions};
 
 use super::bound::Bound;
 use super::key::Key;
-use super::side::{RawRow, Side, quoted_table};
+use super::side::{Queries, RawRow, Side, fetch, quoted_table};
 use crate::error::Error;
-use crate::text_rows::select_list;
+use crate::text_rows::{parse_row, select_list};
 
 /// Makes TiDB read the rows themselves, which it stores in the order of their handles.
 const NO_INDEX: &str = " USE INDEX ()";
@@ -18,6 +18,8 @@ const NO_INDEX: &str = " USE INDEX ()";
 pub(super) struct Scan {
     pub(super) table: TableRef,
     pub(super) columns: Vec<usize>,
+    /// Those of `columns` whose JSON is read with its types.
+    pub(super) typed_json: Vec<usize>,
     pub(super) key: Key,
     pub(super) partition: Option<String>,
     /// The id of the table or partition in the source's TiKV.
@@ -33,7 +35,15 @@ pub(super) struct Scan {
 impl Scan {
     /// Leaves the choice of the index to the database.
     pub(super) fn new(table: &TableRef, columns: &[usize], key: Key) -> Self {
-        let mut select_list = select_list(&table.table, columns, key.kind);
+        Scan::with_list(table, columns, select_list(&table.table, columns, key.kind), key)
+    }
+
+    fn with_list(
+        table: &TableRef,
+        columns: &[usize],
+        mut select_list: Vec<String>,
+        key: Key,
+    ) -> Self {
         let mut key_places = Vec::new();
         for expression in key.select_list() {
             let place = select_list.iter().position(|other| *other == expression);
@@ -45,6 +55,7 @@ impl Scan {
         Scan {
             table: table.clone(),
             columns: columns.to_vec(),
+            typed_json: Vec::new(),
             key,
             partition: None,
             id: table.table.id.0,
@@ -69,6 +80,24 @@ impl Scan {
             scan.follow(index);
         }
         scan.in_source_partitions()
+    }
+
+    /// Follows the primary key of `found`, which is TiDB's own description of the table, or else
+    /// the hidden key.
+    pub(super) fn by_own_key(
+        table: &TableRef,
+        columns: &[usize],
+        select_list: Vec<String>,
+        found: &Table,
+    ) -> Self {
+        let Some(index) = found.primary_key() else {
+            let scan = Scan::with_list(table, columns, select_list, Key::row_id());
+            return Scan { index_hint: NO_INDEX.to_owned(), ..scan };
+        };
+        let key = Key::new(found, &offsets(index), DbKind::TiDb);
+        let mut scan = Scan::with_list(table, columns, select_list, key);
+        scan.follow(index);
+        scan
     }
 
     /// Reads only the primary key, across all partitions.
@@ -103,9 +132,13 @@ impl Scan {
         }
         let partitions =
             reader.read(definitions::partitions(&table.schema, &table.table.name)).await?;
-        let names = partitions.into_iter().map(|partition| partition.name);
-        let scans: Vec<Scan> = names.map(|name| scan.in_partition(name)).collect();
-        Ok(if scans.is_empty() { vec![scan] } else { scans })
+        Ok(scan.in_partitions(partitions.into_iter().map(|partition| partition.name)))
+    }
+
+    /// Returns a scan of each partition, or this one if there are none.
+    pub(super) fn in_partitions(self, names: impl IntoIterator<Item = String>) -> Vec<Self> {
+        let scans = Vec::from_iter(names.into_iter().map(|name| self.in_partition(name)));
+        if scans.is_empty() { vec![self] } else { scans }
     }
 
     fn follow(&mut self, index: &Index) {
@@ -157,13 +190,18 @@ impl Scan {
         key.ok_or_else(|| self.error("a key is NULL"))
     }
 
+    /// Parses a row from [`Scan::select_rows`]. The columns that were not read get no value.
+    pub(super) fn parse(&self, row: &RawRow) -> Result<Row, Error> {
+        parse_row(&self.table, &self.columns, |place, column| row.value(place, column))
+    }
+
     /// Runs a query that selects [`Key::select_list`].
     pub(super) async fn fetch_keys(
         &self,
-        side: &mut Side,
+        side: &mut dyn Queries,
         sql: String,
     ) -> Result<Vec<Bound>, Error> {
-        let rows = side.fetch(sql).await?;
+        let rows = fetch(side, sql).await?;
         let keys: Option<_> = rows.iter().map(|row| self.key.bound(row, 0..)).collect();
         keys.ok_or_else(|| self.error("a key is NULL"))
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use binlog_catalog::{Column, TableRef, Value, tp};
+use binlog_catalog::{Column, JsonBinary, TableRef, Value, tp};
 use binlog_database::names::{mysql_table, sqlite_table};
 use binlog_database::{DbKind, Destination, Session};
 use futures::TryStreamExt as _;
@@ -13,7 +13,7 @@ use sqlx::{AssertSqlSafe, Row as _, TypeInfo as _, ValueRef as _};
 
 use crate::error::Error;
 use crate::reader::SnapshotReader;
-use crate::text_rows::{TextRows, parse_value, select_list, text};
+use crate::text_rows::{TextRows, parse_value, text};
 
 /// About the memory that a row and a value take besides their bytes.
 const ROW_OVERHEAD_BYTES: usize = 64;
@@ -84,30 +84,63 @@ impl Side {
             Side::File(session) => session.close().await,
         }
     }
+}
 
-    /// Starts to read a whole table in one query.
-    pub(crate) fn rows(&mut self, table: &TableRef, columns: &[usize]) -> Result<Rows<'_>, Error> {
-        let list = select_list(&table.table, columns, self.kind());
-        let list = if list.is_empty() { "1".to_owned() } else { list.join(", ") };
-        self.query(format!("SELECT {list} FROM {}", quoted_table(table, self.kind())))
+/// A connection through which rows are read.
+pub(crate) trait Queries: Send {
+    fn kind(&self) -> DbKind;
+
+    /// Runs a query, and streams its rows.
+    fn query(&mut self, sql: String) -> Result<Rows<'_>, Error>;
+
+    /// The reader of a server's snapshot, if this is one.
+    fn reader(&mut self) -> Option<&mut SnapshotReader> {
+        None
+    }
+}
+
+impl Queries for Side {
+    fn kind(&self) -> DbKind {
+        Side::kind(self)
     }
 
-    /// Runs a query with a small result.
-    pub(super) async fn fetch(&mut self, sql: String) -> Result<Vec<RawRow>, Error> {
-        let mut stream = self.query(sql)?;
-        let mut rows = Vec::new();
-        while let Some(row) = stream.next().await? {
-            rows.push(row);
-        }
-        Ok(rows)
-    }
-
-    pub(crate) fn query(&mut self, sql: String) -> Result<Rows<'_>, Error> {
+    fn query(&mut self, sql: String) -> Result<Rows<'_>, Error> {
         match self {
             Side::Server(reader) => Ok(Rows::Server(reader.stream(sql))),
             Side::File(session) => Rows::in_session(session, sql),
         }
     }
+
+    fn reader(&mut self) -> Option<&mut SnapshotReader> {
+        match self {
+            Side::Server(reader) => Some(reader),
+            Side::File(_) => None,
+        }
+    }
+}
+
+impl Queries for SnapshotReader {
+    fn kind(&self) -> DbKind {
+        SnapshotReader::kind(self)
+    }
+
+    fn query(&mut self, sql: String) -> Result<Rows<'_>, Error> {
+        Ok(Rows::Server(self.stream(sql)))
+    }
+
+    fn reader(&mut self) -> Option<&mut SnapshotReader> {
+        Some(self)
+    }
+}
+
+/// Runs a query with a small result.
+pub(super) async fn fetch(side: &mut dyn Queries, sql: String) -> Result<Vec<RawRow>, Error> {
+    let mut stream = side.query(sql)?;
+    let mut rows = Vec::new();
+    while let Some(row) = stream.next().await? {
+        rows.push(row);
+    }
+    Ok(rows)
 }
 
 async fn release_file(session: &mut Session) -> Result<(), Error> {
@@ -148,7 +181,7 @@ impl<'a> Rows<'a> {
 
     pub(crate) async fn next(&mut self) -> Result<Option<RawRow>, Error> {
         match self {
-            Rows::Server(rows) => Ok(rows.next().await?.map(RawRow::Server)),
+            Rows::Server(rows) => Ok(rows.next().await?.map(|row| RawRow::Server(row, Vec::new()))),
             Rows::File(rows, sql) => {
                 let row = rows.try_next().await.map_err(binlog_database::Error::in_statement(sql));
                 Ok(row.map_err(Error::live)?.map(RawRow::File))
@@ -157,9 +190,10 @@ impl<'a> Rows<'a> {
     }
 }
 
-/// A row that was read with [`select_list`], and is not parsed yet.
+/// A row that was read with [`select_list`](super::select_list), and is not parsed yet.
 pub(crate) enum RawRow {
-    Server(MySqlRow),
+    /// With the place and the exact value of each JSON whose text hides a type.
+    Server(MySqlRow, Vec<(usize, JsonBinary)>),
     File(SqliteRow),
 }
 
@@ -172,7 +206,7 @@ impl RawRow {
     /// About the memory that the row takes besides its values.
     pub(super) fn overhead_bytes(&self) -> usize {
         let values = match self {
-            RawRow::Server(row) => row.len(),
+            RawRow::Server(row, _) => row.len(),
             RawRow::File(row) => row.len(),
         };
         ROW_OVERHEAD_BYTES + values * VALUE_OVERHEAD_BYTES
@@ -180,7 +214,7 @@ impl RawRow {
 
     pub(super) fn value_bytes(&self) -> usize {
         match self {
-            RawRow::Server(row) => {
+            RawRow::Server(row, _) => {
                 (0..row.len()).filter_map(|index| text(row, index)).map(<[u8]>::len).sum()
             }
             RawRow::File(row) => {
@@ -195,16 +229,31 @@ impl RawRow {
         }
     }
 
-    /// Parses a value. JSON stays the text that the database has printed.
+    /// The exact value of a JSON column, if it was read with its types and its text hides one.
+    pub(crate) fn typed_json(&self, index: usize) -> Option<&JsonBinary> {
+        let RawRow::Server(_, typed) = self else { return None };
+        typed.iter().find(|(place, _)| *place == index).map(|(_, json)| json)
+    }
+
+    pub(super) fn set_typed_json(&mut self, index: usize, json: JsonBinary) {
+        if let RawRow::Server(_, typed) = self {
+            typed.push((index, json));
+        }
+    }
+
+    /// Parses a value. JSON stays the text that the database has printed, unless that hides a type.
     pub(crate) fn value(
         &self,
         index: usize,
         column: &Column,
     ) -> Result<Value, binlog_catalog::Error> {
+        if let Some(json) = self.typed_json(index) {
+            return Ok(Value::Json(json.clone()));
+        }
         let Some(text) = self.text(index, column) else { return Ok(Value::Null) };
         match self {
             _ if column.ty.tp == tp::JSON => Ok(Value::Text(text.into_owned().into())),
-            RawRow::Server(_) => parse_value(&text, column),
+            RawRow::Server(..) => parse_value(&text, column),
             RawRow::File(_) => Value::from_text(&text, column),
         }
     }
@@ -213,7 +262,7 @@ impl RawRow {
     /// and a name in SQLite.
     pub(crate) fn text(&self, index: usize, column: &Column) -> Option<Cow<'_, [u8]>> {
         let row = match self {
-            RawRow::Server(row) => return text(row, index).map(Cow::Borrowed),
+            RawRow::Server(row, _) => return text(row, index).map(Cow::Borrowed),
             RawRow::File(row) => row,
         };
         // SQLite prints only 15 digits.

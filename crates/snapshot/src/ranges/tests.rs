@@ -70,7 +70,7 @@ async fn check_walk(side: &mut Side, table: &TableRef, case: &str) -> Vec<Vec<Va
     let case = format!("{case} in {:?}", side.kind());
     side.read_now().await.unwrap();
     let mut walk = Walk::in_replica(side, table, COLUMNS, KEY).await.unwrap().remove(0);
-    let lookup = Lookup { table, columns: COLUMNS, key: KEY };
+    let lookup = Lookup { table, columns: COLUMNS, key: KEY, typed_json: &[] };
     let keys_of =
         |rows: &[RawRow]| Vec::from_iter(rows.iter().map(|row| lookup.key_of(row).unwrap()));
     let mut rest = KeyRange::default();
@@ -125,7 +125,7 @@ async fn every_kind_of_key_gives_each_row_once() {
                 assert_eq!(counted, can_seek.then_some(ROWS as u64), "{ty}, step {step}");
             }
 
-            let lookup = Lookup { table: &table, columns: COLUMNS, key: KEY };
+            let lookup = Lookup { table: &table, columns: COLUMNS, key: KEY, typed_json: &[] };
             let rows = lookup.values(side, &keys).await.unwrap();
             let Side::File(session) = file else { panic!("no file") };
             let columns = format!("a {sqlite_type}, b INTEGER, id INTEGER, PRIMARY KEY (a, b)");

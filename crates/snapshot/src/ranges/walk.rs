@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{Column, ColumnType, TableRef, tp};
+use binlog_catalog::{Column, ColumnType, Row, TableRef, tp};
 use binlog_database::DbKind;
 
 use super::bound::{Bound, KeyRange};
-use super::json_doubles::ExactRows;
+use super::json_types::add_json_types;
 use super::scan::Scan;
-use super::side::{RawRow, Side};
+use super::side::{Queries, RawRow, Side, fetch};
 use crate::error::Error;
 
 const DEFAULT_PAGE_BYTES: usize = 4 << 20;
@@ -74,7 +74,7 @@ impl Walk {
         Ok(scans.into_iter().map(Walk::new).collect())
     }
 
-    fn new(scan: Scan) -> Self {
+    pub(super) fn new(scan: Scan) -> Self {
         let is_large =
             |column: &Column| matches!(column.ty.tp, tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON);
         let has_large_rows = scan.table.table.columns.iter().any(is_large);
@@ -85,6 +85,12 @@ impl Walk {
     /// Sets the memory that a page should take. It takes at most twice as much, plus two rows.
     pub(crate) fn with_page_bytes(self, page_bytes: usize) -> Self {
         Walk { page_bytes, ..self }
+    }
+
+    /// Reads the JSON in these columns with its types.
+    pub(crate) fn with_typed_json(mut self, columns: &[usize]) -> Self {
+        Arc::make_mut(&mut self.scan).typed_json = columns.to_vec();
+        self
     }
 
     /// Lets the next page have as many rows as `other`, which has the same rows on another side.
@@ -105,7 +111,7 @@ impl Walk {
     /// Reads the first rows of `range`, at most `max_rows`. `side` must be pinned to a snapshot.
     pub(crate) async fn page(
         &mut self,
-        side: &mut Side,
+        side: &mut dyn Queries,
         range: &KeyRange,
         max_rows: u64,
     ) -> Result<Page, Error> {
@@ -113,10 +119,10 @@ impl Walk {
         if bounds.any(|bound| bound.0.len() != self.scan.key.columns.len()) {
             return Err(self.scan.error("a saved position belongs to another key"));
         }
-        if let Side::Server(reader) = side {
+        if let Some(reader) = side.reader() {
             reader.prepare_for_pages().await?;
         }
-        let page = if self.scan.keeps_order {
+        let mut page = if self.scan.keeps_order {
             self.ordered_page(side, range, max_rows.max(1)).await?
         } else {
             self.unordered_page(side, range, max_rows.max(1)).await?
@@ -124,12 +130,13 @@ impl Walk {
         if !page.is_last && page.through == range.after {
             return Err(self.scan.error("the database takes a key to be greater than itself"));
         }
+        Box::pin(add_json_types(side, &self.scan, &mut page.rows)).await?;
         Ok(page)
     }
 
     async fn ordered_page(
         &mut self,
-        side: &mut Side,
+        side: &mut dyn Queries,
         range: &KeyRange,
         max_rows: u64,
     ) -> Result<Page, Error> {
@@ -146,7 +153,7 @@ impl Walk {
 
     async fn unordered_page(
         &mut self,
-        side: &mut Side,
+        side: &mut dyn Queries,
         range: &KeyRange,
         max_rows: u64,
     ) -> Result<Page, Error> {
@@ -191,7 +198,7 @@ impl Walk {
     /// Returns the highest of the first `count` keys that the server finds in `range`.
     async fn highest_of(
         &self,
-        side: &mut Side,
+        side: &mut dyn Queries,
         range: &KeyRange,
         count: u64,
     ) -> Result<Option<Bound>, Error> {
@@ -203,7 +210,7 @@ impl Walk {
         Ok(self.scan.fetch_keys(side, sql).await?.pop())
     }
 
-    async fn condition(&self, side: &mut Side, range: &KeyRange) -> Result<String, Error> {
+    async fn condition(&self, side: &mut dyn Queries, range: &KeyRange) -> Result<String, Error> {
         let key = &self.scan.key;
         let mut shared = 0;
         if let KeyRange { after: Some(after), through: Some(through) } = range
@@ -221,7 +228,7 @@ impl Walk {
     /// that value, the answer may be a wrong no. The range is then empty either way.
     async fn agree(
         &self,
-        side: &mut Side,
+        side: &mut dyn Queries,
         after: &Bound,
         through: &Bound,
         index: usize,
@@ -233,11 +240,11 @@ impl Walk {
             return Ok(false);
         }
         let select = self.scan.select("1", &self.scan.key.equals_both(after, through, index));
-        Ok(!side.fetch(select + " LIMIT 1").await?.is_empty())
+        Ok(!fetch(side, select + " LIMIT 1").await?.is_empty())
     }
 
     /// Runs the query of a page, and learns from it how many rows the next one should have.
-    async fn fetch(&mut self, side: &mut Side, sql: String) -> Result<Fetched, Error> {
+    async fn fetch(&mut self, side: &mut dyn Queries, sql: String) -> Result<Fetched, Error> {
         let mut stream = side.query(sql)?;
         let mut rows = Vec::new();
         let mut bytes = 0;
@@ -259,13 +266,9 @@ impl Walk {
         Ok(Fetched { is_cut: rows.len() < seen_rows, rows, bytes })
     }
 
-    /// Asks the server for what the texts of a page's rows do not show.
-    pub(crate) async fn exact(
-        &self,
-        side: &mut Side,
-        rows: Vec<RawRow>,
-    ) -> Result<ExactRows, Error> {
-        ExactRows::read(side, Arc::clone(&self.scan), rows).await
+    /// Parses the rows of a page. The columns that were not read get no value.
+    pub(crate) fn parse(&self, rows: Vec<RawRow>) -> Result<Vec<Row>, Error> {
+        rows.into_iter().map(|row| self.scan.parse(&row)).collect()
     }
 
     fn has_ordered_integers(&self) -> bool {
@@ -281,7 +284,7 @@ impl Walk {
         let select = self.scan.select(&key.names(), "TRUE");
         let mut ends = Vec::new();
         for direction in ["ASC", "DESC"] {
-            let rows = side.fetch(format!("{select} {} LIMIT 1", key.order(direction))).await?;
+            let rows = fetch(side, format!("{select} {} LIMIT 1", key.order(direction))).await?;
             ends.extend(rows.first().and_then(|row| key.bound(row, 0..)?.integer()));
         }
         Ok(ends.try_into().ok())
@@ -290,8 +293,8 @@ impl Walk {
     /// Checks that a whole walk has found `rows` rows. A key that changes on its way to us and
     /// back, as a text in a rare character set may, would make the walk skip some. A walk that has
     /// an [`Walk::integer_span`] is not checked, so it may cover a part of its table.
-    pub(crate) async fn expect_rows(&self, side: &mut Side, rows: u64) -> Result<(), Error> {
-        let Side::Server(reader) = side else { return Ok(()) };
+    pub(crate) async fn expect_rows(&self, side: &mut dyn Queries, rows: u64) -> Result<(), Error> {
+        let Some(reader) = side.reader() else { return Ok(()) };
         if self.has_ordered_integers() {
             return Ok(());
         }

@@ -1,5 +1,6 @@
 //! Reads the rows of the table under repair, in a form in which they compare with the source's.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use binlog_catalog::{Column, TableRef, Value};
@@ -9,9 +10,9 @@ use twox_hash::XxHash3_64;
 
 use super::definition::Definition;
 use super::error::RepairError;
-use crate::compare::comparable;
+use crate::compare::{JsonTypes, comparable};
 use crate::error::Error;
-use crate::ranges::{Lookup, RawRow, Rows, Side, select_list};
+use crate::ranges::{Lookup, Queries, RawRow, Rows, Side, comparable_json_columns};
 use crate::table_pair::TablePair;
 
 /// The most rows that one repair looks at.
@@ -39,6 +40,8 @@ pub(super) struct Replica {
     /// The offsets of the source's columns that are written and compared.
     pub(super) columns: Vec<usize>,
     key: Vec<usize>,
+    /// Those of `columns` whose JSON is written and compared with its types.
+    typed_json: Vec<usize>,
     /// Whether reads lock their rows.
     pub(super) is_in_transaction: bool,
 }
@@ -64,8 +67,22 @@ impl Replica {
         if let Some(hazard) = definition.hazard {
             return Err(needs_copy(hazard));
         }
+        let is_json = |column: &Column| {
+            definition.column(&column.name).is_some_and(|found| found.type_name() == "json")
+        };
+        let mut reads = Reads { session: &mut session, lock: "" };
+        let typed_json = comparable_json_columns(&mut reads, source, is_json).await;
+        let typed_json = typed_json.map_err(in_destination)?;
         let table = table.clone();
-        Ok(Replica { session, table, definition, columns, key, is_in_transaction: false })
+        Ok(Replica {
+            session,
+            table,
+            definition,
+            columns,
+            key,
+            typed_json,
+            is_in_transaction: false,
+        })
     }
 
     pub(super) fn quoted_name(&self) -> String {
@@ -79,7 +96,8 @@ impl Replica {
     }
 
     pub(super) fn lookup(&self) -> Lookup<'_> {
-        Lookup { table: &self.table.source, columns: &self.columns, key: &self.key }
+        let Replica { table, columns, key, typed_json, .. } = self;
+        Lookup { table: &table.source, columns, key, typed_json }
     }
 
     /// The conditions that together find the rows with these keys in the destination.
@@ -109,23 +127,43 @@ impl Replica {
         conditions: &[String],
     ) -> Result<Summaries, RepairError> {
         let kind = self.session.kind();
-        let list = select_list(&self.table.source.table, &self.columns, kind).join(", ");
-        let name = self.quoted_name();
         let lock = if self.is_in_transaction { self.session.row_lock_clause() } else { "" };
-        let lookup = Lookup { table: &self.table.source, columns: &self.columns, key: &self.key };
+        let Replica { session, table, columns, key, typed_json, .. } = self;
+        let lookup = Lookup { table: &table.target, columns, key, typed_json };
         let mut summaries = Summaries::new();
         for condition in conditions {
-            let sql = format!("SELECT {list} FROM {name} WHERE {condition} {lock}");
-            let mut rows = Rows::in_session(&mut self.session, sql).map_err(in_destination)?;
-            while let Some(row) = rows.next().await.map_err(in_destination)? {
-                let (identity, summary) = summarise(&lookup, &row, kind)?;
+            let mut rows = Vec::new();
+            let visit = |row| rows.push(summarise(&lookup, &row, kind));
+            // One row more than allowed shows that there are too many.
+            let mut reads = Reads { session, lock };
+            let condition = format!("{condition} LIMIT {}", MAX_ROWS + 1);
+            lookup.for_each_where(&mut reads, &condition, visit).await.map_err(in_destination)?;
+            for row in rows {
+                let (identity, summary) = row?;
                 summaries.insert(identity, summary);
-                if summaries.len() > MAX_ROWS {
-                    return Err(RepairError::TooLarge);
-                }
+            }
+            if summaries.len() > MAX_ROWS {
+                return Err(RepairError::TooLarge);
             }
         }
         Ok(summaries)
+    }
+}
+
+/// Runs queries in the repair's session.
+struct Reads<'a> {
+    session: &'a mut Session,
+    /// The clause that ends each query.
+    lock: &'static str,
+}
+
+impl Queries for Reads<'_> {
+    fn kind(&self) -> DbKind {
+        self.session.kind()
+    }
+
+    fn query(&mut self, sql: String) -> Result<Rows<'_>, Error> {
+        Rows::in_session(self.session, format!("{sql} {}", self.lock))
     }
 }
 
@@ -145,10 +183,13 @@ fn summarise(
     let mut identity = Identity::new();
     let mut hashes = Vec::new();
     for (index, offset) in lookup.columns.iter().enumerate() {
-        let value = comparable(row, index, &lookup.table.table.columns[*offset], replica);
+        let is_typed = lookup.typed_json.contains(offset);
+        let json_types = if is_typed { JsonTypes::NumbersAndTimes } else { JsonTypes::Ignored };
+        let column = &lookup.table.table.columns[*offset];
+        let value = comparable(row, index, column, replica, json_types);
         hashes.push(value.as_deref().map(XxHash3_64::oneshot));
         if lookup.key.contains(offset) {
-            identity.push(value);
+            identity.push(value.map(Cow::into_owned));
         }
     }
     Ok((identity, Summary { key: lookup.key_of(row)?, hashes, bytes: row.size() }))

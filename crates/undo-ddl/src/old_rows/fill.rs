@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{Column, ColumnType, Row, Table, TableKind, TableRef, Value, tp};
+use binlog_catalog::{Column, ColumnType, Row, Table, TableKind, TableRef, Value};
 use binlog_changes::codec::row_size;
 use binlog_cli::Progress;
 use binlog_database::names::backtick;
@@ -47,7 +47,7 @@ pub(super) async fn fill(
     let columns = described.and_then(|found| saved_columns(table, &found.table));
     let columns = columns.ok_or_else(|| inexact(table, "their source has other columns".into()))?;
     create_side_table(run, table, &columns, is_searched).await?;
-    copy_rows(run, table, reader, &table_of(schema, &name, with_json_as_text(columns))).await
+    copy_rows(run, table, reader, &table_of(schema, &name, columns)).await
 }
 
 /// Replaces the side table by an empty one. The entry must have the old definition.
@@ -116,14 +116,6 @@ fn key_definition(table: &TableUndo) -> Option<String> {
         names.push(backtick(name) + &prefix.map_or(String::new(), |length| format!("({length})")));
     }
     (!names.is_empty()).then(|| format!("KEY old_key ({})", names.join(", ")))
-}
-
-/// JSON stays the text that the server prints.
-fn with_json_as_text(mut columns: Vec<Column>) -> Vec<Column> {
-    for column in columns.iter_mut().filter(|column| column.ty.tp == tp::JSON) {
-        column.ty = ColumnType::text();
-    }
-    columns
 }
 
 /// Describes a table for reading and writing.

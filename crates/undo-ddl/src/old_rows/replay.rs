@@ -1,8 +1,9 @@
 //! Repeats row changes in a side table.
 
-use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value, tp};
+use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
 use binlog_database::literal::push_literal;
 use binlog_database::names::backtick;
+use binlog_sink::row_sql::{Layout, json_condition, json_value};
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_types::{CommitTs, StartTs};
@@ -170,8 +171,10 @@ impl<'a> Replay<'a> {
         for column in if key.is_empty() { self.table.saved_columns() } else { key } {
             let name = backtick(&column.name);
             let Some(value) = self.literal(change, row, column)? else { continue };
-            conditions.push(match column.ty.tp {
-                tp::JSON => format!("{name} <=> CAST({value} AS JSON)"),
+            conditions.push(match value_of(change, row, column) {
+                Some(Value::Json(json)) => {
+                    json_condition(&Layout::for_server(&change.table, None), &name, json)
+                }
                 _ if column.ty.is_text() => format!(
                     "{name} <=> {value} AND CAST(CONVERT({name} USING utf8mb4) AS BINARY) <=> \
                      {value}"
@@ -202,6 +205,9 @@ impl<'a> Replay<'a> {
         column: &Column,
     ) -> Result<Option<String>, Error> {
         match value_of(change, row, column) {
+            Some(Value::Json(json)) => {
+                Ok(Some(json_value(&Layout::for_server(&change.table, None), json)))
+            }
             Some(value) => {
                 let mut literal = String::new();
                 push_literal(&mut literal, value, column);
