@@ -14,6 +14,7 @@ mod consistency;
 mod console;
 mod conversions;
 mod doubts;
+mod every_type;
 mod finding;
 mod generator;
 mod guides;
@@ -27,6 +28,7 @@ mod mysql_replicas;
 mod node;
 mod oracle;
 mod parts;
+mod pipelined;
 mod printed_commands;
 mod recipe;
 mod record;
@@ -114,6 +116,8 @@ fn main() -> anyhow::Result<ExitCode> {
                 FOREIGN_KEYS,
                 shared_capture::equals_one_pump,
             ));
+            let test = pipelined::across_new_subscriptions;
+            trials.push(live.trial(mode, "pipelined_dml", pipelined::NEEDS, test));
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
         }
@@ -265,7 +269,9 @@ fn main() -> anyhow::Result<ExitCode> {
                 undo_generated::in_the_zone_of_the_writer,
             ),
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
-            live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
+            live.trial(mode, "undo_of_every_type", Needs::default(), every_type::undos),
+            live.trial(mode, "replicas_of_every_type", Needs::default(), every_type::replicas),
+            live.trial(mode, "restores_of_every_type", Needs::default(), every_type::restores),
             live.trial(mode, "undo_scans_no_table", Needs::default(), undo::scans_no_table),
             live.trial(
                 mode,

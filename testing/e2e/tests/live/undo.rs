@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context as _, ensure};
 use binlog_testkit::{SqlClient, wait_until};
 
-use crate::site::{PATIENCE, Site, Target, expect_contents};
+use crate::site::{PATIENCE, Site, expect_contents};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
@@ -126,87 +126,6 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
     let found = total_sold()?;
     ensure!(found.trim() == sold.to_string(), "{found} of {sold} orders are left: {undone:?}");
     undone
-}
-
-/// The type of a column, and values of it.
-pub(crate) const TYPES: [(&str, [&str; 3]); 20] = [
-    ("BIGINT", ["-9223372036854775808", "9223372036854775807", "0"]),
-    ("BIGINT UNSIGNED", ["18446744073709551615", "9223372036854775807", "1"]),
-    (
-        "DECIMAL(65,30)",
-        ["-0.000000000000000000000000000001", "99999999999999999999999999999999999.5", "0"],
-    ),
-    ("FLOAT", ["0.1", "-1.5", "1e-3"]),
-    ("DOUBLE", ["0.1", "-1.7976931348623157e308", "3"]),
-    ("BIT(64)", ["0xFFFFFFFFFFFFFFFF", "0x31", "0"]),
-    ("YEAR", ["0", "1901", "2155"]),
-    ("DATE", ["'0000-00-00'", "'1000-01-01'", "'9999-12-31'"]),
-    ("DATETIME(3)", ["'0000-00-00'", "'2026-01-02 03:04:05.678'", "'2026-01-02'"]),
-    ("TIMESTAMP(6) NULL", ["'0000-00-00'", "'2038-01-19 03:14:07.999999'", "'2026-01-02'"]),
-    ("TIME(2)", ["'-838:59:59'", "'-00:00:00.01'", "'1:02:03'"]),
-    ("ENUM('2','1','x')", ["'1'", "'2'", "'x'"]),
-    ("SET('4','1','x')", ["'1'", "''", "'4,x'"]),
-    ("VARCHAR(9) COLLATE utf8mb4_general_ci", ["'a'", "'A '", "'*/;\\'\\\\😀'"]),
-    ("CHAR(9) CHARACTER SET gbk", ["'中文'", "''", "'N'"]),
-    ("TEXT CHARACTER SET latin1", ["'é'", "''", "'a\\nb'"]),
-    ("BINARY(3)", ["0xFF", "''", "'12'"]),
-    ("BLOB", ["0x00FF", "''", "0x31"]),
-    ("JSON", ["'null'", "'{\"a\": [1, 1.5]}'", "'\"x\"'"]),
-    (
-        "JSON",
-        [
-            "JSON_OBJECT('*/\"', CAST('2026-01-02' AS DATE))",
-            "JSON_ARRAY(0xFF, CAST('1:02' AS TIME))",
-            "'[1]'",
-        ],
-    ),
-];
-
-/// Statements for many rows must write and find each type exactly, with a key and without one.
-pub(crate) fn every_type(site: &mut Site) -> anyhow::Result<()> {
-    let source = site.source.client();
-    let mysql = site.client(Target::Mysql);
-    site.start_drainers(&[Target::Mysql], site.source.now()?)?;
-    source.sql("CREATE DATABASE shop")?;
-    let mut statements = Vec::new();
-    for (number, (ty, values)) in TYPES.iter().enumerate() {
-        let value = |id: usize| *values.get(id % 4).unwrap_or(&"NULL");
-        let rows = (0..8).map(|id| format!("({id}, {})", value(id))).collect::<Vec<_>>().join(",");
-        for (table, key) in
-            [(format!("shop.keyed{number}"), "PRIMARY KEY"), (format!("shop.keyless{number}"), "")]
-        {
-            source.sql(&format!(
-                "CREATE TABLE {table} (id INT {key}, v {ty}); INSERT INTO {table} VALUES {rows}"
-            ))?;
-            statements.push(format!("UPDATE {table} SET id = id + 8 WHERE id >= 4"));
-            statements.extend(
-                (0..4)
-                    .map(|id| format!("UPDATE {table} SET v = {} WHERE id = {id}", value(id + 1))),
-            );
-        }
-    }
-    let before = source.dump(&["shop"])?;
-    for (way, flags) in WAYS
-        .into_iter()
-        .flat_map(|way| [(way, &[][..]), (way, &["-leave-conflicts", "-by-column"])])
-    {
-        let changes = mistake(site, &statements.join(";"))?;
-        let outcome = undo(site, source, way, &changes, flags)?;
-        expect_contents(&source, &before)
-            .with_context(|| format!("{way:?} {flags:?}: {outcome}"))?;
-    }
-    let types = "SELECT GROUP_CONCAT(JSON_TYPE(JSON_EXTRACT(v, ELT(id % 4 + 1, '$.\"*/\\\\\"\"', \
-                 '$[1]'))) ORDER BY id) FROM shop.keyed19";
-    let changes = mistake(site, &statements.join(";"))?;
-    site.expect_replicas()?;
-    site.drainers.clear();
-    for client in [mysql, source] {
-        let stop = changes[2].replace("-stop", "-seen-tso");
-        undo(site, client, Way::Parts, &changes, &[&stop])?;
-        expect_contents(&client, &before)?;
-        ensure!(client.sql(types)? == "DATE,TIME,DATE,TIME\n", "{}", client.sql(types)?);
-    }
-    Ok(())
 }
 
 /// TiDB keeps the output of EXPLAIN for each statement that it has run.

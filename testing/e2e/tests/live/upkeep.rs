@@ -27,14 +27,15 @@ fn replica(site: &Site, server: Option<SqlClient>) -> Result<Replica> {
 }
 
 /// One replica of each kind.
-struct Replicas {
-    all: Vec<Replica>,
+pub(crate) struct Replicas {
+    /// MySQL, TiDB, MariaDB and SQLite.
+    pub(crate) all: Vec<Replica>,
     _mariadb: SqlServer,
 }
 
 impl Replicas {
     /// Makes their first copies.
-    fn start(site: &Site, syncer: &str) -> Result<Self> {
+    pub(crate) fn start(site: &Site, syncer: &str) -> Result<Self> {
         let mariadb = Mariadb::start()?;
         let mut all = Vec::new();
         for server in [
@@ -64,7 +65,7 @@ impl Replicas {
     }
 
     /// The drainers must find their tables equal. For `targets`, so must the test.
-    fn expect_equal(&self, site: &Site, targets: &[Target]) -> Result<()> {
+    pub(crate) fn expect_equal(&self, site: &Site, targets: &[Target]) -> Result<()> {
         let now = site.source.now()?;
         self.each(|replica| {
             replica.wait_for_repairs(now).and_then(|()| replica.ctl("compare", 0))

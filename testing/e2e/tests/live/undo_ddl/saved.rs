@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use binlog_e2e::{Shell, printed_command};
-use binlog_testkit::Client;
+use binlog_testkit::{Client, TidbVersion};
 
 use super::kinds::{MANY_TYPES, without_old_versions};
 use super::late;
 use super::shop::{PATIENCE, Shop, finish};
+use crate::every_type::types::types_of;
 use crate::saving_site::config;
 use crate::site::{Mode, Site, expect_contents};
-use crate::undo::TYPES;
 
 type Test = fn(&mut Site) -> Result<()>;
 
@@ -75,10 +75,11 @@ fn definitions(shop: Shop<'_>) -> Result<String> {
     Ok(Vec::from_iter(shown.split(' ').filter(|word| !is_counter(word))).join(" "))
 }
 
-fn table_of_all_types() -> String {
-    let columns = TYPES.iter().enumerate().map(|(at, (ty, _))| format!("c{at} {ty}"));
+fn table_of_all_types(version: TidbVersion) -> String {
+    let types = types_of(version);
+    let columns = types.iter().enumerate().map(|(at, (ty, _))| format!("c{at} {ty}"));
     let row = |row: usize| {
-        let values = TYPES.iter().map(|(_, values)| *values.get(row).unwrap_or(&"NULL"));
+        let values = types.iter().map(|(_, values)| *values.get(row).unwrap_or(&"NULL"));
         format!("INSERT types VALUES ({});", Vec::from_iter(values).join(", "))
     };
     let rows = String::from_iter((0..4).map(row));
@@ -87,7 +88,10 @@ fn table_of_all_types() -> String {
 }
 
 fn each_kind(site: &mut Site) -> Result<()> {
-    Shop::open(site, &format!("{MANY_TYPES}; {DEFINITIONS}; {}", table_of_all_types()))?;
+    Shop::open(
+        site,
+        &format!("{MANY_TYPES}; {DEFINITIONS}; {}", table_of_all_types(site.programs.version)),
+    )?;
     site.begin_saving(ROOM)?;
     let shop = Shop(site);
     let before = definitions(shop)?;
