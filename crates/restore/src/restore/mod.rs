@@ -3,12 +3,12 @@
 //! The destination database remembers the restore, so the same command resumes it after a crash
 //! ([`state`]).
 //!
-//! Start at `run`, which takes these steps. `plan` is its dry run, and also checks `requirements`.
+//! Start at `run`, which takes these steps. `plan` is its dry run.
 //!
 //! 1. `state` decides whether to start or to resume, from the row that `table` stores. `repetition`
 //!    detects a restore that is already complete.
-//! 2. `live` checks that no live data would be overwritten. Meanwhile, `range_start` buffers the
-//!    first rows of the range.
+//! 2. `preflight` reads the range: `requirements` checks that no table is missing, and `live` that
+//!    no live data would be overwritten. Meanwhile, `range_start` buffers the first rows.
 //! 3. `destination` writes the events as text, or passes them to `database`. There, `net_writer`
 //!    reduces them to one write per row, and `sink_queue` submits them.
 //! 4. `foreign_keys` drops the foreign keys of renamed copies in the source cluster.
@@ -26,6 +26,7 @@ pub(crate) mod load;
 mod net_writer;
 pub(crate) mod next_ddl;
 pub(crate) mod plan;
+mod preflight;
 mod range_start;
 mod repetition;
 pub(crate) mod requirements;

@@ -125,6 +125,7 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         refusals,
         into_database: settings.database().is_some(),
         writes_net_changes: settings.writes_net_changes(),
+        requirements: DestinationRequirements::new(settings),
         ..Plan::default()
     };
     if let Some(in_place) = &in_place {
@@ -167,9 +168,9 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         plan.refusals.push(refusal.to_string());
     }
     if let Some(database) = settings.database() {
-        let unmet = plan.requirements.check(database, &settings.loaded_tables).await?;
-        plan.refusals.extend(unmet.missing_tables.iter().map(Error::to_string));
-        plan.summary.notes.extend(unmet.privilege_notes);
+        let missing = plan.requirements.missing_objects(settings).await?;
+        plan.refusals.extend(missing.iter().map(Error::to_string));
+        plan.summary.notes.extend(plan.requirements.privilege_notes(database).await?);
     }
     plan.summary.set_earlier_gaps(earlier_gaps);
     plan.summary.elapsed = started.elapsed();
@@ -179,17 +180,14 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
 impl Plan {
     fn add_event(&mut self, event: &Event) {
         self.summary.counts.add(event);
+        self.requirements.add_event(event);
         match event {
             Event::Ddl(ddl) => {
                 if self.ddls.len() < MAX_DDL_LINES && !ddl.early_index_drop {
                     self.ddls.push((ddl.commit_ts, ddl.query.clone()));
                 }
-                self.requirements.add_ddl(ddl);
             }
-            Event::Transaction(txn) => {
-                self.requirements.add_transaction(txn);
-                self.add_rows(txn);
-            }
+            Event::Transaction(txn) => self.add_rows(txn),
         }
     }
 

@@ -1,60 +1,106 @@
-//! Checks, for `reparo plan`, that the destination has the tables and privileges that a restore
-//! needs. Changes nothing.
+//! Checks that the destination has the tables that a restore needs, and for `reparo plan` also the
+//! privileges. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use binlog_catalog::ddl::{Statement, Subject};
 use binlog_catalog::internals::SqlName as _;
-use binlog_catalog::{Ddl, SchemaChange, TableRef, Transaction};
+use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, TableKind, TableRef};
 use binlog_database::{Destination, Session, definitions};
 use binlog_snapshot::SCHEMA;
 use binlog_task::Error;
 use binlog_types::CommitTs;
 
+use super::settings::RestoreSettings;
+
 const PRIVILEGES: [&str; 8] =
     ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "INDEX"];
+
+/// A database and a table.
+type Name = (String, String);
 
 /// The tables and privileges that a restore needs. Add the events of the range in their order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DestinationRequirements {
-    /// Tables that must exist before the restore, with the commit_ts of the first row.
-    required_tables: BTreeMap<(String, String), CommitTs>,
+    /// Tables that must exist before the restore, with the commit_ts of their first change.
+    required_tables: BTreeMap<Name, CommitTs>,
     /// The tables that DDLs of the range have named so far. They need not exist beforehand.
-    ddl_tables: BTreeSet<(String, String)>,
-}
-
-/// What a destination lacks for a restore.
-pub(crate) struct UnmetRequirements {
-    /// The error that the restore would return for each missing table.
-    pub(crate) missing_tables: Vec<Error>,
-    /// Notes on privileges that the account seems to lack.
-    pub(crate) privilege_notes: Vec<String>,
+    ddl_tables: BTreeSet<Name>,
+    /// The new names of the required tables that the range renames. A backup that was made during
+    /// the DDL has these names.
+    new_names: BTreeMap<Name, Name>,
+    /// The databases in which the range creates tables, and whether they must exist beforehand.
+    databases: BTreeMap<String, bool>,
+    /// Whether the restore discards the rows of a table that the range drops later.
+    writes_net_changes: bool,
 }
 
 impl DestinationRequirements {
-    pub(crate) fn add_transaction(&mut self, txn: &Transaction) {
-        for change in &txn.changes {
-            let name = table_name(&change.table);
-            if !self.ddl_tables.contains(&name) {
-                self.required_tables.entry(name).or_insert(txn.commit_ts);
+    pub(crate) fn new(settings: &RestoreSettings) -> Self {
+        let writes_net_changes = settings.writes_net_changes();
+        DestinationRequirements { writes_net_changes, ..Self::default() }
+    }
+
+    pub(crate) fn add_event(&mut self, event: &Event) {
+        match event {
+            Event::Transaction(txn) => {
+                let same_table = |a: &RowChange, b: &RowChange| {
+                    Arc::ptr_eq(&a.table.table, &b.table.table) && a.table.schema == b.table.schema
+                };
+                for change in txn.changes.chunk_by(same_table).filter_map(<[_]>::first) {
+                    self.require(&change.table, txn.commit_ts);
+                }
             }
+            Event::Ddl(ddl) => self.add_ddl(ddl),
         }
     }
 
-    pub(crate) fn add_ddl(&mut self, ddl: &Ddl) {
-        if ddl.early_index_drop {
-            // The restore drops the index before the DDL itself arrives, so the table must already
-            // exist.
-            for change in &ddl.changes {
-                if let SchemaChange::AlterTable { before, .. } = change
-                    && !self.ddl_tables.contains(&table_name(before))
-                {
-                    self.required_tables.entry(table_name(before)).or_insert(ddl.commit_ts);
-                }
-            }
-            return;
+    fn require(&mut self, table: &TableRef, commit_ts: CommitTs) {
+        let name = table_name(table);
+        if table.table.kind == TableKind::Table && !self.ddl_tables.contains(&name) {
+            self.required_tables.entry(name).or_insert(commit_ts);
         }
-        self.ddl_tables.extend(ddl.changes.iter().flat_map(SchemaChange::tables).map(table_name));
+    }
+
+    fn add_ddl(&mut self, ddl: &Ddl) {
+        for change in &ddl.changes {
+            match change {
+                SchemaChange::RenameTable { before, after } => {
+                    self.require(before, ddl.commit_ts);
+                    self.new_names.entry(table_name(before)).or_insert(table_name(after));
+                }
+                SchemaChange::AlterTable { before, .. }
+                | SchemaChange::TruncateTable { before, .. }
+                | SchemaChange::DropPartitions { before, .. } => {
+                    self.require(before, ddl.commit_ts)
+                }
+                SchemaChange::ExchangePartition { partitioned, plain } => {
+                    self.require(partitioned, ddl.commit_ts);
+                    self.require(plain, ddl.commit_ts);
+                }
+                SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. } => {
+                    for table in change.tables() {
+                        let name = table_name(table);
+                        let has_only_rows = !self.ddl_tables.contains(&name);
+                        if self.writes_net_changes
+                            && has_only_rows
+                            && table.table.key_columns().is_some()
+                        {
+                            self.required_tables.remove(&name);
+                        }
+                    }
+                }
+                SchemaChange::CreateDatabase(database) => {
+                    self.databases.entry(database.name.folded()).or_insert(false);
+                }
+                SchemaChange::CreateTable(table) => {
+                    self.databases.entry(table.schema.folded()).or_insert(true);
+                }
+                SchemaChange::AlterDatabase { .. } | SchemaChange::RecoverTable(_) => {}
+            }
+            self.ddl_tables.extend(change.tables().into_iter().map(table_name));
+        }
         // A DDL from binlog files has only its text.
         if ddl.changes.is_empty()
             && let Subject::Tables(tables) = Statement::parse(&ddl.query).subject
@@ -66,52 +112,81 @@ impl DestinationRequirements {
         }
     }
 
-    /// Returns the tables and privileges that `destination` lacks. Tables in `loaded_tables` count
-    /// as present, because a backup will supply them.
+    /// Fails if a table is neither in the destination nor in the backup. Logs all such tables.
+    pub(crate) async fn ensure_tables(&self, settings: &RestoreSettings) -> Result<(), Error> {
+        let mut missing = self.missing_objects(settings).await?.into_iter();
+        let Some(first) = missing.next() else { return Ok(()) };
+        for other in missing {
+            if let Error::MissingTable { table, .. } = other {
+                tracing::error!("the destination does not have the table {table}");
+            }
+        }
+        Err(first)
+    }
+
+    /// Returns the error for each missing table or database. The tables of the backup count as
+    /// present.
     ///
     /// # Errors
     /// [`Error::RestoreTable`] if the database does not answer.
-    pub(crate) async fn check(
+    pub(crate) async fn missing_objects(
+        &self,
+        settings: &RestoreSettings,
+    ) -> Result<Vec<Error>, Error> {
+        let Some(destination) = settings.database() else { return Ok(Vec::new()) };
+        let mut tables = Vec::new();
+        let mut missing_databases = Vec::new();
+        if !matches!(destination, Destination::Sqlite(path) if !path.exists()) {
+            let mut session = Session::open(destination).await.map_err(Error::own_table)?;
+            if session.is_sqlite() {
+                let names = session.read(definitions::sqlite::all_tables()).await;
+                tables = names.map_err(Error::own_table)?;
+            } else {
+                let names = session.read(definitions::all_tables()).await;
+                tables.extend(names.map_err(Error::own_table)?.iter().map(ToString::to_string));
+                let existing = session.read(definitions::databases()).await;
+                let existing = existing.map_err(Error::own_table)?;
+                // A backup may have a database without tables.
+                let is_missing = |(name, is_required): &(&String, &bool)| {
+                    **is_required
+                        && settings.loaded_tables.is_empty()
+                        && !existing.iter().any(|existing| existing.is_same_name(name))
+                };
+                let error =
+                    |(name, _): (&String, _)| Error::MissingDatabase { database: name.clone() };
+                missing_databases.extend(self.databases.iter().filter(is_missing).map(error));
+            }
+            session.close().await;
+        }
+        let tables: BTreeSet<String> = tables.iter().map(|name| name.folded()).collect();
+        let text = |(schema, table): &Name| format!("{schema}.{table}");
+        let exists = |name: &Name| {
+            let name = text(name).folded();
+            tables.contains(&name) || settings.loaded_tables.contains(&name)
+        };
+        let missing = self
+            .required_tables
+            .iter()
+            .filter(|(name, _)| !exists(name) && !self.new_names.get(*name).is_some_and(exists));
+        let error = |(name, &commit_ts)| Error::MissingTable { table: text(name), commit_ts };
+        Ok(missing.map(error).chain(missing_databases).collect())
+    }
+
+    /// Returns notes on the privileges that the account seems to lack.
+    ///
+    /// # Errors
+    /// [`Error::RestoreTable`] if the database does not answer.
+    pub(crate) async fn privilege_notes(
         &self,
         destination: &Destination,
-        loaded_tables: &BTreeSet<String>,
-    ) -> Result<UnmetRequirements, Error> {
-        let missing_tables = |existing: &BTreeSet<String>| {
-            let missing = self.required_tables.iter().filter(|((schema, table), _)| {
-                let name = format!("{schema}.{table}").folded();
-                !existing.contains(&name) && !loaded_tables.contains(&name)
-            });
-            let error = |((schema, table), commit_ts): (&(String, String), &CommitTs)| {
-                let table = format!("{schema}.{table}");
-                let commit_ts = *commit_ts;
-                Error::MissingTable { table, commit_ts }
-            };
-            missing.map(error).collect::<Vec<_>>()
-        };
-        if let Destination::Sqlite(path) = destination
-            && !path.exists()
-        {
-            return Ok(UnmetRequirements {
-                missing_tables: missing_tables(&BTreeSet::new()),
-                privilege_notes: Vec::new(),
-            });
+    ) -> Result<Vec<String>, Error> {
+        if matches!(destination, Destination::Sqlite(_)) {
+            return Ok(Vec::new());
         }
         let mut session = Session::open(destination).await.map_err(Error::own_table)?;
-        let names = if session.is_sqlite() {
-            session.read(definitions::sqlite::all_tables()).await.map_err(Error::own_table)?
-        } else {
-            let tables = session.read(definitions::all_tables()).await.map_err(Error::own_table)?;
-            tables.iter().map(ToString::to_string).collect()
-        };
-        let existing = names.iter().map(|name| name.folded()).collect();
-        let mut notes = Vec::new();
-        if !session.is_sqlite() {
-            let rows = session.fetch_texts("SHOW GRANTS").await.map_err(Error::own_table)?;
-            let grants: Vec<String> = rows.into_iter().flatten().flatten().collect();
-            notes = self.missing_privileges(&grants);
-        }
+        let rows = session.fetch_texts("SHOW GRANTS").await.map_err(Error::own_table)?;
         session.close().await;
-        Ok(UnmetRequirements { missing_tables: missing_tables(&existing), privilege_notes: notes })
+        Ok(self.missing_privileges(&Vec::from_iter(rows.into_iter().flatten().flatten())))
     }
 
     /// Returns notes about privileges that `SHOW GRANTS` does not list. A role may still give them.
@@ -139,7 +214,7 @@ impl DestinationRequirements {
     }
 }
 
-fn table_name(table: &TableRef) -> (String, String) {
+fn table_name(table: &TableRef) -> Name {
     (table.schema.to_string(), table.table.name.clone())
 }
 

@@ -1,13 +1,11 @@
 //! `reparo` without a command: restores a range of binlogs.
 
 use binlog_catalog::Event;
-use binlog_changes::LastImages;
 use binlog_pull::EventBatch;
 use binlog_range::{CheckedRange, RangeReader};
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::reading::counts::Counts;
 use binlog_task::reading::progress_bar::ProgressBar;
-use binlog_task::reading::read_events::read_batches;
 use binlog_task::reading::summary::Summary;
 use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range};
@@ -15,8 +13,7 @@ use tokio::time::Instant;
 
 use super::destination::RestoreOutput;
 use super::foreign_keys::drop_from_copies;
-use super::next_ddl::NextDdlFinder;
-use super::range_start::RangeStart;
+use super::preflight::check_destination;
 use super::repetition::{REPETITION_NOTE, resume_if_repeated};
 use super::settings::RestoreSettings;
 use super::state::{RestoreState, ResumePoint, continue_after};
@@ -101,13 +98,13 @@ pub async fn restore(
         return Ok(summary);
     }
     let mut range_start = None;
-    if let Some(live_check) = live_check
-        && !range.is_empty()
-    {
-        // An interrupted restore resumes without this check, because it may have written values
-        // that do not occur in the rest of the range.
+    // An interrupted restore resumes without these checks, because it may have written values that
+    // do not occur in the rest of the range. The load of a backup has checked the tables.
+    let needs_check = live_check.is_some() || (database.is_some() && !settings.is_newly_loaded);
+    if needs_check && !range.is_empty() {
         if is_repeated {
-            check_destination(settings, &checked_range, live_check.continuing(), context).await?;
+            let live_check = live_check.map(LiveDataCheck::continuing);
+            check_destination(settings, &checked_range, live_check, context).await?;
         } else if resumed_after.is_none() {
             range_start = check_destination(settings, &checked_range, live_check, context).await?;
         }
@@ -193,41 +190,6 @@ async fn open_range(
     opened.feed.wait_for_watermark(range.after.ts().next().into()).await?;
     drop(opened);
     Ok(CheckedRange::open_unchecked(&asked).await?)
-}
-
-/// Reads the whole range and compares it with the destination, before anything is restored. Returns
-/// an error if the restore would overwrite live data. Otherwise, returns the rows that it has
-/// collected meanwhile.
-async fn check_destination(
-    settings: &RestoreSettings,
-    range: &CheckedRange,
-    mut live_check: LiveDataCheck,
-    context: &Context,
-) -> Result<Option<RangeStart>, Error> {
-    let mut next_ddl_finder = NextDdlFinder::new(settings.until_next_ddl);
-    let mut range_start = None;
-    if settings.writes_net_changes() {
-        // No earlier run has applied changes of keyless tables, so none are skipped.
-        let images = LastImages::new(settings.row_memory(), Default::default());
-        range_start = Some(RangeStart::new(images, range.range.after));
-    }
-    let mut reader = range.open_reader().await?;
-    let each = |batch: EventBatch| {
-        for event in &batch.events {
-            if next_ddl_finder.add_event(event) {
-                return Ok(false);
-            }
-            live_check.add_event(event);
-        }
-        if let Some(range_start) = &mut range_start {
-            range_start.add_batch(batch)?;
-        }
-        Ok(true)
-    };
-    read_batches(range.range, &mut reader, "comparing with the destination", context, each).await?;
-    drop(reader);
-    live_check.finish(range, context).await?;
-    Ok(range_start.and_then(RangeStart::finish))
 }
 
 /// The loop that moves batches from the reader to the destination.

@@ -105,9 +105,16 @@ impl fmt::Display for Error {
             ),
             Error::MissingTable { table, commit_ts } => write!(
                 f,
-                "table {table} does not exist in the destination, but its rows change at \
-                 commit_ts {commit_ts}. Restore the backup first, or start the range before the \
-                 table's CREATE TABLE"
+                "table {table} does not exist in the destination, but the range changes it at \
+                 commit_ts {commit_ts}, and the binlogs do not have its earlier rows. Add \
+                 -full-backup with a backup that has the table, or copy it from the running TiDB \
+                 with -live URL and -table. To restore without it, select the other tables with \
+                 -db or -table"
+            ),
+            Error::MissingDatabase { database } => write!(
+                f,
+                "database {database} does not exist in the destination, but the range creates a \
+                 table in it. Create the database, or add -full-backup"
             ),
             Error::MissingColumns { table, columns, commit_ts } => write!(
                 f,
@@ -150,10 +157,11 @@ impl fmt::Display for Error {
             Error::CannotLoad { why } => write!(f, "cannot load the full backup: {why}"),
             Error::OtherLoad { interrupted, requested } => write!(
                 f,
-                "loading a backup into this destination was interrupted: {interrupted}. This is: \
-                 {requested}. To finish the other one, run its command again, without -restart. \
-                 To give it up, drop the databases that it has created, and run this command with \
-                 -restart"
+                "loading a backup into this destination was interrupted: {interrupted}. This \
+                 command has another one{}{requested}. To finish the interrupted load, run its \
+                 command again, without -restart. To give it up, drop the databases that it has \
+                 created, and run this command with -restart",
+                if requested.is_empty() { "" } else { ": " }
             ),
             Error::NeedsBr { command } => write!(
                 f,

@@ -158,6 +158,11 @@ pub enum Error {
         /// The first transaction with such a row.
         commit_ts: CommitTs,
     },
+    /// The range creates a table in a database that does not exist in the destination.
+    MissingDatabase {
+        /// Its name in the destination.
+        database: String,
+    },
     /// Rows have columns that the destination's table does not have.
     MissingColumns {
         /// As `db.table`.

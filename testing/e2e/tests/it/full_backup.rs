@@ -243,7 +243,9 @@ async fn a_load_can_be_interrupted_while_it_counts_rows() {
     write("d.empty-schema.sql", "CREATE TABLE `empty` (`n` INT);");
     write("d.t-schema.sql", "CREATE TABLE `t` (`n` INT);");
     write("d.t.0.sql", "INSERT INTO `x` VALUES (1);");
-    let restore = Restore::new(&system, &server, backup.path());
+    // The backup lacks the tables that change later.
+    let before = (tso("full_backup") + 2).to_string();
+    let restore = Restore { before, ..Restore::new(&system, &server, backup.path()) };
     let refused = restore.run("restore", &[]).unwrap_err();
     assert!(refused.contains("rows of table x"), "{refused}");
     write("d.t.0.sql", "INSERT INTO `t` VALUES (1);");

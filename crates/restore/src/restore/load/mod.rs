@@ -24,6 +24,7 @@ use self::decision::Decision;
 use self::plan::LoadPlan;
 use crate::restore::live::LiveDataCheck;
 use crate::restore::plan::Plan;
+use crate::restore::preflight::check_tables;
 use crate::restore::run::restore;
 use crate::restore::settings::RestoreSettings;
 use crate::restore::table::RestoreTable;
@@ -58,7 +59,7 @@ async fn load_and_restore(
     settings.loaded_tables = plan.table_names();
     let omissions = Doubts::default();
     if plan.must_load() {
-        log.begin(check_range(&settings).await?).await;
+        log.begin(check_range(&settings, context).await?).await;
         // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
         let form = context.dump_form.clone();
@@ -111,13 +112,16 @@ pub async fn plan_with_backup(
     Ok(plan)
 }
 
-/// Checks that the binlogs after the backup are complete, and that the destination is not the
-/// source. Runs before the load.
-async fn check_range(settings: &RestoreSettings) -> Result<Range, Error> {
+/// Checks that the binlogs after the backup are complete, that they need no table which the backup
+/// lacks, and that the destination is not the source. Runs before the load.
+async fn check_range(settings: &RestoreSettings, context: &Context) -> Result<Range, Error> {
     let mut range = CheckedRange::open_unchecked(&settings.range).await?;
     LiveDataCheck::open(settings, &range, None).await?;
     let after = range.requested_range.after;
     range.check_and_wait(after, settings.range.allow_gaps).await?;
+    if !range.range.is_empty() {
+        check_tables(settings, &range, context).await?;
+    }
     Ok(range.range)
 }
 
