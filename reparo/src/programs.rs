@@ -347,7 +347,6 @@ pub(crate) const CHECK: Program = Program {
     commands: &[],
     flags_of_other_commands: &[
         RESTORE_ONLY,
-        REFUSED_LOADING,
         REFUSED_LIVE,
         REFUSED_RESTART,
         REFUSED_DRY_RUN,

@@ -13,7 +13,7 @@ pub(crate) const RESTORE_ONLY: RefusedFlags = &[(
 
 pub(crate) const REFUSED_LOADING: RefusedFlags = &[(
     "backup-time-zone, backup-escapes, backup-null, backup-max-row",
-    "works only for a restore and `reparo undo -with-ddl`",
+    "works only for a restore, `reparo check` and `reparo undo -with-ddl`",
 )];
 
 pub(crate) const REFUSED_LIVE: RefusedFlags =
