@@ -1,11 +1,12 @@
 //! The state that all tasks of a running drainer share.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_cluster::RunningNode;
+use binlog_cluster::{Import, ImportTask, RunningNode};
 use binlog_monitor::{Disk, FirstCopyProgress, Sample};
 use binlog_mysql_server::Clients;
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
@@ -23,6 +24,14 @@ use crate::cluster::Cluster;
 use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
+
+/// The registry's imports that concern this run.
+#[derive(Debug, Default)]
+pub(crate) struct KnownImports {
+    /// The imports that have ended by here do not count.
+    pub(crate) after: CommitTs,
+    pub(crate) imports: BTreeMap<ImportTask, Import>,
+}
 
 /// Once the destination has been busy for this long, the status names it as the bottleneck.
 const BUSY_AFTER: Duration = Duration::from_secs(3);
@@ -66,8 +75,7 @@ pub(crate) struct Context {
     /// The pumps that the stream reads.
     pub(crate) members: Mutex<Vec<Member>>,
     pub(crate) tables: Arc<TableStates>,
-    /// A doubt for each import seen in this run whose tables are unknown.
-    pub(crate) imports: Mutex<Vec<Doubt>>,
+    pub(crate) imports: Mutex<KnownImports>,
     /// The durable end of MySQL's binlog files, if they are the destination.
     pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
     pub(crate) mysql_clients: Arc<Clients>,

@@ -90,6 +90,10 @@ struct FileContent {
     /// The commit_ts of a transaction that was partly applied when the filters changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reselected_in: Option<CommitTs>,
+    /// For each pump whose new store was accepted: the last watermark of the old store, and the
+    /// first one of the new store. Missing in files of earlier versions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    lost_stores: BTreeMap<String, Range>,
 }
 
 impl FileContent {
@@ -151,6 +155,7 @@ pub(crate) struct ReaderStateFile {
     /// The pumps whose new store this run has accepted, each with the last known watermark of its
     /// old store.
     accepted_stores: Mutex<Vec<(NodeId, CommitTs)>>,
+    has_run_before: bool,
     /// Serializes writes to the file. It is separate from the lock on `content`, so that readers do
     /// not wait for I/O.
     write_lock: Mutex<()>,
@@ -184,6 +189,7 @@ impl ReaderStateFile {
         Ok(ReaderStateFile {
             path,
             settings,
+            has_run_before: !content.stores.is_empty(),
             content: Mutex::new(content),
             accepted_stores: Mutex::default(),
             write_lock: Mutex::new(()),
@@ -243,6 +249,22 @@ impl ReaderStateFile {
     /// old store.
     pub(crate) fn accepted_stores(&self) -> Vec<(NodeId, CommitTs)> {
         self.accepted_stores.lock().clone()
+    }
+
+    /// The pumps that have lost a store, each with the range in which binlogs may be missing. Omits
+    /// the losses of earlier runs that end at or below `position`.
+    pub(crate) fn lost_stores(&self, position: CommitTs) -> Vec<(String, Range)> {
+        let accepted = self.accepted_stores();
+        let mut lost = self.content.lock().lost_stores.clone();
+        lost.retain(|pump, range| {
+            range.through > position || accepted.iter().any(|(known, _)| known.as_str() == pump)
+        });
+        lost.into_iter().collect()
+    }
+
+    /// Whether an earlier run has read from a pump.
+    pub(crate) fn has_run_before(&self) -> bool {
+        self.has_run_before
     }
 
     /// The transactions and DDLs to skip, in the order in which operators added them.
@@ -324,7 +346,15 @@ impl ReaderState for ReaderStateFile {
             incarnation: last_seen.incarnation,
             watermark: last_seen.watermark.raw(),
         };
+        let accepted = self.accepted_stores().into_iter().find(|(known, _)| known == pump);
         self.change(|content| {
+            // Only the first save after the acceptance still finds the old store's watermark.
+            if let Some((_, after)) = accepted
+                && content.stores.get(pump.as_str()).is_some_and(|old| old.watermark == after.raw())
+            {
+                let through = last_seen.watermark.max(after);
+                content.lost_stores.insert(pump.as_str().to_owned(), Range { after, through });
+            }
             content.stores.insert(pump.as_str().to_owned(), store);
         })
     }

@@ -180,6 +180,14 @@ async fn run_task(
             let result = binlog_restore::copy_tables(settings, context, &mut actions).await;
             let copy = log_end(actions, result, copy_outcome).await?;
             writeln!(std::io::stderr(), "{}", copy.report)?;
+            for doubt in &copy.imports {
+                writeln!(std::io::stderr(), "IN DOUBT: {doubt}")?;
+            }
+            anyhow::ensure!(
+                options.allow_doubts || copy.imports.is_empty(),
+                "the copy is IN DOUBT, because it has the rows of a later import. Restore these \
+                 tables from a full backup. -allow-doubts accepts such a copy"
+            );
             anyhow::ensure!(
                 options.allow_doubts || copy.narrowed_columns.is_empty(),
                 "the copy is IN DOUBT, because a later ALTER may have rounded or cut {}. Take \
@@ -362,10 +370,11 @@ fn restore_outcome(summary: &Summary) -> ActionOutcome {
     ActionOutcome { range: summary.range, rows: summary.counts.rows.total(), detail }
 }
 
-fn copy_outcome(TableCopy { report, narrowed_columns }: &TableCopy) -> ActionOutcome {
+fn copy_outcome(TableCopy { report, narrowed_columns, imports }: &TableCopy) -> ActionOutcome {
     let range = Range { after: CommitTs::ZERO, through: report.moment.unwrap_or_default() };
     let rows = report.tables.iter().map(|table| table.rows).sum();
-    let detail = if narrowed_columns.is_empty() { "" } else { "tables are in doubt" };
+    let is_exact = narrowed_columns.is_empty() && imports.is_empty();
+    let detail = if is_exact { "" } else { "tables are in doubt" };
     ActionOutcome { range, rows, detail }
 }
 

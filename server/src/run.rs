@@ -313,6 +313,7 @@ impl Pump {
         self.tasks.spawn(context.registry_copy.clone().keep_saved(context.stop.clone()));
         self.tasks.spawn(status_log::run(context.clone()));
         self.tasks.spawn(registrar::heartbeat(context.clone(), now));
+        self.tasks.spawn(crate::membership::imports::run(context.clone(), now));
         self.tasks.spawn(disk_monitor::run(context.clone()));
         self.tasks.spawn(gc::run(context.clone()));
         if context.settings.builds_index {

@@ -32,7 +32,9 @@ pub use error::Error;
 pub use node::{Action, NodeKind, NodeState, NodeStatus, UnknownState, capture_service};
 pub use oracle::Oracle;
 pub use pd::PdClient;
-pub use registry::{Hold, Import, LeaseHolder, Listing, NameLease, Registry};
+pub use registry::{
+    Hold, Import, ImportTask, ImportWatch, LeaseHolder, Listing, NameLease, Registry,
+};
 pub use running_node::RunningNode;
 pub use schema::{
     FollowError, JobRequests, POLL_INTERVAL, PollInterval, SchemaFollower, SchemaSnapshot,

@@ -3,7 +3,8 @@
 //! [`Registry`] forwards each call to one of two backends: `etcd`, or `directory` with its helpers
 //! in `files`. Other files add one topic each to `Registry`. `name_lease` and `claim` keep two
 //! processes from using one name. `hold`, `actions`, `skips` and `imports` each own one
-//! cluster-wide entry. `restore` writes back entries that the backend has lost.
+//! cluster-wide entry. `restore` writes back entries that the backend has lost. `import_watch`
+//! follows the keys that running imports have in etcd.
 
 mod actions;
 mod claim;
@@ -11,6 +12,7 @@ mod directory;
 mod etcd;
 pub(crate) mod files;
 mod hold;
+mod import_watch;
 mod imports;
 mod lease_holder;
 mod listing;
@@ -29,7 +31,8 @@ use tracing::warn;
 use crate::{Error, NodeKind, NodeStatus, TidbServer};
 
 pub use self::hold::Hold;
-pub use self::imports::Import;
+pub use self::import_watch::ImportWatch;
+pub use self::imports::{Import, ImportTask};
 pub use self::lease_holder::LeaseHolder;
 pub use self::listing::Listing;
 pub use self::name_lease::NameLease;

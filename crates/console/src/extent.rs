@@ -38,7 +38,7 @@ impl Extent {
         let only_tables = Scope { table: scope.table.clone(), ..Scope::default() };
         let tables = Command::of_range(console, &only_tables).range()?.tables;
         let range = RangeSettings { tables, ..console.settings.window.range.clone() };
-        let window = binlog_inspect::window(&range, &[]).await?;
+        let window = binlog_inspect::window_of_ranges(&range, &[]).await?;
         Self::of(console, &window).await
     }
 

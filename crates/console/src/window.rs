@@ -36,8 +36,13 @@ async fn answer(console: &Console) -> anyhow::Result<Markup> {
 /// Renders the page. `beginning` is the start of the binlogs, which `window` lacks for some
 /// sources.
 fn report(window: &Window, beginning: CommitTs) -> Markup {
+    let tone = match window.reaches_present() {
+        true if window.verdict().contains("is possible") => Tone::Good,
+        true => Tone::Warning,
+        false => Tone::Bad,
+    };
     html! {
-        (notice(if window.reaches_present() { Tone::Good } else { Tone::Bad }, html! {
+        (notice(tone, html! {
             strong.verdict { (text::sentence(&window.verdict().to_lowercase())) }
             @if let Some(range) = window.complete_ranges.last() {
                 "No binlog is missing from " (text::range(*range))

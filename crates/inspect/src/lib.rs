@@ -34,4 +34,4 @@ pub use look::{LookSettings, LookSummary, bytes_text, find_changes, look};
 pub use own_undos::{OwnUndos, SeenEvent};
 pub use requests::{activity_settings, look_settings};
 pub use statement_text::without_secrets;
-pub use window::{BackupWindow, Window, window};
+pub use window::{BackupWindow, Window, window, window_of_ranges};

@@ -174,8 +174,10 @@ impl CheckedRange {
 
     async fn of_feed(feed: RangeFeed, settings: &RangeSettings) -> Result<Self, Error> {
         let bounds = &settings.bounds;
-        let cluster = feed.cluster();
-        if let Some(backup) = bounds.cluster.filter(|backup| cluster.0 != 0 && *backup != cluster) {
+        if let Some(backup) = bounds.cluster
+            && let Some(cluster) = feed.cluster_after(bounds.after).await?
+            && backup != cluster
+        {
             let text = format!(
                 "the backup comes from cluster {backup}, but the binlogs from cluster {cluster}: \
                  use a backup of the same cluster"
@@ -229,7 +231,11 @@ impl CheckedRange {
         if let RangeFeed::Pumps(pumps) = &self.feed {
             pumps.notes_on_ends(self.range).for_each(|note| tracing::warn!("{note}"));
         }
-        self.feed.wait_for_watermark(self.range.through).await
+        self.feed.wait_for_watermark(self.range.through).await?;
+        if !matches!(&self.feed, RangeFeed::Pumps(pumps) if pumps.is_display_only) {
+            self.feed.wait_for_imports(self.range).await;
+        }
+        Ok(())
     }
 
     /// Finds all binlogs that are missing above `after`, and accepts the gaps. Returns the errors

@@ -218,6 +218,19 @@ pub enum Error {
         /// What is not known.
         why: String,
     },
+    /// Binlog files have records of two clusters in the range.
+    #[error(
+        "the binlog files change from cluster {earlier} to cluster {cluster} at commit_ts \
+         {commit_ts}. Read the part before it and the part from there on separately"
+    )]
+    ClusterChanges {
+        /// The first record of the second cluster.
+        commit_ts: CommitTs,
+        /// The first cluster.
+        earlier: binlog_types::ClusterId,
+        /// The second cluster.
+        cluster: binlog_types::ClusterId,
+    },
     /// A record in a store cannot be decoded.
     #[error("the record at commit_ts {commit_ts} cannot be read: {why}")]
     InvalidRecord {

@@ -5,7 +5,8 @@
 //! `pumps` combines running pumps (`pump_info`) with the `stores` of stopped ones, each a
 //! `store_dir`. `archive_ends` finds out when the pump of an archive stopped. `replicas` checks
 //! pumps that capture, and `duplicates` finds where pumps may share records. `tikv` captures into a
-//! temporary store, which is then read like any other.
+//! temporary store, which is then read like any other. `imports` has the imports that no record
+//! shows.
 //!
 //! `files` opens a drainer's `relay_log`, or its `binlog_files`, which `file_reader` decodes.
 
@@ -14,6 +15,7 @@ mod binlog_files;
 mod duplicates;
 mod file_reader;
 pub(crate) mod files;
+mod imports;
 pub(crate) mod pump_info;
 pub(crate) mod pumps;
 mod relay_log;
@@ -26,7 +28,7 @@ use binlog_capture::Reach;
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::{Cascade, QualifiedName};
 use binlog_index::Selection;
-use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
+use binlog_types::{ClusterId, CommitTs, Doubt, Range, SourceGap};
 
 use self::files::Files;
 use self::pumps::Pumps;
@@ -142,12 +144,25 @@ impl RangeFeed {
         }
     }
 
-    /// The cluster that the binlogs come from. 0: not known, because binlog files do not name it.
+    /// The cluster that the binlogs come from. 0 for binlog files, of which only some name it.
     pub fn cluster(&self) -> ClusterId {
         match self {
             RangeFeed::Pumps(pumps) => pumps.cluster,
             RangeFeed::Files(files) => files.cluster().unwrap_or(ClusterId(0)),
         }
+    }
+
+    /// The cluster whose binlogs follow `after`, if the source names it.
+    ///
+    /// # Errors
+    /// When binlog files cannot be read.
+    #[doc(hidden)]
+    pub async fn cluster_after(&self, after: CommitTs) -> Result<Option<ClusterId>, Error> {
+        let cluster = match self {
+            RangeFeed::Pumps(pumps) => Some(pumps.cluster),
+            RangeFeed::Files(files) => files.cluster_after(after).await?,
+        };
+        Ok(cluster.filter(|cluster| cluster.0 != 0))
     }
 
     /// Whether the source is the original's binlog files, which have no definitions of tables.
@@ -288,6 +303,41 @@ impl RangeFeed {
         match self {
             RangeFeed::Pumps(pumps) => pumps.wait_for_watermark(through).await,
             RangeFeed::Files(_) => Ok(()),
+        }
+    }
+
+    /// Waits some seconds for the pumps to name the tables of recent imports in `range`. Until
+    /// then, readers suspect all tables.
+    #[doc(hidden)]
+    pub async fn wait_for_imports(&mut self, range: Range) {
+        if let RangeFeed::Pumps(pumps) = self {
+            pumps.imports.wait_for_tables(range).await;
+        }
+    }
+
+    /// The doubts of the registry's imports in `range`, each with the end of its import. Unlike
+    /// [`RangeFeed::open_doubt_reader`], this reads no binlogs, and does not follow later DDLs.
+    #[doc(hidden)]
+    pub fn noted_imports(&self, range: Range) -> Vec<(Doubt, CommitTs)> {
+        match self {
+            RangeFeed::Pumps(pumps) => pumps.imports.periods(range),
+            RangeFeed::Files(_) => Vec::new(),
+        }
+    }
+
+    /// Starts reading the DDLs and the doubts of `range`. Pumps with an index skip the rows.
+    ///
+    /// # Errors
+    /// As [`RangeFeed::open_reader`].
+    #[doc(hidden)]
+    pub fn open_doubt_reader(
+        &self,
+        range: Range,
+        tables: TableFilter,
+    ) -> Result<RangeReader, Error> {
+        match self {
+            RangeFeed::Pumps(pumps) => pumps.open_doubt_reader(range, tables),
+            RangeFeed::Files(files) => Ok(files.open_reader(range, tables)),
         }
     }
 

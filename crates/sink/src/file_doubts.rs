@@ -85,7 +85,12 @@ impl FileDoubts {
 
     /// See [`Doubts::add_period`](crate::Doubts::add_period).
     pub(crate) fn add_period(&mut self, doubt: Doubt, through: CommitTs) {
-        self.add_listed(vec![doubt.clone()]);
+        // The tables of one import share their origin, but each needs a record.
+        if self.periods.iter().all(|known| known.doubt != doubt) {
+            self.known.insert((doubt.since, doubt.cause));
+            let commit_ts = doubt.since.max(self.after_existing);
+            self.waiting.push(PlacedDoubt { commit_ts, doubt: doubt.clone() });
+        }
         let commit_ts = through.max(self.after_existing);
         self.waiting.push(PlacedDoubt { commit_ts, doubt: doubt.clone() });
         // A running import comes again, with a later end.

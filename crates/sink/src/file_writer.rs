@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::Event;
 use binlog_formats::files::{BucketWriter, UploadOptions, Writer, WriterOptions};
-use binlog_types::{CommitTs, Doubt};
+use binlog_types::{ClusterId, CommitTs, Doubt};
 
 use crate::mysql_binlog::BinlogWriter;
 use crate::{Checkpoint, Error};
@@ -35,6 +35,14 @@ impl FileWriter {
                 FileWriter::Bucket { writer, waiting: VecDeque::new() }
             }
         })
+    }
+
+    pub(crate) fn set_cluster(&mut self, cluster: ClusterId) {
+        match self {
+            FileWriter::MySql(_) => {}
+            FileWriter::Directory(writer) => writer.set_cluster(cluster),
+            FileWriter::Bucket { writer, .. } => writer.set_cluster(cluster),
+        }
     }
 
     pub(crate) fn last_existing(&self) -> Option<CommitTs> {

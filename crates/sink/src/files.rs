@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use binlog_catalog::Event;
 use binlog_formats::files::{UploadOptions, WriterOptions};
-use binlog_types::{CommitTs, SchemaVersion, SystemClock};
+use binlog_types::{ClusterId, CommitTs, SchemaVersion, SystemClock};
 use jiff::tz::TimeZone;
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
@@ -31,6 +31,8 @@ pub struct FileDestination {
     /// Moves the files to a bucket. Then `dir` has only the files that are not uploaded yet, and
     /// need not exist.
     pub upload: Option<UploadOptions>,
+    /// The upstream cluster, which each record names. 0: none.
+    pub cluster: ClusterId,
     /// The file for the checkpoint.
     pub savepoint: PathBuf,
     /// How long a file is kept after its last write. None: for ever.
@@ -79,8 +81,9 @@ impl FileSink {
                     (Some(writer.checkpoint()), FileWriter::MySql(Box::new(writer)))
                 }
                 None => {
-                    let writer =
+                    let mut writer =
                         FileWriter::open(options, destination.upload.clone(), saved_through)?;
+                    writer.set_cluster(destination.cluster);
                     let checkpoint =
                         saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
                     (checkpoint, writer)
@@ -132,10 +135,10 @@ impl FileSink {
 
     /// Takes the doubts that come with no record, for the next [`FileSink::submit`].
     pub(crate) fn collect_doubts(&mut self, doubts: &Doubts) {
-        self.doubts.add_listed(doubts.list());
         for (doubt, through) in doubts.take_periods() {
             self.doubts.add_period(doubt, through);
         }
+        self.doubts.add_listed(doubts.list());
     }
 
     pub(crate) async fn submit(

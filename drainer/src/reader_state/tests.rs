@@ -70,11 +70,19 @@ fn stores_gaps_and_skips_survive_a_restart() {
             && !with_settings.accepts_store(&pump, last_seen.uuid)
     );
     assert_eq!(with_settings.accepted_stores(), [(pump.clone(), last_seen.watermark)]);
+    for watermark in [50, 60].map(CommitTs::new) {
+        with_settings
+            .save_store(&pump, LastSeenStore { uuid: other, incarnation: 1, watermark })
+            .unwrap();
+    }
     assert!(with_settings.accept_gap(&pump, &gap(20)).unwrap());
     assert!(!with_settings.accept_gap(&pump, &gap(21)).unwrap(), "more is gone than was accepted");
     let reopened = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
     assert!(reopened.accept_gap(&pump, &gap(20)).unwrap(), "it is on record");
     assert_eq!(reopened.accepted_gaps().len(), 1);
+    let lost = Range { after: last_seen.watermark, through: CommitTs::new(50) };
+    assert_eq!(reopened.lost_stores(CommitTs::new(49)), [(pump.to_string(), lost)]);
+    assert_eq!(reopened.lost_stores(CommitTs::new(50)), []);
     reopened.forget_store(&pump);
     assert_eq!(reopened.last_seen_store(&pump), None);
     for asked_at in [5, 6] {

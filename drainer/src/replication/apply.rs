@@ -18,6 +18,7 @@ use crate::Error;
 use crate::context::Context;
 use crate::relay::{self, Blocking, Ready};
 use crate::replication::doubt_guard;
+use crate::replication::imports::ImportCursor;
 use crate::settings::destination::Output;
 
 /// The shortest time between two checkpoints, except after a DDL.
@@ -58,6 +59,7 @@ pub(crate) struct Applier {
     /// The reasons of the doubts about missing binlogs that this run has raised. Each is raised
     /// only once.
     reported_gaps: HashSet<String>,
+    imports: ImportCursor,
 }
 
 impl Applier {
@@ -80,6 +82,7 @@ impl Applier {
             has_slow_submission: false,
             start_position,
             reported_gaps: HashSet::new(),
+            imports: ImportCursor::default(),
         }
     }
 
@@ -144,7 +147,11 @@ impl Applier {
                         }
                     }
                     let max_bytes = self.context.settings.memory_budget / BUDGET_DIVISOR;
-                    self.submit(take_ready_batches(first_batch, &mut batches, max_bytes)).await?;
+                    let ready = take_ready_batches(first_batch, &mut batches, max_bytes);
+                    if !Box::pin(self.imports.wait(&self.context, &ready)).await {
+                        break;
+                    }
+                    self.submit(ready).await?;
                 }
             }
         }
@@ -212,7 +219,7 @@ impl Applier {
     async fn submit(&mut self, mut batches: Vec<EventBatch>) -> Result<(), Error> {
         self.context.set_destination_busy(true);
         let mut events = Vec::new();
-        let mut doubts = Vec::new();
+        let mut doubts = self.imports.advance(&self.context, &batches, self.queue.sink.doubts())?;
         for batch in &mut batches {
             events.append(&mut batch.events);
             doubts.extend_from_slice(&batch.remarks.doubts);
@@ -241,7 +248,7 @@ impl Applier {
         let complete_through = last_batch.complete_through;
         let schema_version = last_batch.schema_version;
         self.is_mid_transaction = last_batch.has_events_above;
-        if let Some(doubt) = self.doubt_to_stop_at(doubts, &events, complete_through).await? {
+        if let Some(doubt) = self.doubt_to_stop_at(doubts, &events).await? {
             events.retain(|event| event.commit_ts() < doubt.since);
             // Clients learn of this position, but it never becomes the checkpoint.
             let last = events.last().map_or(CommitTs::ZERO, Event::commit_ts);
@@ -275,18 +282,13 @@ impl Applier {
         &mut self,
         mut doubts: Vec<Doubt>,
         events: &[Event],
-        through: CommitTs,
     ) -> Result<Option<Doubt>, Error> {
         let context = Arc::clone(&self.context);
         let Some(settings) = &context.settings.binlog else {
             return Ok(None);
         };
         let after = self.saved.commit_ts;
-        let reached = events.last().map_or(through, Event::commit_ts).max(through);
         doubts.extend(self.doubt_missing_binlogs(after));
-        doubts.extend(
-            self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned(),
-        );
         let numbering = self.context.binlog_tail.borrow().numbering;
         let checked =
             doubt_guard::check(&mut self.queue.sink, doubts, events, settings, numbering).await;
@@ -373,9 +375,9 @@ impl Applier {
             let range = gap.gap.range;
             (range.after, range.through, format!("an operator has accepted the gap {gap}"))
         });
-        let stores = state.accepted_stores().into_iter().map(|(pump, watermark)| {
+        let stores = state.lost_stores(saved).into_iter().map(|(pump, range)| {
             let reason = format!("an operator has accepted that pump {pump} has lost its store");
-            (watermark, watermark, reason)
+            (range.after, range.through, reason)
         });
         let writes_files = matches!(self.context.settings.destination, Output::Files(_));
         let mut doubts = Vec::new();

@@ -1,57 +1,154 @@
-//! Puts the tables in doubt when the pumps have seen an import that names no table.
+//! Flags the tables of the imports that the pumps have noted in the registry.
+//!
+//! Imports arrive beside the stream, some seconds late. That does no harm, except in two cases, in
+//! which the drainer first makes sure that it knows them all: a flag must precede the rename of its
+//! table, and a reader of binlog files looks only 30 seconds ahead for flags.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use binlog_types::{CommitTs, Range};
+use binlog_catalog::{Event, Remarks, SchemaChange};
+use binlog_cluster::{Import, ImportTask};
+use binlog_pull::EventBatch;
+use binlog_sink::Doubts;
+use binlog_types::{CommitTs, Doubt, Range};
+use tokio::time::{sleep, timeout};
 
+use crate::Error;
 use crate::context::Context;
 use crate::settings::destination::Output;
 
 /// The time that a pump may take to note an import, and the registry to answer.
 const REGISTRY_DELAY_MILLIS: u64 = 10_000;
+/// How far files may advance beyond the position up to which all imports are known.
+const MAX_UNCHECKED_MILLIS: u64 = 10_000;
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a rename waits for a registry that does not answer.
+const RENAME_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Checks the registry for imports after the position `after`. Then keeps checking in a background
-/// task until the drainer stops.
-pub(crate) async fn watch(context: Arc<Context>, after: CommitTs) {
-    // Raise one doubt for each import, so that it does not return after an operator has ended it.
-    let mut seen_imports = HashMap::new();
-    doubt_new_imports(&context, after, &mut seen_imports).await;
+/// Reads the imports after the position `after`, now and then in the background.
+pub(crate) async fn watch(context: Arc<Context>, mut after: CommitTs) {
+    if context.reader_state.has_run_before() || writes_binlog_files(&context) {
+        // The last run may have passed a short import, and ended before it learned of it.
+        let interval_millis = context.settings.detect_interval.as_millis() as u64;
+        after = after.ts().minus_millis(interval_millis + REGISTRY_DELAY_MILLIS).into();
+    }
+    context.imports.lock().after = after;
+    refresh(&context).await;
     tokio::spawn(context.stop.clone().run_until_cancelled_owned(async move {
         loop {
-            tokio::time::sleep(context.settings.detect_interval).await;
-            doubt_new_imports(&context, after, &mut seen_imports).await;
+            sleep(context.settings.detect_interval).await;
+            refresh(&context).await;
         }
     }));
 }
 
-/// `seen_imports` has the last known end of each import.
-async fn doubt_new_imports(
-    context: &Context,
-    mut after: CommitTs,
-    seen_imports: &mut HashMap<String, CommitTs>,
-) {
-    let Some(doubts) = context.doubts.get() else { return };
-    let settings = &context.settings;
-    let writes_files =
-        matches!(settings.destination, Output::Files(_)) && settings.binlog.is_none();
-    if writes_files {
-        // The last run may have passed a short import, and ended before the files had its doubt.
-        let interval_millis = settings.detect_interval.as_millis() as u64;
-        after = after.ts().minus_millis(interval_millis + REGISTRY_DELAY_MILLIS).into();
-    }
-    // Ignore errors. Pump discovery reads the same registry, and reports them.
-    for (name, import) in context.cluster.registry.imports().await.unwrap_or_default() {
-        let Some(doubt) = import.doubt_in(Range { after, through: CommitTs::MAX }) else {
-            continue;
+/// Returns whether the registry has answered. Pump discovery reads it, too, and reports errors.
+async fn refresh(context: &Context) -> bool {
+    let Ok(mut imports) = context.cluster.registry.imports().await else { return false };
+    let mut known = context.imports.lock();
+    imports.retain(|_, import| import.last_seen() > known.after);
+    known.imports = imports;
+    true
+}
+
+fn writes_binlog_files(context: &Context) -> bool {
+    matches!(context.settings.destination, Output::Files(_)) && context.settings.binlog.is_none()
+}
+
+/// Merges the known imports into the stream.
+#[derive(Debug, Default)]
+pub(super) struct ImportCursor {
+    /// The position at the last time that the files have waited for the registry.
+    checked_through: CommitTs,
+    /// The end of each import that is closed, and has given all its doubts.
+    finished: BTreeMap<ImportTask, CommitTs>,
+    /// The doubts that were raised, each with the last known end of its import.
+    raised: BTreeMap<(String, CommitTs), CommitTs>,
+}
+
+impl ImportCursor {
+    /// Waits until the imports are known that must precede the events of `batches`.
+    /// Returns false if the drainer stops first.
+    pub(super) async fn wait(&mut self, context: &Context, batches: &[EventBatch]) -> bool {
+        let reached = end_of(batches);
+        let overdue: CommitTs = reached.ts().minus_millis(MAX_UNCHECKED_MILLIS).into();
+        let is_files = matches!(context.settings.destination, Output::Files(_));
+        let needs_answer = writes_binlog_files(context) && overdue > self.checked_through;
+        let renames = batches.iter().flat_map(|batch| &batch.events).any(moves_rows);
+        // The stream itself flags the tables of a restore, so a rename need not wait for these.
+        let is_awaited = |(task, import): (&ImportTask, &Import)| {
+            import.is_pending(context.approximate_now())
+                && ((is_files && import.first_seen() <= overdue)
+                    || (renames && !task.is_restore() && import.first_seen() <= reached))
         };
-        let known_end = seen_imports.insert(name, import.last_seen());
-        if writes_files && known_end != Some(import.last_seen()) {
-            doubts.add_period(doubt.clone(), import.last_seen());
+        if needs_answer {
+            while !refresh(context).await {
+                if context.stop.run_until_cancelled(sleep(RETRY_INTERVAL)).await.is_none() {
+                    return false;
+                }
+            }
+            self.checked_through = reached;
+        } else if renames {
+            let _ = timeout(RENAME_PATIENCE, refresh(context)).await;
         }
-        if known_end.is_none() {
-            context.imports.lock().push(doubt.clone());
-            doubts.add(doubt);
+        while context.imports.lock().imports.iter().any(is_awaited) {
+            if context.stop.run_until_cancelled(sleep(RETRY_INTERVAL)).await.is_none() {
+                return false;
+            }
+            refresh(context).await;
         }
+        true
     }
+
+    /// Flags the selected tables of the imports up to the end of `batches`. Returns the new doubts.
+    pub(super) fn advance(
+        &mut self,
+        context: &Context,
+        batches: &[EventBatch],
+        doubts: &Doubts,
+    ) -> Result<Vec<Doubt>, Error> {
+        let settings = &context.settings;
+        let known = context.imports.lock();
+        let range = Range { after: known.after, through: end_of(batches) };
+        let mut new = Vec::new();
+        self.finished.retain(|task, _| known.imports.contains_key(task));
+        for (task, import) in &known.imports {
+            let end = import.last_seen();
+            if self.finished.get(task) == Some(&end) || import.is_pending(context.approximate_now())
+            {
+                continue;
+            }
+            let mut remarks = Remarks::default();
+            remarks.doubts = import.doubts_in(range, &settings.event_filter.table_filter);
+            for doubt in settings.routes.apply_to_remarks(remarks)?.doubts {
+                let known_end = self.raised.insert((doubt.name(), doubt.since), end);
+                if known_end != Some(end) && writes_binlog_files(context) {
+                    doubts.add_period(doubt.clone(), end);
+                }
+                // Raise a doubt only once, so that it does not return after an operator has ended it.
+                if known_end.is_none() {
+                    doubts.add(doubt.clone());
+                    new.push(doubt);
+                }
+            }
+            if !import.is_open() && end <= range.through {
+                self.finished.insert(task.clone(), end);
+            }
+        }
+        Ok(new)
+    }
+}
+
+fn end_of(batches: &[EventBatch]) -> CommitTs {
+    let last_events = batches.iter().filter_map(|batch| batch.events.last().map(Event::commit_ts));
+    last_events.chain(batches.last().map(|batch| batch.complete_through)).max().unwrap_or_default()
+}
+
+/// Whether the event gives rows another table name.
+fn moves_rows(event: &Event) -> bool {
+    use SchemaChange::{ExchangePartition, RenameTable};
+    let Event::Ddl(ddl) = event else { return false };
+    ddl.changes.iter().any(|change| matches!(change, RenameTable { .. } | ExchangePartition { .. }))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use binlog_cluster::{NodeKind, NodeState};
 use binlog_sink::mysql_binlog::{Definitions, Identity, Options};
-use binlog_sink::{Checkpoint, Sink, SinkOptions};
+use binlog_sink::{Checkpoint, FileDestination, Sink, SinkOptions};
 use binlog_types::{CommitTs, Ts};
 use binlog_upkeep::{Upkeep, diagnose_open_failure};
 
@@ -41,7 +41,8 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     let sink = match &settings.destination {
         Output::Database(database) => Sink::open(database, options).await,
         Output::Files(files) => {
-            Sink::open_files_as(files.clone(), binlog_options(context).await?).await
+            let files = FileDestination { cluster: cluster.id, ..files.clone() };
+            Sink::open_files_as(files, binlog_options(context).await?).await
         }
         Output::Topic(topic) => {
             let topic = kafka::with_default_topic(topic.as_ref().clone(), cluster.id);

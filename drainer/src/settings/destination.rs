@@ -118,6 +118,8 @@ fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Err
     Ok(FileDestination {
         dir,
         upload,
+        // The drainer sets it once it has reached the cluster.
+        cluster: binlog_types::ClusterId(0),
         savepoint: data_dir.join("savepoint"),
         retention: days.map(|days| Duration::from_secs(days.saturating_mul(24 * 3600))),
     })

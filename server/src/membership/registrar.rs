@@ -130,10 +130,6 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
                 continue;
             }
         }
-        let captures = context.settings.capture.is_some();
-        if let Err(error) = context.registry.note_imports(now.into(), captures).await {
-            tracing::warn!(%error, "cannot look for running imports");
-        }
     }
 }
 

@@ -9,6 +9,7 @@ mod derive;
 mod early_jobs;
 mod enforced_indexes;
 mod existing_tables;
+pub(crate) mod imports;
 pub(crate) mod ttl;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

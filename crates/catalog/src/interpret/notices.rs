@@ -147,17 +147,13 @@ impl Interpreter {
     }
 
     /// Adds doubts for the tables that a job prepares for an import, whose rows bypass the binlog.
-    /// BR's statements are recognised by a leading comment: see `brComment` in
-    /// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
     pub(super) fn add_import_doubts(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
-        let is_by_br =
-            [query, &job.query].iter().any(|text| text.trim_start().starts_with("/*from(br)*/"));
+        let is_restored =
+            [query, &job.query].iter().any(|text| self.history.is_created_by_restore(job, text));
         let is_importing =
             |id| self.history.table_at(id, job.version).is_some_and(|t| is_being_imported(&t.json));
         let reason = match job.job_type {
-            job_type::CREATE_TABLE | job_type::CREATE_TABLES if is_by_br => {
-                "BR has restored the table in the source, and no binlog has its rows"
-            }
+            _ if is_restored => "BR has restored the table upstream, and no binlog has its rows",
             job_type::ALTER_TABLE_MODE if job.remaining_tables().any(is_importing) => IMPORTED,
             _ => return,
         };

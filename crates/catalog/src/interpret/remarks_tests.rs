@@ -93,6 +93,59 @@ fn a_table_that_br_creates_is_in_doubt() {
 }
 
 #[test]
+fn a_restore_touches_only_the_tables_that_it_creates() {
+    use crate::internals::{ImportScope, ImportedTable};
+    const SHOWN: &str = "CREATE TABLE `u` (\n  `id` int\n)";
+    let checkpoint = |id, kind: &str| {
+        let name = format!("__TiDB_BR_Temporary_{kind}_Restore_Checkpoint");
+        let json = crate::meta::database_json(&crate::Database { id, name, ..Default::default() });
+        SchemaObject {
+            finished_ts: 35,
+            ..crate::meta::database_object(&json, SchemaVersion(3)).unwrap()
+        }
+    };
+    let since = CommitTs::new(40);
+    let only_u = vec![ImportedTable { database: "d".into(), table: "u".into(), since }];
+    let snapshot = || checkpoint(50, "Snapshot");
+    for (databases, query, is_flagged, scope) in [
+        (vec![snapshot()], SHOWN, true, ImportScope::Tables(only_u)),
+        (vec![snapshot()], "CREATE TABLE u (id INT)", false, ImportScope::NoEvidence),
+        (vec![snapshot(), checkpoint(51, "Log")], SHOWN, true, ImportScope::AnyTable),
+        // A dump is loaded.
+        (vec![], SHOWN, false, ImportScope::NoEvidence),
+        // An incremental restore also writes into existing tables.
+        (vec![], "/*from(br)*/CREATE TABLE `u` (…)", true, ImportScope::NoEvidence),
+    ] {
+        let new = table(12, "u", 4);
+        let job = JobSpec { query, ..spec(102, job_type::CREATE_TABLE, 12, 4, Some(&new)) };
+        let mut interpreter = interpreter();
+        let objects = [databases, job_with_json(&job)].concat();
+        interpreter.add_schema_objects(objects, SchemaVersion(4)).unwrap();
+        let period = binlog_types::Range { after: CommitTs::new(30), through: CommitTs::new(50) };
+        assert_eq!(interpreter.history.scope_of_restore(period), scope, "{query}");
+        assert_eq!(remarks(&mut interpreter, &ddl(102)).0 == ["d.u"], is_flagged, "{query}");
+    }
+}
+
+#[test]
+fn an_ingestion_names_its_table_as_it_was_called_then() {
+    use crate::internals::ImportScope;
+    let partitions = json!({"enable": true, "definitions": [{"id": 77}]});
+    let renamed = with_field(&table(10, "renamed", 4), "partition", partitions);
+    let mut interpreter = interpreter();
+    let rename = spec(102, job_type::RENAME_TABLE, 10, 4, Some(&renamed));
+    interpreter.add_schema_objects(job_with_json(&rename), SchemaVersion(4)).unwrap();
+    let name = |id, ts| match interpreter.history.scope_of_ingestion(id, CommitTs::new(ts)) {
+        ImportScope::Tables(tables) => tables[0].table.clone(),
+        _ => String::new(),
+    };
+    assert_eq!(
+        [name(10, 35), name(10, 45), name(77, 45), name(78, 45)],
+        ["t", "renamed", "renamed", ""]
+    );
+}
+
+#[test]
 fn a_table_in_import_mode_is_in_doubt() {
     let in_mode = |mode: u8| with_field(&table(10, "t", 4), "mode", json!(mode));
     assert_eq!(doubts_of_job(job_type::ALTER_TABLE_MODE, "skip", &in_mode(1)), ["d.t"]);

@@ -325,7 +325,7 @@ impl Etcd {
 
     /// Runs an operation with retries. Retrying is safe: a put writes the same bytes again, and an
     /// unused lease expires.
-    async fn call<T, F, Fut>(&self, operation: &'static str, send: F) -> Result<T, Error>
+    pub(super) async fn call<T, F, Fut>(&self, operation: &'static str, send: F) -> Result<T, Error>
     where
         F: Fn(Client) -> Fut,
         Fut: Future<Output = Result<T, etcd_client::Error>>,

@@ -35,7 +35,7 @@ pub struct Finding {
     pub check: &'static str,
     /// What it is about, for example `pump p1`.
     pub subject: String,
-    /// What is wrong, in whole sentences.
+    /// What is wrong, in whole sentences. A list of tables has a line for each.
     pub text: String,
     /// What to do, in whole sentences. Commands are between backticks.
     pub advice: String,

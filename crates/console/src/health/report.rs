@@ -97,7 +97,7 @@ impl fmt::Display for Report {
                 f,
                 "{severity:<8} {}: {}\n         {}\n",
                 plain(subject),
-                plain(text),
+                text.lines().map(plain).collect::<Vec<_>>().join("\n           "),
                 plain(advice)
             )?;
         }

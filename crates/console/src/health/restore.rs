@@ -1,5 +1,6 @@
 //! Decides whether a restore is possible now, and for which range.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use binlog_catalog::internals::{Coverage, Hole};
@@ -10,7 +11,7 @@ use serde::Serialize;
 use crate::health::failure::Cause;
 use crate::health::selections::lacking_without;
 use crate::health::state::{Answer, Restorable, State};
-use crate::health::words::{duration_text, time_text};
+use crate::health::words::{duration_text, first_few, time_text};
 
 /// A watermark that is older than this does not advance as it should.
 pub(crate) const MAX_WATERMARK_AGE: Duration = Duration::from_secs(60);
@@ -80,6 +81,16 @@ impl Restore {
         if let Some(pump) = &restorable.offline_pump {
             restore.mark_partial(&format!(
                 "For older changes, reparo needs the store or the archive of offline pump {pump}."
+            ));
+        }
+        if let Some(end) = restorable.imports.iter().map(|(_, end)| *end).max() {
+            let names: BTreeSet<_> =
+                restorable.imports.iter().map(|(doubt, _)| doubt.name()).collect();
+            restore.mark_partial(&format!(
+                "No binlog has the rows that were imported into {}: restoring these tables needs a \
+                 full backup from after {}.",
+                first_few(&Vec::from_iter(names)),
+                time_text(end.ts())
             ));
         }
         restore

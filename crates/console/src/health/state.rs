@@ -8,7 +8,7 @@ use binlog_catalog::CapturedTables;
 use binlog_cli::shell_word;
 use binlog_cluster::{BinlogStatus, Hold, NodeState, NodeStatus, TidbServer};
 use binlog_range::RangeFeed;
-use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, Ts};
+use binlog_types::{ClusterId, CommitTs, Doubt, Gap, NodeId, Range, SourceGap, Ts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -369,12 +369,16 @@ pub struct Restorable {
     /// The offline pump that limits how far back `ranges` reach. The other pumps have older
     /// binlogs, but restoring these binlogs needs this pump's store, too.
     pub offline_pump: Option<NodeId>,
+    /// The doubts of the imports in and after the newest range, each with the end of its import.
+    pub imports: Vec<(Doubt, CommitTs)>,
 }
 
 impl Restorable {
     /// Finds the restorable ranges of an open source.
     pub fn of(feed: &RangeFeed) -> Self {
         let holdings = feed.holdings();
+        let imports_from =
+            |range: &Range| feed.noted_imports(Range { through: CommitTs::MAX, ..*range });
         let gap_ends =
             || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
         if gap_ends().count() <= MAX_GAPS {
@@ -385,6 +389,7 @@ impl Restorable {
             let limiting =
                 offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
             return Restorable {
+                imports: ranges.last().map(imports_from).unwrap_or_default(),
                 ranges,
                 omits_older_ranges: false,
                 offline_pump: limiting.map(|(pump, _)| pump.clone()),
@@ -396,6 +401,7 @@ impl Restorable {
             ranges: if newest.is_empty() { Vec::new() } else { vec![newest] },
             omits_older_ranges: true,
             offline_pump: None,
+            imports: imports_from(&newest),
         }
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn findings(findings: &[Finding]) -> Markup {
                     tr {
                         td { (badge(tone(*severity), &severity.to_string())) }
                         th scope="row" { (subject) }
-                        td { (text) div.dim { (with_commands(advice)) } }
+                        td { @for line in text.lines() { div { (line) } } div.dim { (with_commands(advice)) } }
                     }
                 }
             }

@@ -33,7 +33,7 @@ pub(super) async fn offers(
     let mut sections = Vec::new();
     let mut backups = Vec::new();
     if !report.losses.is_empty() && !settings.backups.is_empty() {
-        match binlog_inspect::window(&settings.range, &settings.backups).await {
+        match binlog_inspect::window_of_ranges(&settings.range, &settings.backups).await {
             Ok(window) => backups = window.backups,
             // TiKV may still have the rows, so the commands are needed all the same.
             Err(error) => {

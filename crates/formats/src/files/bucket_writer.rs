@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use binlog_bucket::{Bucket, BucketUrl};
 use binlog_catalog::Event;
-use binlog_types::{ClockHandle, CommitTs, Doubt};
+use binlog_types::{ClockHandle, ClusterId, CommitTs, Doubt};
 
 use crate::files::uploader::{OldObjects, Uploader};
 use crate::files::{Error, Writer, WriterOptions, upload_dir};
@@ -103,6 +103,11 @@ impl BucketWriter {
     /// The commit_ts of the last record that the bucket had when it was opened.
     pub fn last_existing(&self) -> Option<CommitTs> {
         self.writer.last_existing()
+    }
+
+    /// As [`Writer::set_cluster`].
+    pub fn set_cluster(&mut self, cluster: ClusterId) {
+        self.writer.set_cluster(cluster);
     }
 
     /// Whether the caller should append more events. False while the uploads are far behind.

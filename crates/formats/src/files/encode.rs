@@ -11,7 +11,7 @@ use std::sync::Arc;
 use binlog_catalog::codec::{Datum, PackedTime};
 use binlog_catalog::{ChangeKind, Column, Ddl, RowChange, TableRef, TimeKind, Transaction, Value};
 use binlog_proto::pb_binlog::{self, BinlogType, ColumnFlag, EventType};
-use binlog_types::{CommitTs, Doubt, TableId};
+use binlog_types::{ClusterId, CommitTs, Doubt, TableId};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use prost::Message as _;
@@ -46,6 +46,7 @@ pub(crate) enum NextRecord {
 pub(crate) struct Encoder {
     /// The time zone in which TIMESTAMPs are written.
     zone: TimeZone,
+    pub(crate) cluster: ClusterId,
     /// The tables whose definitions are already in the current file.
     layouts: HashMap<TableId, Layout>,
     file_index: u64,
@@ -66,7 +67,18 @@ struct Layout {
 
 impl Encoder {
     pub(crate) fn new(zone: TimeZone) -> Self {
-        Encoder { zone, layouts: HashMap::new(), file_index: 0, early_index_drops: Vec::new() }
+        Encoder {
+            zone,
+            cluster: ClusterId(0),
+            layouts: HashMap::new(),
+            file_index: 0,
+            early_index_drops: Vec::new(),
+        }
+    }
+
+    /// The fields that every record has.
+    fn details(&self) -> RecordDetails {
+        RecordDetails { cluster: self.cluster.0, ..RecordDetails::default() }
     }
 
     /// Clears the layouts, so that each table's definition is written again before its next row.
@@ -86,8 +98,7 @@ impl Encoder {
         );
         let ddls = self.early_index_drops.drain(..).chain([DdlDetails::from(ddl)]).collect();
         out.extend(
-            RecordDetails { start_ts: ddl.start_ts.raw(), ddls, ..RecordDetails::default() }
-                .encode_to_vec(),
+            RecordDetails { start_ts: ddl.start_ts.raw(), ddls, ..self.details() }.encode_to_vec(),
         );
     }
 
@@ -107,19 +118,19 @@ impl Encoder {
             start_ts: transaction.start_ts.raw(),
             schema_version: transaction.schema_version.0,
             ddls: mem::take(&mut self.early_index_drops),
-            ..RecordDetails::default()
+            ..self.details()
         };
         out.extend(head(BinlogType::Dml, transaction.commit_ts).encode_to_vec());
         out.extend(details.encode_to_vec());
     }
 
     /// Writes the payload of a transaction that has a doubt instead of rows.
-    pub(crate) fn put_doubt(commit_ts: CommitTs, doubt: &Doubt, out: &mut Vec<u8>) {
+    pub(crate) fn put_doubt(&self, commit_ts: CommitTs, doubt: &Doubt, out: &mut Vec<u8>) {
         let details = RecordDetails {
             dml_data: Some(Default::default()),
             start_ts: commit_ts.raw(),
             doubt: Some(serde_json::json!(doubt).to_string()),
-            ..RecordDetails::default()
+            ..self.details()
         };
         out.extend(head(BinlogType::Dml, commit_ts).encode_to_vec());
         out.extend(details.encode_to_vec());

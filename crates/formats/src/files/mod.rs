@@ -9,8 +9,8 @@
 //! ```
 //!
 //! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each
-//! row has its column names and types. The files have no cluster id. Only the files of our drainer
-//! have table definitions.
+//! row has its column names and types. Only the files of our drainer have table definitions and a
+//! cluster id.
 //!
 //! To write, `encode.rs` turns events into payloads, and `record_file.rs` frames them. `tail.rs`
 //! finds where to continue after a crash, and `uploader.rs` moves closed files to a bucket. To

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use binlog_catalog::{Chunk, Ddl, TableRef};
 use binlog_proto::pb_binlog;
-use binlog_types::{CommitTs, Doubt, SchemaVersion, StartTs};
+use binlog_types::{ClusterId, CommitTs, Doubt, SchemaVersion, StartTs};
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -35,6 +35,8 @@ pub struct Part {
     pub ddls: Vec<Ddl>,
     /// A table that the drainer has had in doubt from here on.
     pub doubt: Option<Doubt>,
+    /// The upstream cluster, if the record names it.
+    pub cluster: Option<ClusterId>,
     pub(crate) schema_version: SchemaVersion,
     pub(crate) chunk: Chunk,
     /// Whether the next record has the same commit_ts.
@@ -109,6 +111,7 @@ impl Part {
             start_ts,
             ddls,
             doubt,
+            cluster: (details.cluster != 0).then_some(ClusterId(details.cluster)),
             schema_version,
             chunk,
             shares_commit_ts,

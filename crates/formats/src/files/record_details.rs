@@ -34,6 +34,9 @@ pub(crate) struct RecordDetails {
     /// A doubt as JSON, in a record without rows. This is version 1; another one needs a new tag.
     #[prost(string, optional, tag = "107")]
     pub(crate) doubt: Option<String>,
+    /// The upstream cluster. 0 in the records of 0.4.0 and earlier.
+    #[prost(uint64, tag = "108")]
+    pub(crate) cluster: u64,
 }
 
 /// Our fields of a `pb_binlog.DMLData`.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{io, mem};
 
 use binlog_catalog::Event;
-use binlog_types::{ClockHandle, CommitTs, Doubt, StartTs};
+use binlog_types::{ClockHandle, ClusterId, CommitTs, Doubt, StartTs};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -109,6 +109,11 @@ impl Writer {
         })
     }
 
+    /// Names the upstream cluster in each further record.
+    pub fn set_cluster(&mut self, cluster: ClusterId) {
+        self.encoder.cluster = cluster;
+    }
+
     /// The commit_ts of the last record that the files had when they were opened.
     pub fn last_existing(&self) -> Option<CommitTs> {
         Some(self.existing.commit_ts).filter(|commit_ts| *commit_ts > CommitTs::ZERO)
@@ -172,7 +177,7 @@ impl Writer {
     /// When a file cannot be written.
     pub fn append_doubt(&mut self, commit_ts: CommitTs, doubt: &Doubt) -> Result<(), Error> {
         self.finish_record_before(commit_ts, NextRecord::OtherEvent)?;
-        Encoder::put_doubt(commit_ts, doubt, &mut self.payload);
+        self.encoder.put_doubt(commit_ts, doubt, &mut self.payload);
         self.add_payload(commit_ts, StartTs::new(commit_ts.raw())).map(drop)
     }
 

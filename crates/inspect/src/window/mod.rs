@@ -1,9 +1,11 @@
 //! `reparo window`: shows what can be restored. Lists each pump's binlogs and gaps, and how far
 //! each full backup can be rolled forward.
 //!
-//! This file reads the pumps and the backups. `report` formats the result as text or JSON.
+//! This file reads the pumps and the backups. `suspects` looks for imports between them. `report`
+//! formats the result as text or JSON.
 
 mod report;
+mod suspects;
 
 use std::path::PathBuf;
 
@@ -11,7 +13,7 @@ use binlog_formats::backup::{Backup, BackupFiles, BackupKind, find_backups};
 use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::{Context, Error};
-use binlog_types::Range;
+use binlog_types::{CommitTs, Range, Ts};
 
 pub use report::{BackupWindow, Window};
 
@@ -21,6 +23,53 @@ pub use report::{BackupWindow, Window};
 /// # Errors
 /// [`Error`] if the source cannot be read, or if a path neither is a backup nor contains one.
 pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window, Error> {
+    let (mut window, mut feed) = open(range, backups).await?;
+    if let Err(error) = Box::pin(add_suspects(&mut window, &mut feed)).await {
+        window.notes.push(format!("{}{error}", report::NOT_CHECKED));
+    }
+    Ok(window)
+}
+
+/// Like [`window`], but reads no binlogs, and so does not know of imports.
+///
+/// # Errors
+/// As [`window`].
+pub async fn window_of_ranges(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window, Error> {
+    Ok(open(range, backups).await?.0)
+}
+
+/// Ends the range of each backup before the first table that its restore would flag. Notes the
+/// flags of the longest restore up to the present.
+async fn add_suspects(window: &mut Window, feed: &mut RangeFeed) -> Result<(), Error> {
+    let Some(&last) = window.complete_ranges.last() else { return Ok(()) };
+    // The registry may have imports that the watermark has not reached.
+    let present = Ts::compose(last.through.ts().physical() + report::MAX_LAG.as_millis() as u64, 0);
+    feed.wait_for_imports(Range { after: CommitTs::ZERO, through: present.into() }).await;
+    let recent = feed.noted_imports(Range { after: last.through, through: CommitTs::MAX });
+    let mut longest = Vec::new();
+    if !window.names_backups {
+        longest = suspects::find(feed, &[last.after], last.through, &recent).await?.concat();
+    }
+    let mut usable: Vec<_> =
+        window.backups.iter_mut().filter_map(|backup| Some((backup.range?, backup))).collect();
+    for backups in usable.chunk_by_mut(|a, b| a.0.through == b.0.through) {
+        let starts = Vec::from_iter(backups.iter().map(|(range, _)| range.after));
+        let through = backups[0].0.through;
+        let recent = if through < last.through { &[][..] } else { &recent };
+        let found = suspects::find(feed, &starts, through, recent).await?;
+        for ((range, backup), doubts) in backups.iter_mut().zip(&found) {
+            let Some(first) = doubts.first() else { continue };
+            let before = CommitTs::from(first.since.ts().prev());
+            backup.range = Some(Range { through: before.clamp(range.after, through), ..*range });
+            backup.problem = Some(format!("{}{first}", report::FLAGS_A_TABLE));
+        }
+        longest = found.into_iter().next().unwrap_or_default();
+    }
+    window.notes.extend(longest.iter().map(|doubt| format!("{}{doubt}", report::IN_DOUBT)));
+    Ok(())
+}
+
+async fn open(range: &RangeSettings, backups: &[PathBuf]) -> Result<(Window, RangeFeed), Error> {
     let source = CommonFlags::of_report(range, &Context::default()).source;
     let names_backups = !backups.is_empty();
     // Report an unreachable pump instead of failing. For stores, see
@@ -54,17 +103,17 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
             }
         }
     }
-    let mut windows: Vec<BackupWindow> = backups
-        .into_iter()
-        .map(|(path, backup)| match backup {
-            Ok(backup) => backup_window(path, backup, &feed),
+    let mut windows = Vec::new();
+    for (path, backup) in backups {
+        windows.push(match backup {
+            Ok(backup) => backup_window(path, backup, &feed).await?,
             Err(error) => {
                 BackupWindow { path, backup: None, range: None, problem: Some(error.to_string()) }
             }
-        })
-        .collect();
+        });
+    }
     windows.sort_by_key(|window| window.backup.as_ref().map(|backup| backup.tso));
-    Ok(Window {
+    let window = Window {
         source,
         holdings: feed.holdings(),
         complete_ranges,
@@ -72,7 +121,8 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
         notes,
         backups: windows,
         names_backups,
-    })
+    };
+    Ok((window, feed))
 }
 
 type ReadBackup = (PathBuf, Result<Backup, binlog_formats::backup::Error>);
@@ -103,11 +153,18 @@ fn check_loadable(backup: Backup) -> Result<Backup, binlog_formats::backup::Erro
 }
 
 /// Determines how far the binlogs can roll `backup` forward.
-fn backup_window(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindow {
+async fn backup_window(
+    path: PathBuf,
+    backup: Backup,
+    feed: &RangeFeed,
+) -> Result<BackupWindow, Error> {
     let problem = |text: String| (None, Some(text));
-    let cluster = feed.cluster();
-    let (range, problem) = match (&backup.cluster, &backup.kind) {
-        (Some(other), _) if cluster.0 != 0 && *other != cluster => problem(format!(
+    let mut clusters = None;
+    if let Some(own) = backup.cluster {
+        clusters = feed.cluster_after(backup.tso).await?.map(|cluster| (own, cluster));
+    }
+    let (range, problem) = match (clusters, &backup.kind) {
+        (Some((other, cluster)), _) if other != cluster => problem(format!(
             "it is a backup of cluster {other}, but the binlogs are from cluster {cluster}"
         )),
         (_, BackupKind::Br { is_incremental: true, .. }) => {
@@ -125,5 +182,5 @@ fn backup_window(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindo
             }
         }
     };
-    BackupWindow { path, backup: Some(backup), range, problem }
+    Ok(BackupWindow { path, backup: Some(backup), range, problem })
 }

@@ -13,10 +13,17 @@ use serde_json::{Value, json};
 
 /// A range reaches the present if it ends within this time of the newest binlog. Some lag is
 /// normal, because an idle pump advances only every few seconds.
-const MAX_LAG: Duration = Duration::from_secs(60);
+pub(super) const MAX_LAG: Duration = Duration::from_secs(60);
 
 /// The note for pumps that together capture only some tables.
 pub(super) const LACKS_TABLES: &str = "note: these pumps do not have all tables";
+
+/// The start of the note for a table that a restore would flag.
+pub(super) const IN_DOUBT: &str = "IN DOUBT: ";
+/// The start of the problem of a backup whose restore would flag a table.
+pub(super) const FLAGS_A_TABLE: &str = "a later restore would flag ";
+/// The start of the note for binlogs that could not be searched for imports.
+pub(super) const NOT_CHECKED: &str = "note: cannot look for imports: ";
 
 /// What can be restored.
 #[derive(Clone, Debug)]
@@ -50,6 +57,12 @@ pub struct BackupWindow {
     pub problem: Option<String>,
 }
 
+impl BackupWindow {
+    fn flags_a_table(&self) -> bool {
+        self.problem.as_ref().is_some_and(|problem| problem.starts_with(FLAGS_A_TABLE))
+    }
+}
+
 impl Window {
     /// Whether a restore up to the present is possible from one of the named backups. If none was
     /// named, assumes that a suitable backup exists.
@@ -60,7 +73,8 @@ impl Window {
             Duration::from_millis(lag_millis) <= MAX_LAG
         };
         if self.names_backups {
-            self.backups.iter().filter_map(|backup| backup.range.as_ref()).any(is_recent)
+            let exact = self.backups.iter().filter(|backup| !backup.flags_a_table());
+            exact.filter_map(|backup| backup.range.as_ref()).any(is_recent)
         } else {
             self.complete_ranges.last().is_some_and(is_recent)
         }
@@ -68,8 +82,20 @@ impl Window {
 
     /// The result in a sentence.
     pub fn verdict(&self) -> &'static str {
+        let has_note = |start| self.notes.iter().any(|note| note.starts_with(start));
         match (self.reaches_present(), self.names_backups) {
-            (true, _) if self.notes.iter().any(|note| note == LACKS_TABLES) => {
+            (true, false) if has_note(IN_DOUBT) => {
+                "the tables IN DOUBT can be restored only from a full backup that is newer than \
+                 their import or gap"
+            }
+            (false, true) if self.backups.iter().any(BackupWindow::flags_a_table) => {
+                "NO BACKUP can be restored up to the present: the tables IN DOUBT need a new one"
+            }
+            (true, _) if has_note(NOT_CHECKED) => {
+                "no binlog is missing up to the present, but it is not known whether an import \
+                 has bypassed them"
+            }
+            (true, _) if has_note(LACKS_TABLES) => {
                 "a restore up to the present is possible, but only of the captured tables"
             }
             (true, _) => "a restore up to the present is possible",

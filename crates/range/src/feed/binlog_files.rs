@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::{SchemaChange, TableFilter};
 use binlog_formats::files::{Archive, Part};
-use binlog_types::{CommitTs, Range, TableId, local_time};
+use binlog_types::{ClusterId, CommitTs, Range, TableId, local_time};
 
 use super::file_reader::{FileReader, read_part};
 use crate::error::Error;
@@ -25,6 +25,8 @@ pub(super) struct BinlogFiles {
     last_commit_ts: CommitTs,
     /// Whether the last record has the details that our drainer writes, and the original does not.
     pub(super) has_details: bool,
+    /// The cluster that the last records name.
+    last_cluster: Option<ClusterId>,
 }
 
 impl BinlogFiles {
@@ -37,10 +39,27 @@ impl BinlogFiles {
         // Start at the last file with a record. The earlier ones need not be read.
         let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
         let mut records = archive.records(Range { after, through: CommitTs::MAX });
-        while read_part(&mut records, allow_corrupt)?.is_some() {}
+        let mut last_cluster = None;
+        while let Some(part) = read_part(&mut records, allow_corrupt)? {
+            last_cluster = part.cluster.or(last_cluster);
+        }
         let last_commit_ts = records.complete_through();
         let has_details = records.last_has_details();
-        Ok(BinlogFiles { archive, decoding, allow_corrupt, last_commit_ts, has_details })
+        Ok(BinlogFiles {
+            archive,
+            decoding,
+            allow_corrupt,
+            last_commit_ts,
+            has_details,
+            last_cluster,
+        })
+    }
+
+    /// The cluster whose binlogs follow `after`, if the files name it. A drainer may have moved
+    /// from one cluster to another, so this reads the first record there. This blocks.
+    pub(super) fn cluster_after(&self, after: CommitTs) -> Result<Option<ClusterId>, Error> {
+        let first = self.archive.records(Range { after, through: CommitTs::MAX }).next_intact()?;
+        Ok(first.and_then(|part| part.cluster).or(self.last_cluster))
     }
 
     pub(super) fn part_names(&self) -> Vec<String> {

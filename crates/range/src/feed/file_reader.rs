@@ -6,7 +6,7 @@ use binlog_formats::files::{
     Archive, Decoder, Error as ArchiveError, Part, Records, complete_row, has_definition,
 };
 use binlog_pull::filter_event;
-use binlog_types::{CommitTs, Doubt, DoubtCause, Gap, Range, SourceGap};
+use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, Gap, Range, SourceGap};
 
 use crate::error::Error;
 use crate::reader::ReaderMessage;
@@ -15,7 +15,7 @@ use crate::settings::FileDecoding;
 /// The payload of a batch has about this size.
 pub(super) const BATCH_BYTES: usize = 4 << 20;
 /// How far beyond its range a reader looks for doubts. The drainer repeats the doubt of a gap every
-/// 10 seconds, and by default learns of an import within 5.
+/// 10 seconds, and writes at most 10 seconds beyond an import that it does not know yet.
 const DOUBT_LOOKAHEAD_MILLIS: u64 = 30_000;
 
 /// Reads and decodes records, with blocking I/O.
@@ -32,6 +32,8 @@ pub(super) struct FileReader {
     through: CommitTs,
     /// Whether the files go on after the range, and may have doubts there.
     pub(super) looks_ahead: bool,
+    /// The cluster of the records so far.
+    cluster: Option<ClusterId>,
     /// A gap because of a corrupt part of a file. It ends before the next record.
     corrupt_gap: Option<SourceGap>,
     /// An error that waits until the events before it are delivered.
@@ -56,6 +58,7 @@ impl FileReader {
             allow_corrupt,
             through: range.through,
             looks_ahead: false,
+            cluster: None,
             corrupt_gap: None,
             error: None,
         }
@@ -99,6 +102,13 @@ impl FileReader {
                 gaps.push(corrupt);
             }
             batch.complete_through = complete_through;
+            if let Some(cluster) = part.cluster
+                && let Some(earlier) = self.cluster.replace(cluster)
+                && earlier != cluster
+            {
+                let commit_ts = part.commit_ts();
+                return Err(Error::ClusterChanges { commit_ts, earlier, cluster });
+            }
             if let Some(doubt) = part.doubt {
                 batch.remarks.doubts.extend(self.select_doubt(doubt));
                 continue;

@@ -63,12 +63,18 @@ impl Files {
         matches!(&self.0, Kind::Binlogs(files) if !files.has_details)
     }
 
-    /// Returns the id of the source cluster, or `None` if the files do not store it.
+    /// The cluster of a relay log, if it names one.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
         match &self.0 {
             Kind::Binlogs(_) => None,
             Kind::Relay(relay) => relay.log.cluster(),
         }
+    }
+
+    /// See [`RangeFeed::cluster_after`](crate::RangeFeed::cluster_after).
+    pub(super) async fn cluster_after(&self, after: CommitTs) -> Result<Option<ClusterId>, Error> {
+        let Kind::Binlogs(files) = self.0.clone() else { return Ok(self.cluster()) };
+        run_blocking(after, move || files.cluster_after(after)).await
     }
 
     /// A text that identifies the files, even after they were moved.

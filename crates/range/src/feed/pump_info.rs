@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{
-    EmbeddedCluster, Import, NodeKind, NodeState, NodeStatus, PdClient, Registry,
-};
+use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus, PdClient, Registry};
 use binlog_proto::store::{HelloResponse, StatsResponse};
 use binlog_pull::{ConnectOptions, Member, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid, Ts};
 use futures::future::join_all;
 
 use super::archive_ends::RunningPump;
+use super::imports::Imports;
 use super::replicas::Replica;
 use super::stores::Stores;
 use crate::error::Error;
@@ -96,7 +95,7 @@ pub(super) struct Registered {
     pub(super) nodes: Vec<NodeStatus>,
     /// The offline pumps, each with the time of its last update.
     pub(super) offline: Vec<(NodeId, Ts)>,
-    pub(super) imports: Vec<Import>,
+    pub(super) imports: Imports,
 }
 
 /// Reads the registry. Omits pumps whose store is in `stores`.
@@ -124,7 +123,7 @@ pub(super) async fn read_registry(
             nodes.push(node);
         }
     }
-    Ok(Registered { nodes, offline, imports: registry.imports().await?.into_values().collect() })
+    Ok(Registered { nodes, offline, imports: Imports::read(registry).await? })
 }
 
 pub(super) fn unreachable_error(host: &str, error: &binlog_pull::Error) -> Error {

@@ -25,6 +25,7 @@ use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, Ts, l
 use tempfile::TempDir;
 
 use super::duplicates::find_duplicates;
+use super::imports::Imports;
 use super::pump_info::{PumpInfo, UnreachablePump};
 use super::replicas::{Replicas, Wanted};
 use super::store_dir::StoreDir;
@@ -80,7 +81,7 @@ pub struct Pumps {
     /// Whether a registry lists all pumps. Otherwise the user has named them.
     has_registry: bool,
     /// The imports that the registry knows.
-    imports: Vec<binlog_cluster::Import>,
+    pub(super) imports: Imports,
     connect: ConnectOptions,
     /// Where to read the schema history if some pumps are of the original, the Go version of TiDB
     /// Binlog.
@@ -294,11 +295,32 @@ impl Pumps {
             |pump: usize| counting_replicas.as_ref().is_none_or(|all| all.contains(&pump));
         let running = self.members().into_iter().enumerate().filter(|(pump, _)| is_read(*pump));
         let members = running.map(|(_, member)| member).collect();
+        let doubts = self.imports.doubts(range, &filter);
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
         let is_store_read = |store| is_read(self.running.len() + store);
         stream.add_feeds(self.stores.open_feeds(range, selection.as_ref(), is_store_read));
-        let doubts = self.imports.iter().filter_map(|import| import.doubt_in(range)).collect();
         Ok(RangeReader::of_pumps(stream, range.after, totals, doubts).with_gaps(gaps))
+    }
+
+    /// See [`RangeFeed::open_doubt_reader`](crate::RangeFeed::open_doubt_reader).
+    pub(super) fn open_doubt_reader(
+        &self,
+        range: Range,
+        filter: TableFilter,
+    ) -> Result<RangeReader, Error> {
+        // No database has an empty name. DDLs and notices pass every selection.
+        let tables = TableFilter::new(&[String::new()], &[], &[], &[])
+            .map_err(|error| Error::InvalidSettings(error.to_string()))?;
+        let selection = Arc::new(Selection { tables, ..Selection::default() });
+        let options = StreamOptions {
+            selection: Some(selection.to_wire()),
+            passes_undecodable_rows: true,
+            ..self.options_with_schema(range, None)?
+        };
+        let doubts = self.imports.doubts(range, &filter);
+        let mut stream = EventStream::open(options, self.members(), Start::At(range.after), filter);
+        stream.add_feeds(self.stores.open_feeds(range, Some(&selection), |_| true));
+        Ok(RangeReader::of_pumps(stream, range.after, Arc::default(), doubts))
     }
 
     /// Whether no single pump can count the changes of these tables.

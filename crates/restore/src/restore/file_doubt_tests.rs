@@ -1,4 +1,5 @@
-//! A restore from binlog files reports each gap and import that touches its range.
+//! A restore from binlog files reports each gap and import that touches its range, and refuses
+//! the records of another cluster.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,10 +9,11 @@ use binlog_catalog::{
 };
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
 use binlog_sink::{Checkpoint, FileDestination, Sink};
-use binlog_task::Context;
 use binlog_task::bookkeeping::action_log::ActionLog;
 use binlog_task::output::text::Format;
-use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId, Ts};
+use binlog_task::reading::summary::Summary;
+use binlog_task::{Context, Error};
+use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, SchemaVersion, StartTs, TableId, Ts};
 
 use super::run::restore;
 use super::settings::{DestinationSettings, RestoreSettings};
@@ -21,10 +23,14 @@ fn at(second: u64) -> CommitTs {
 }
 
 async fn open(folder: &Path) -> Sink {
+    open_for(folder, ClusterId(1)).await
+}
+
+async fn open_for(folder: &Path, cluster: ClusterId) -> Sink {
     let dir = folder.join("files");
     std::fs::create_dir_all(&dir).unwrap();
     let savepoint = folder.join("savepoint");
-    let destination = FileDestination { dir, upload: None, savepoint, retention: None };
+    let destination = FileDestination { dir, upload: None, cluster, savepoint, retention: None };
     Sink::open_files(destination).await.unwrap()
 }
 
@@ -59,16 +65,18 @@ fn note(sink: &Sink, cause: DoubtCause, since: u64, through: u64) {
     sink.doubts().add_period(doubt, at(through));
 }
 
-async fn is_in_doubt(folder: &Path, after: u64, through: u64) -> bool {
+async fn restore_text(folder: &Path, bounds: Bounds) -> Result<Summary, Error> {
     let source = Source::Files { dir: folder.join("files"), decoding: Default::default() };
-    let bounds = Bounds { after: at(after), through: Some(at(through)), ..Bounds::default() };
     let range = RangeSettings::new(source, ClusterAccess::default(), bounds);
     let out = tempfile::tempdir().unwrap();
     let text = DestinationSettings::Text { format: Format::Print, path: out.path().join("out") };
     let settings = RestoreSettings::new(range, text);
-    let summary =
-        Box::pin(restore(&settings, &Context::default(), &mut ActionLog::new(None))).await.unwrap();
-    summary.tables_in_doubt().count() > 0
+    Box::pin(restore(&settings, &Context::default(), &mut ActionLog::new(None))).await
+}
+
+async fn is_in_doubt(folder: &Path, after: u64, through: u64) -> bool {
+    let bounds = Bounds { after: at(after), through: Some(at(through)), ..Bounds::default() };
+    restore_text(folder, bounds).await.unwrap().tables_in_doubt().count() > 0
 }
 
 #[tokio::test]
@@ -123,4 +131,40 @@ async fn a_checkpoint_without_events_leaves_no_doubt_behind() {
     save(&mut sink, 20).await;
     sink.close().await.unwrap();
     assert!(is_in_doubt(folder.path(), 1, 20).await);
+}
+
+#[tokio::test]
+async fn each_table_of_an_import_is_flagged_where_the_range_ends_in_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut sink = open(folder.path()).await;
+    for table in ["a", "b"] {
+        let doubt = Doubt::new(("d", table), at(100), DoubtCause::Import, "why");
+        sink.doubts().add_period(doubt.clone(), at(900));
+        sink.doubts().add(doubt);
+    }
+    write(&mut sink, &[1, 101, 1000]).await;
+    save(&mut sink, 1000).await;
+    sink.close().await.unwrap();
+    let bounds = Bounds { through: Some(at(101)), ..Bounds::default() };
+    assert_eq!(restore_text(folder.path(), bounds).await.unwrap().tables_in_doubt().count(), 2);
+}
+
+#[tokio::test]
+async fn files_continue_only_a_backup_of_their_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    for (cluster, seconds) in [(1, [1, 2]), (2, [3, 4])] {
+        let mut sink = open_for(folder.path(), ClusterId(cluster)).await;
+        write(&mut sink, &seconds).await;
+        save(&mut sink, seconds[1]).await;
+        sink.close().await.unwrap();
+    }
+    let error = async |cluster, after, through| {
+        let cluster = Some(ClusterId(cluster));
+        let bounds =
+            Bounds { cluster, after: at(after), through: Some(at(through)), ..Bounds::default() };
+        restore_text(folder.path(), bounds).await.err().map(|error| error.to_string())
+    };
+    assert_eq!([error(1, 0, 2).await, error(2, 2, 4).await], [None, None]);
+    assert!(error(2, 0, 2).await.unwrap().contains("the backup comes from cluster 2"));
+    assert!(error(1, 0, 4).await.unwrap().contains("from cluster 1 to cluster 2"));
 }

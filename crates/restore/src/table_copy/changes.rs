@@ -8,14 +8,16 @@ use binlog_catalog::internals::{DdlKind, Object, Verb};
 use binlog_catalog::{
     Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
 };
+use binlog_pull::EventBatch;
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
+use binlog_sink::Doubts;
 use binlog_snapshot::SnapshotReader;
 use binlog_task::advice::flashback;
 use binlog_task::output::masks::Masks;
 use binlog_task::reading::counts::RowCounts;
-use binlog_task::reading::read_events::read_events;
+use binlog_task::reading::read_events::{read_batches, track_doubts};
 use binlog_task::{Context, Error};
-use binlog_types::{CommitTs, SourceGap, local_time};
+use binlog_types::{CommitTs, Doubt, DoubtCause, SourceGap, local_time};
 use binlog_undo::{Conflict, Guard, GuardedChange, UndoBuilder, UndoPlan, UndoScope};
 use tokio::time::Instant;
 
@@ -38,6 +40,8 @@ pub(super) struct LaterChanges {
     pub(super) gaps: Vec<SourceGap>,
     /// See [`TableCopy::narrowed_columns`](super::TableCopy::narrowed_columns).
     pub(super) narrowed: BTreeSet<String>,
+    /// The doubts of the imports since the moment. Their rows are not taken back.
+    pub(super) imports: Vec<Doubt>,
     /// The end of the binlogs that were read.
     through: CommitTs,
 }
@@ -97,9 +101,10 @@ impl LaterChanges {
         let mut created_tables = HashSet::new();
         let mut narrowed = BTreeSet::new();
         let mut replacement = None;
+        let doubts = Doubts::default();
         if !range.is_empty() {
             let mut reader = checked_range.open_reader().await?;
-            let each = |event: &Event| {
+            let mut add_event = |event: &Event| {
                 if let Event::Ddl(ddl) = event {
                     replacement = find_replacement(ddl, &filter, &mut created_tables);
                     add_narrowed_columns(ddl, &created_tables, &mut narrowed);
@@ -110,11 +115,20 @@ impl LaterChanges {
                     }
                     event => undo.add_event(event)?,
                 }
-                Ok(replacement.is_none())
+                Ok::<_, Error>(replacement.is_none())
+            };
+            let each = |batch: EventBatch| {
+                track_doubts(&doubts, &batch);
+                for event in &batch.events {
+                    if !add_event(event)? {
+                        return Ok(false);
+                    }
+                }
+                Ok(true)
             };
             // This context is never stopped. On a signal, `copy_tables` drops the whole future.
             let context = Context::with_masks(masks.clone());
-            read_events(range, &mut reader, "reading the later changes", &context, each).await?;
+            read_batches(range, &mut reader, "reading the later changes", &context, each).await?;
         }
         if let Some(Replacement { table, cause, commit_ts }) = replacement {
             let advice =
@@ -139,7 +153,12 @@ impl LaterChanges {
             return Err(Error::NotTakenBack { reasons: reasons.join("; ") });
         }
         let gaps = checked_range.gaps;
-        Ok(LaterChanges { plan, created_tables, gaps, narrowed, through: range.through })
+        let mut imports = doubts.list();
+        imports.retain(|doubt| {
+            let name = (doubt.database.clone(), doubt.table.clone());
+            doubt.cause == DoubtCause::Import && !created_tables.contains(&name)
+        });
+        Ok(LaterChanges { plan, created_tables, gaps, narrowed, imports, through: range.through })
     }
 
     /// Returns the number of rows that differ between the moment and the snapshot.

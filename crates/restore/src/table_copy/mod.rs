@@ -126,14 +126,16 @@ async fn copy(
         report.tables.push(CopiedTable { source: table.name(), copy, rows: 0 });
     }
     let mut narrowed_columns = Vec::new();
+    let mut imports = Vec::new();
     if let Some(changes) = &later_changes {
+        imports.clone_from(&changes.imports);
         narrowed_columns.extend(changes.narrowed.iter().cloned());
         report.changes_to_take_back = changes.count();
         report.gaps.clone_from(&changes.gaps);
     }
     if settings.dry_run {
         report.is_dry_run = true;
-        return Ok(TableCopy { report, narrowed_columns });
+        return Ok(TableCopy { report, narrowed_columns, imports });
     }
     log.begin(Range { after: CommitTs::ZERO, through: moment.unwrap_or_default() }).await;
     let mut lock = RestoreTable::open(&settings.destination).await?;
@@ -143,7 +145,7 @@ async fn copy(
         copied.rows = rows;
     }
     report.elapsed = started.elapsed();
-    Ok(TableCopy { report, narrowed_columns })
+    Ok(TableCopy { report, narrowed_columns, imports })
 }
 
 /// Copies the rows, and takes `later_changes` back in the copies. Returns the number of rows of

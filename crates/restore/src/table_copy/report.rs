@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use binlog_types::{CommitTs, SourceGap, local_time};
+use binlog_types::{CommitTs, Doubt, SourceGap, local_time};
 
 /// A copied table.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct TableCopy {
     /// The columns whose values an ALTER may have rounded or cut since the moment, as
     /// `db.table.column`.
     pub narrowed_columns: Vec<String>,
+    /// The doubts of the imports since the moment. The copies have their rows.
+    pub imports: Vec<Doubt>,
 }
 
 /// The copied tables, and how reparo found their rows.
@@ -65,8 +67,8 @@ impl fmt::Display for TableCopyReport {
                 f,
                 "{} later row changes, by the binlogs; the live tables have these rows as the \
                  binlogs left them\n\
-                 if an import has added rows since then, the copy has them, too: imports leave no \
-                 binlogs",
+                 if an import that no pump has noticed has added rows since then, the copy has \
+                 them, too: imports leave no binlogs",
                 self.changes_to_take_back
             )?,
             (None, _) => {}

@@ -1,11 +1,18 @@
-//! An import that names no table leaves only a key in PD's etcd, for as long as it runs.
+//! Physical imports, which leave only keys in PD's etcd while they run, and tables that are older
+//! than the binlogs.
 
+use std::process::Command;
 use std::time::Duration;
 
-use binlog_cluster::Registry;
+use anyhow::{Context as _, Result, ensure};
+use binlog_catalog::codec::encode_bytes_key;
+use binlog_cluster::{ImportTask, Registry};
+use binlog_e2e::{StandIn, program};
 use binlog_formats::files::Archive;
-use binlog_testkit::Mariadb;
+use binlog_proto::binlog::PrewriteValue;
+use binlog_testkit::{BinlogServer, Mariadb};
 use binlog_types::{CommitTs, Range, TlsConfig};
+use prost::Message as _;
 
 use crate::full_backup::{replayed, tso};
 
@@ -43,11 +50,9 @@ async fn readers_learn_of_an_import_by_lightning_after_its_end() {
     let passed = system.cluster.now();
     system.wait_for_savepoint(passed.raw(), Duration::from_secs(60)).unwrap();
     system.kill_drainer();
-    let task = "/tidb/brie/import/lightning/lightning-short";
+    let task = Vec::from_iter(ImportTask::registered("lightning/lightning-short"));
     let imported_at = CommitTs::new(system.savepoint().unwrap());
-    etcd.put(task, "", None).await.unwrap();
-    registry.note_imports(imported_at, false).await.unwrap();
-    etcd.delete(task, None).await.unwrap();
+    registry.note_imports(task, imported_at, imported_at).await.unwrap();
     system.start_drainer_to_files(folder.path()).unwrap();
     let has_doubt = || {
         let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
@@ -56,4 +61,161 @@ async fn readers_learn_of_an_import_by_lightning_after_its_end() {
         parts.filter_map(|part| part.doubt).any(|doubt| doubt.since >= imported_at)
     };
     system.drainer().wait_for(Duration::from_secs(60), "the doubt", |_| has_doubt()).unwrap();
+}
+
+/// Runs reparo, expects its exit code, and returns its output.
+fn reparo(tidb: &StandIn, words: &str, code: i32) -> Result<String> {
+    let from = format!("-from={}", tidb.pd_url().replace("http://", "pd://"));
+    let output = Command::new(program("reparo")).args(words.split(' ')).arg(from).output()?;
+    let text = String::from_utf8([output.stderr, output.stdout].concat())?;
+    ensure!(output.status.code() == Some(code), "{words}: {}\n{text}", output.status);
+    Ok(text)
+}
+
+/// Creates a table with a row, and returns its id.
+fn create(tidb: &StandIn, name: &str) -> Result<i64> {
+    tidb.sql(&format!("CREATE TABLE {name} (id INT PRIMARY KEY); INSERT INTO {name} VALUES (1)"))?;
+    let value = tidb.committed().pop().and_then(|last| last.binlog.prewrite_value);
+    Ok(PrewriteValue::decode(value.context("no rows")?)?.mutations[0].table_id)
+}
+
+/// Puts a key into PD's etcd while `import` runs.
+fn with_key(
+    tidb: &StandIn,
+    key: &str,
+    value: &str,
+    import: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let mut etcd = runtime.block_on(etcd_client::Client::connect([tidb.pd_url()], None))?;
+    runtime.block_on(etcd.put(key, value, None))?;
+    import()?;
+    runtime.block_on(etcd.delete(key, None))?;
+    Ok(())
+}
+
+/// Sets and removes at once the rule with which TiDB 8.5 pauses PD's schedulers for an ingestion.
+fn ingest(tidb: &StandIn, table: i64, rest_of_key: &[u8]) -> Result<()> {
+    let mut key = Vec::new();
+    let id = (table as u64 ^ 1 << 63).to_be_bytes();
+    encode_bytes_key(&mut key, &[b"t", &id[..], rest_of_key].concat());
+    let key: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
+    let rule = serde_json::json!({
+        "labels": [{"key": "schedule", "value": "deny", "ttl": "5m0s"}],
+        "rule_type": "key-range",
+        "data": [{"start_key": key, "end_key": format!("{key}ff")}],
+    });
+    let name = format!("/pd/{}/region_label/5c2f-{table}", tidb.cluster().cluster_id());
+    with_key(tidb, &name, &rule.to_string(), || Ok(()))
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn an_import_flags_only_its_own_tables() -> Result<()> {
+    const CHECKPOINT: &str = "__TiDB_BR_Temporary_Snapshot_Restore_Checkpoint";
+    let tidb = StandIn::start()?;
+    let start = tidb.now();
+    let mut port = BinlogServer::new(&program("drainer"), &tidb.pd_url(), "")?;
+    port.drainer.syncer += "replicate-do-db = ['crm']\n";
+    port.start(&["-detect-interval=1"])?;
+    // It would look for imports too late, if the rename did not make it.
+    let mut replica = tidb.replica(None)?;
+    replica.start(&["-detect-interval=3600", &format!("-initial-commit-ts={start}")])?;
+    tidb.sql("CREATE DATABASE shop; CREATE DATABASE crm")?;
+    let indexed = create(&tidb, "crm.users")?;
+    let imported = create(&tidb, "shop.new")?;
+    let backups = tempfile::tempdir()?;
+    let back_up = |name: &str| -> Result<String> {
+        let dir = backups.path().join(name);
+        std::fs::create_dir(&dir)?;
+        std::fs::write(dir.join("metadata"), format!("Pos: {}\n", tidb.now()))?;
+        Ok(format!("window -full-backup={}", dir.display()))
+    };
+    let older = back_up("older")?;
+
+    ingest(&tidb, indexed, b"_i\x80\0\0\0\0\0\0\x01")?;
+    ingest(&tidb, imported, b"_r\x80\0\0\0\0\0\0\x01")?;
+    let mut during_restore = start;
+    with_key(&tidb, "/tidb/brie/import/restore/restore-5c2f", "", || {
+        // BR takes its time to read the backup.
+        std::thread::sleep(Duration::from_millis(500));
+        tidb.sql(&format!("CREATE DATABASE {CHECKPOINT}"))?;
+        tidb.sql("USE shop; CREATE TABLE `restored` (\n  `id` INT PRIMARY KEY\n)")?;
+        during_restore = tidb.now();
+        tidb.sql(&format!("DROP DATABASE {CHECKPOINT}; RENAME TABLE shop.new TO shop.items"))
+            .map(drop)
+    })?;
+    let flagged = |text: &str| {
+        let names =
+            text.lines().filter_map(|line| line.trim().strip_prefix("IN DOUBT: ")?.split_once(','));
+        let mut names = Vec::from_iter(names.map(|(name, _)| name.to_owned()));
+        names.sort();
+        names
+    };
+    tidb.sql("INSERT INTO crm.users VALUES (2)")?;
+    let stop = tidb.last_commit();
+    let both = ["shop.items", "shop.restored"];
+    reparo(&tidb, &format!("drill -db=crm -after-tso={start} -stop={stop}"), 0)?;
+    assert_eq!(flagged(&reparo(&tidb, &format!("restore -stop={stop}"), 1)?), both);
+    let later = format!("restore -after-tso={during_restore} -stop={stop}");
+    assert_eq!(flagged(&reparo(&tidb, &later, 1)?), ["shop.restored"]);
+
+    assert_eq!(flagged(&reparo(&tidb, &older, 1)?), both);
+    let text = reparo(&tidb, "window", 0)?;
+    ensure!(text.ends_with("newer than their import or gap\n"), "{text}");
+    let newer = back_up("newer")?;
+    tidb.sql("INSERT INTO crm.users VALUES (3)")?;
+    port.gtids_after(tidb.last_commit())?;
+    ensure!(!port.drainer.log().contains("in doubt"), "{}", port.drainer.log());
+    let text = reparo(&tidb, &newer, 0)?;
+    ensure!(text.ends_with("a restore up to the present is possible\n"), "{text}");
+    replica.wait_for_status(|status| {
+        let doubts = status["TablesInDoubt"].as_array().into_iter().flatten();
+        let mut names = Vec::from_iter(doubts.filter_map(|doubt| doubt["table"].as_str()));
+        names.sort_unstable();
+        names == both
+    })
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_restore_writes_nothing_if_a_table_is_older_than_its_range() -> Result<()> {
+    let tidb = StandIn::start()?;
+    tidb.sql("CREATE DATABASE shop")?;
+    for table in ["shop.written", "shop.altered", "shop.dropped", "shop.idle"] {
+        create(&tidb, table)?;
+    }
+    let folder = tempfile::tempdir()?;
+    let backup = folder.path().join("backup").display().to_string();
+    let mut backing_up = Command::new(program("reparo"));
+    backing_up.args(["backup", "-live", &tidb.url(), "-table=shop.idle", "-out", &backup]);
+    crate::support::output_of(backing_up.output()?).map_err(anyhow::Error::msg)?;
+    let start = tidb.now();
+    create(&tidb, "shop.new")?;
+    tidb.sql("INSERT INTO shop.dropped VALUES (2); DROP TABLE shop.dropped")?;
+    let harmless = tidb.last_commit();
+    tidb.sql("ALTER TABLE shop.altered ADD note INT; INSERT INTO shop.written VALUES (2)")?;
+    let stop = tidb.last_commit();
+
+    let server = Mariadb::start()?;
+    let file =
+        format!("-after-tso={start} -into=sqlite:{}", folder.path().join("shop.db").display());
+    let loading = format!("-full-backup={backup} -into={}", server.url());
+    for flags in [&file, &loading] {
+        let text = reparo(&tidb, &format!("restore {flags} -stop={stop}"), 1)?;
+        let last = text.lines().last().unwrap_or_default();
+        let advises = last.contains("-full-backup") && last.contains("-live");
+        ensure!(
+            advises && last.contains("shop.altered") && text.contains("shop.written"),
+            "{text}"
+        );
+    }
+    let new = format!("restore -after-tso={start} -stop={harmless} -into={}", server.url());
+    ensure!(reparo(&tidb, &new, 1)?.contains("database shop does not exist"));
+    ensure!(!server.databases()?.contains(&"shop".to_owned()), "the backup was loaded");
+    // Nothing of the refused run is in the way.
+    reparo(&tidb, &format!("restore {file} -stop={harmless}"), 0)?;
+    let flags = format!("{loading} -backup-time-zone=+00:00 -stop={harmless}");
+    reparo(&tidb, &format!("restore {flags}"), 0)?;
+    reparo(&tidb, &format!("check {flags}"), 0).map(drop)
 }

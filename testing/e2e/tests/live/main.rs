@@ -18,6 +18,7 @@ mod every_type;
 mod finding;
 mod generator;
 mod guides;
+mod imports;
 mod killed_ddl;
 mod mysql_binlog;
 mod mysql_clients;
@@ -130,6 +131,10 @@ fn main() -> anyhow::Result<ExitCode> {
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         for (name, test) in console::tests(mode) {
             trials.push(live.trial(mode, name, FOREIGN_KEYS, test));
+        }
+        for import in imports::ALL {
+            trials
+                .push(live.trial(mode, import.name, import.needs, move |site| import.check(site)));
         }
         for (name, test) in mysql_clients::TESTS {
             trials.push(live.trial(mode, name, Needs::default(), test));

@@ -59,6 +59,12 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
             let advice = format!("{} shows what each pump has.", state.command("reparo window"));
             findings.add(Warning, "restore", text, advice);
         }
+        (Answer::Given(restorable), Verdict::Partly) if !restorable.imports.is_empty() => {
+            let window = state.command("reparo window -full-backup DIR");
+            let text = "Rows were imported that no binlog has.";
+            let advice = format!("Make a full backup, unless you have. {window} checks yours.");
+            findings.add(Note, "import", text, advice);
+        }
         // The findings about the nodes explain the other cases.
         _ => {}
     }

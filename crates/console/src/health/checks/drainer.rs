@@ -171,7 +171,7 @@ fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: 
     findings.add(
         severity,
         "in-doubt",
-        format!("These tables may differ from the source: {}.", named.join("; ")),
+        format!("These tables may differ from the source:\n{}", named.join("\n")),
         advice,
     );
 }
@@ -192,7 +192,7 @@ fn check_tables(state: &State, drainer: &str, status: &DrainerStatus, findings: 
     if tables.len() > MAX_NAMED {
         described.push(format!("its page has {} more", tables.len() - MAX_NAMED));
     }
-    let text = format!("{}.", described.join("; "));
+    let text = described.join("\n");
     let advice = format!("{} compares them now.", state.drainer_command("compare", drainer, &[]));
     findings.add(if first.problem.is_some() { Warning } else { Note }, "comparison", text, advice);
 }

@@ -449,3 +449,23 @@ fn with_binlogs_all_pumps_must_save() {
         expect(&state, Verdict::Yes, findings);
     }
 }
+
+#[test]
+fn an_import_limits_a_restore_and_each_table_has_a_line() {
+    let mut state = healthy();
+    let import = binlog_types::Doubt::new(("shop", "items"), ago(90), DoubtCause::Import, "why");
+    let ranges = vec![between(7 * DAY, 1)];
+    let imports = vec![(import, ago(60))];
+    state.restorable = Answer::Given(Restorable { ranges, imports, ..Restorable::default() });
+    let doubt = |table: &str| crate::health::state::TableInDoubt {
+        table: table.into(),
+        cause: DoubtCause::Import,
+        reason: "why".into(),
+    };
+    answer(&mut state.drainers[0]).status.as_mut().unwrap().tables_in_doubt =
+        vec![doubt("d.t"), doubt("d.u")];
+    let text = expect(&state, Verdict::Partly, &[(Problem, "in-doubt"), (Note, "import")]);
+    assert!(text.contains("imported into shop.items"), "{text}");
+    let tables = text.lines().map(str::trim).filter(|line| line.ends_with("(why)"));
+    assert_eq!(Vec::from_iter(tables), ["d.t (why)", "d.u (why)"]);
+}

@@ -210,3 +210,18 @@ fn a_doubt_is_written_as_its_frozen_record_and_read_back() {
     let part = Archive::open(dir.path()).unwrap().records(all()).next().unwrap().unwrap();
     assert_eq!(part.doubt, Some(doubt));
 }
+
+#[test]
+fn a_record_names_its_cluster_as_the_frozen_one_does() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = binlog_types::ClusterId(7_000_000_000_000_000_001);
+    let doubt = Doubt::about_all(CommitTs::new(20), DoubtCause::Gap, "lost");
+    let mut writer = Writer::open(options(dir.path(), u64::MAX), None).unwrap();
+    writer.set_cluster(cluster);
+    writer.append_doubt(doubt.since, &doubt).unwrap();
+    writer.sync(doubt.since).unwrap();
+    let frozen = fs::read(fixtures::testdata_dir().join("formats/file-cluster-1.bin")).unwrap();
+    assert_eq!(fs::read(&paths(dir.path())[0]).unwrap(), frozen);
+    let part = Archive::open(dir.path()).unwrap().records(all()).next().unwrap().unwrap();
+    assert_eq!(part.cluster, Some(cluster));
+}

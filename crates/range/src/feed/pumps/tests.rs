@@ -34,7 +34,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         spool_dir: PathBuf::new(),
         stores: Stores::default(),
         has_registry: true,
-        imports: Vec::new(),
+        imports: Imports::default(),
         connect: ConnectOptions::default(),
         schema_source: None,
         temporary_store: None,

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use binlog_cluster::Registry;
+use binlog_cluster::{ImportTask, Registry};
 use binlog_e2e::raw_client::{RawClient, Refusal};
 use binlog_e2e::{System, program};
 use binlog_proto::binlog::Binlog;
@@ -288,7 +288,6 @@ async fn a_gap_comes_after_all_that_was_before_it() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
 async fn a_restart_does_not_pass_an_import_that_was_noticed_late() -> Result<()> {
-    const TASK: &str = "/tidb/brie/import/lightning/short";
     const FLAGS: [&str; 2] = ["-detect-interval=1", KEEP_SERVING];
     let mut system = crate::table_copy::replayed("seed").await;
     let pd = [system.cluster.url()];
@@ -298,11 +297,9 @@ async fn a_restart_does_not_pass_an_import_that_was_noticed_late() -> Result<()>
     server.gtids_after(imported_at)?;
     // A running pump would note the import at the present.
     system.kill_pump(0);
-    let mut etcd = etcd_client::Client::connect(&pd, None).await?;
-    etcd.put(TASK, "", None).await?;
     let registry = Registry::etcd(&pd, &TlsConfig::default()).await?;
-    registry.note_imports(imported_at.into(), false).await?;
-    etcd.delete(TASK, None).await?;
+    let task = Vec::from_iter(ImportTask::registered("lightning/short"));
+    registry.note_imports(task, imported_at.into(), imported_at.into()).await?;
     system.start_pump(0)?;
 
     let reason = Stream::open(&server)?.read_to_halt(&mut Vec::new())?;

@@ -1,0 +1,115 @@
+//! Finds the tables that a physical import can have touched.
+//!
+//! BR names no table, but a snapshot restore of BR 8.5 keeps a checkpoint database while it runs,
+//! refuses to overwrite a table, and creates each table before it ingests its rows. An incremental
+//! restore, which does write into existing tables, has no such database, and a log restore has a
+//! second one. See `runSnapshotRestore` in
+//! <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/task/restore.go>, and
+//! <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/checkpoint/storage.go#L51>.
+
+use binlog_types::{CommitTs, Range, TableId};
+use serde::{Deserialize, Serialize};
+
+use super::{SchemaHistory, newest};
+use crate::TableKind;
+use crate::meta::{Job, job_type, partition_ids};
+
+const BR_DATABASES: &str = "__TiDB_BR_Temporary_";
+const SNAPSHOT_CHECKPOINT: &str = "__TiDB_BR_Temporary_Snapshot_Restore_Checkpoint";
+const LOG_CHECKPOINT: &str = "__TiDB_BR_Temporary_Log_Restore_Checkpoint";
+/// See `brComment` in <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/gluetidb/glue.go#L35>.
+const BR_COMMENT: &str = "/*from(br)*/";
+
+/// A table that may have rows which no binlog has.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ImportedTable {
+    /// Its database at `since`.
+    pub database: String,
+    /// Its name at `since`.
+    pub table: String,
+    /// From when it may have such rows.
+    pub since: CommitTs,
+}
+
+/// What the schema history says about the tables of an import.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ImportScope {
+    /// Nothing so far.
+    NoEvidence,
+    /// It has touched only these tables so far.
+    Tables(Vec<ImportedTable>),
+    /// It can touch any table.
+    AnyTable,
+}
+
+impl SchemaHistory {
+    /// The scope of an ingestion at `ts` into the rows of a table or partition id.
+    #[doc(hidden)]
+    pub fn scope_of_ingestion(&self, key_id: i64, ts: CommitTs) -> ImportScope {
+        let has_partition = |id: &TableId| {
+            let versions = self.tables[id].values().rfind(|at| at.finished_ts <= ts.raw());
+            versions.and_then(|version| version.value.as_ref()).is_some_and(|table| {
+                table.partitioned && partition_ids(&table.unpack().json).contains(&key_id)
+            })
+        };
+        let table = self
+            .imported_table(TableId(key_id), ts)
+            .or_else(|| self.imported_table(self.tables.keys().copied().find(has_partition)?, ts));
+        table.map_or(ImportScope::NoEvidence, |table| ImportScope::Tables(vec![table]))
+    }
+
+    /// The scope of the restore by BR or `RESTORE` that has run in `period`.
+    #[doc(hidden)]
+    pub fn scope_of_restore(&self, period: Range) -> ImportScope {
+        let is_in_period = |finished_ts| period.contains(CommitTs::new(finished_ts));
+        let has_created = |name: &str| {
+            let mut first_versions =
+                self.databases.values().filter_map(|all| all.first_key_value());
+            first_versions.any(|(version, first)| {
+                version.0 > 0
+                    && is_in_period(first.finished_ts)
+                    && first.value.as_ref().is_some_and(|database| database.name == name)
+            })
+        };
+        if has_created(LOG_CHECKPOINT) {
+            return ImportScope::AnyTable;
+        }
+        if !has_created(SNAPSHOT_CHECKPOINT) {
+            return ImportScope::NoEvidence;
+        }
+        let jobs = self.jobs.values().filter(|job| is_in_period(job.finished_ts));
+        let tables: Vec<ImportedTable> = jobs
+            .filter(|job| self.is_created_by_restore(job, &job.query))
+            .flat_map(|job| job.remaining_tables().map(|id| (id, CommitTs::new(job.finished_ts))))
+            .filter_map(|(id, since)| self.imported_table(id, since))
+            .filter(|table| !table.database.starts_with(BR_DATABASES))
+            .collect();
+        if tables.is_empty() { ImportScope::NoEvidence } else { ImportScope::Tables(tables) }
+    }
+
+    /// Whether a restore has created the job's tables. BR marks its statements with a comment.
+    /// `RESTORE` does not, but sends the output of SHOW CREATE TABLE: see `BRIECreateTable` in
+    /// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/executor/brie_utils.go>.
+    pub(crate) fn is_created_by_restore(&self, job: &Job, query: &str) -> bool {
+        let is_restoring = || {
+            let mut databases = self.databases.values().filter_map(|all| newest(all, job.version));
+            databases.any(|at| at.value.as_ref().is_some_and(|db| db.name == SNAPSHOT_CHECKPOINT))
+        };
+        matches!(job.job_type, job_type::CREATE_TABLE | job_type::CREATE_TABLES)
+            && (query.trim_start().starts_with(BR_COMMENT)
+                || query.contains("` (\n  `") && is_restoring())
+    }
+
+    fn imported_table(&self, id: TableId, since: CommitTs) -> Option<ImportedTable> {
+        let versions = self.tables.get(&id)?.values().rev();
+        let mut versions = versions.skip_while(|version| version.finished_ts > since.raw());
+        let table = versions.clone().next()?.value.as_ref()?;
+        let parent = versions.find(|version| version.parent_id != 0)?.parent_id;
+        let database = self.databases.get(&parent)?.values().find_map(|at| at.value.as_ref())?;
+        (table.kind == TableKind::Table).then(|| ImportedTable {
+            database: database.name.clone(),
+            table: table.name.to_string(),
+            since,
+        })
+    }
+}

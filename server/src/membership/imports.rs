@@ -1,0 +1,150 @@
+//! Notes physical imports in the registry, and narrows each to the tables that it can have touched.
+//!
+//! The registry holds all the state, so any pump can finish what another one has begun.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use binlog_catalog::SchemaHistory;
+use binlog_catalog::internals::ImportScope;
+use binlog_cluster::{Import, ImportTask, ImportWatch};
+use binlog_proto::store::SchemaObject;
+use binlog_types::{CommitTs, Range, SchemaVersion, Ts};
+use prost::Message as _;
+
+use crate::context::{Context, SharedContext};
+use crate::schema_outline::{ReaderStart, Wanted};
+
+/// How often a running import is noted again.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// How often to look again while readers wait for the tables of an import.
+const PENDING_INTERVAL: Duration = Duration::from_millis(500);
+/// How far the schema history may lag behind the watermark in binlog mode, and how long a pump may
+/// take to notice an import.
+const SLACK_MILLIS: u64 = 1000;
+
+type Failure = Box<dyn std::error::Error + Send + Sync>;
+
+/// Runs until the pump stops.
+pub(crate) async fn run(context: SharedContext, now: Ts) {
+    let Some(watch) = context.registry.watch_imports(context.cluster) else { return };
+    let mut tracker = Tracker {
+        context: context.clone(),
+        watch,
+        unnoted: Vec::new(),
+        noted_at: now.into(),
+        history: None,
+    };
+    let track = async {
+        let mut patience = Duration::ZERO;
+        let mut has_failed = false;
+        loop {
+            match tracker.step(patience, has_failed).await {
+                Ok(next) => (patience, has_failed) = (next, false),
+                Err(error) => {
+                    if !std::mem::replace(&mut has_failed, true) {
+                        tracing::warn!(%error, "cannot track physical imports; trying again");
+                    }
+                    tokio::time::sleep(INTERVAL).await;
+                    patience = INTERVAL;
+                }
+            }
+        }
+    };
+    context.stop.run_until_cancelled(Box::pin(track)).await;
+}
+
+struct Tracker {
+    context: SharedContext,
+    watch: ImportWatch,
+    /// The imports that were seen, and are not in the registry yet.
+    unnoted: Vec<ImportTask>,
+    noted_at: CommitTs,
+    /// Kept only while an import is open.
+    history: Option<SchemaHistory>,
+}
+
+impl Tracker {
+    /// Waits at most `patience` for a change, and updates the registry. Returns the next patience.
+    async fn step(&mut self, patience: Duration, is_late: bool) -> Result<Duration, Failure> {
+        if !patience.is_zero() {
+            self.unnoted.extend(self.watch.changed(patience).await?);
+        }
+        let now = self.context.time.now().await?;
+        let running = self.watch.running().await?;
+        self.unnoted.extend_from_slice(&running);
+        self.unnoted.sort();
+        self.unnoted.dedup();
+        let registry = &self.context.registry;
+        if !self.unnoted.is_empty() {
+            let first_seen = if is_late { self.noted_at } else { now.into() };
+            registry.note_imports(self.unnoted.clone(), first_seen, now.into()).await?;
+            self.unnoted.clear();
+        }
+        self.noted_at = now.into();
+        let imports = registry.imports().await?;
+        self.narrow(&imports, &running).await?;
+        let is_pending = imports.values().any(|import| import.is_pending(now));
+        Ok(if is_pending { PENDING_INTERVAL } else { INTERVAL })
+    }
+
+    async fn narrow(
+        &mut self,
+        imports: &BTreeMap<ImportTask, Import>,
+        running: &[ImportTask],
+    ) -> Result<(), Failure> {
+        let open = || imports.iter().filter(|(_, import)| import.is_open());
+        let history = self.history.take();
+        let Some(start) = open().map(|(_, import)| period_of(import).after).min() else {
+            return Ok(());
+        };
+        let known_through = self.context.store.watermark().ts().minus_millis(SLACK_MILLIS).into();
+        let context = self.context.clone();
+        let update = move || updated(history.unwrap_or_default(), &context, start);
+        let history = self.history.insert(tokio::task::spawn_blocking(update).await??);
+        for (task, import) in open().filter(|(_, import)| import.first_seen() <= known_through) {
+            let period = period_of(import);
+            let has_ended = !running.contains(task) && period.through <= known_through;
+            // The schema history does not say which of two restores has done what.
+            let is_concurrent = |(name, other): (&ImportTask, &Import)| {
+                let own = Range { after: import.first_seen(), through: import.last_seen() };
+                name != task && name.is_restore() && other.touches(own)
+            };
+            let scope = match task.ingested_id() {
+                Some(id) => history.scope_of_ingestion(id, import.first_seen()),
+                None if imports.iter().any(is_concurrent) => ImportScope::AnyTable,
+                None => history.scope_of_restore(period),
+            };
+            let has_evidence = scope != ImportScope::NoEvidence;
+            let is_final = has_ended || (has_evidence && !task.is_restore());
+            if has_evidence || is_final {
+                self.context.registry.narrow_import(task.clone(), scope, is_final).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn period_of(import: &Import) -> Range {
+    let after = import.first_seen().ts().minus_millis(SLACK_MILLIS).into();
+    Range { after, through: import.last_seen() }
+}
+
+/// Adds the store's new schema objects to `history`. Leaves out what was obsolete at `start`.
+fn updated(
+    mut history: SchemaHistory,
+    context: &Context,
+    start: CommitTs,
+) -> Result<SchemaHistory, Failure> {
+    let complete = context.store.schema_version();
+    let after = if history.size() == 0 { SchemaVersion(-1) } else { history.complete_version() };
+    let base = ReaderStart { ts: start, ..ReaderStart::default() };
+    let wanted = Wanted { after, base, tables: None };
+    for id in context.schema_outline.choose(&context.store, &wanted)?.objects {
+        if let Some(entry) = context.store.schema_entry(id)? {
+            history.insert(SchemaObject::decode(entry.value)?)?;
+        }
+    }
+    history.complete_to(complete);
+    Ok(history)
+}
