@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use binlog_catalog::internals::SqlName as _;
+use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 
 /// What a [`Part`] defines.
@@ -84,7 +84,7 @@ pub struct ShownTable {
     pub parts: Vec<Part>,
     /// The options and the partitions, without the counters that each insert may change.
     pub options: String,
-    /// The whole statement.
+    /// The whole statement, in an order that the server can parse.
     pub text: String,
     /// The bytes of each part in `text`, with the white space around it.
     spans: Vec<Range<usize>>,
@@ -111,8 +111,10 @@ impl ShownTable {
         let parts = spans.iter().map(|span| Part::parse(text.get(span.clone())?));
         let parts = parts.collect::<Option<_>>()?;
         let options_start = spans.last()?.end + 1;
-        let options = without_counters(text.get(options_start..)?);
-        Some(ShownTable { parts, options, text: text.to_owned(), spans, options_start })
+        let (head, tail) = text.split_at_checked(options_start)?;
+        let tail = with_ttl_before_partitions(tail).unwrap_or_else(|| tail.to_owned());
+        let options = without_counters(&tail);
+        Some(ShownTable { parts, options, text: [head, &tail].concat(), spans, options_start })
     }
 
     /// Whether each session has its own rows.
@@ -194,6 +196,30 @@ impl ShownTable {
     }
 }
 
+/// Escapes the backslashes in the ENUM and SET members of a shown table. TiDB escapes only NUL, line
+/// ends and quotes there: see `OutputFormat` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/parser/format/format.go>. A member stays as it
+/// is if each of its backslashes may begin an escape that a server writes.
+pub fn with_escaped_members(text: &str) -> String {
+    let words: Vec<Token<'_>> = tokens(text).collect();
+    let mut members: Vec<&Token<'_>> = Vec::new();
+    let mut cursor = Cursor::new(&words);
+    while let Some(word) = cursor.take_token() {
+        if word.is_word("enum") || word.is_word("set") {
+            members.extend(cursor.take_brackets().unwrap_or_default());
+        }
+    }
+    let is_raw = |member: &str| {
+        let unpaired = member.replace(r"\\", "");
+        unpaired.split('\\').skip(1).any(|rest| !rest.starts_with(['0', 'n', 'r', 'Z', '\'']))
+    };
+    let mut escaped = text.to_owned();
+    for member in members.into_iter().rev().filter(|member| is_raw(member.text)) {
+        escaped.replace_range(member.start..member.end(), &member.text.replace('\\', r"\\"));
+    }
+    escaped
+}
+
 /// Finds the items between the first pair of brackets. An item reaches from comma to comma, so that
 /// it keeps its executable comments whole.
 fn first_list(text: &str) -> Option<Vec<Range<usize>>> {
@@ -210,6 +236,18 @@ fn first_list(text: &str) -> Option<Vec<Range<usize>>> {
         }
     }
     Some(items)
+}
+
+/// TiDB shows the TTL options after the partitions, where its own parser refuses them: see
+/// `constructResultOfShowCreateTable` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/executor/show.go>. `None`: nothing must move.
+fn with_ttl_before_partitions(tail: &str) -> Option<String> {
+    let (options, partitions) = tail.split_once("\nPARTITION BY")?;
+    let words: Vec<Token<'_>> = tokens(partitions).collect();
+    let ttl = words.windows(2).find(|pair| pair[0].is_word("ttl") && pair[1].is_symbol('='))?;
+    let comment_start = partitions.get(..ttl[0].start)?.rfind(" /*T![ttl]")?;
+    let (partitions, ttl) = partitions.split_at(comment_start);
+    Some(format!("{options}{}\nPARTITION BY{partitions}", ttl.trim_end_matches([';', '\n'])))
 }
 
 fn without_counters(options: &str) -> String {
@@ -247,6 +285,23 @@ mod tests {
         assert!(shown.find(Kind::Index, "u").unwrap().text.ends_with("INVISIBLE */"));
         assert_eq!(shown.options, " ENGINE=InnoDB");
         assert!(ShownTable::parse("CREATE VIEW v (a) AS SELECT 1").is_none());
+    }
+
+    #[test]
+    fn the_ttl_moves_before_the_partitions() {
+        const HEAD: &str = "CREATE TABLE `t` (\n  `ttl` date\n) ENGINE=InnoDB";
+        const TTL: &str = " /*T![ttl] TTL=`ttl` + INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE='ON' */";
+        for partitions in [
+            "\nPARTITION BY KEY (`ttl`) PARTITIONS 2",
+            "\nPARTITION BY KEY (`ttl`)\n(PARTITION `p` COMMENT ' /*T![ttl] TTL=')",
+        ] {
+            let valid = [HEAD, TTL, partitions].concat();
+            for text in [&[HEAD, partitions, TTL].concat(), &valid] {
+                let shown = ShownTable::parse(text).unwrap();
+                assert_eq!(shown.text, valid);
+                assert_eq!(shown.partitions(), Some(partitions.trim_start()));
+            }
+        }
     }
 
     #[test]

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{Column, ColumnType, Row, Table, TableKind, TableRef, Value};
+use binlog_catalog::ddl::with_exact_strings;
+use binlog_catalog::{Column, ColumnType, Row, SchemaChange, Table, TableKind, TableRef, Value};
 use binlog_changes::codec::row_size;
 use binlog_cli::Progress;
 use binlog_database::names::backtick;
@@ -38,7 +39,10 @@ pub(super) async fn fill(
         {
             String::new()
         }
-        definition => definition?,
+        // TiDB shows the backslashes in ENUM and SET members unescaped.
+        definition => {
+            with_exact_strings(&definition?, &[SchemaChange::CreateTable(table.before.clone())])
+        }
     };
     if !table.has_side_table() {
         return Ok(());
