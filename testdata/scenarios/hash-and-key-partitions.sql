@@ -1,7 +1,7 @@
 -- source: https://github.com/pingcap/tidb/issues/51316
 -- symptom: KEY partitioning hashed text without its collation, so equal values were looked for in different partitions
 -- needs: 7.5
--- expect: the destination has the same rows as the source, or a stop that says why at the last TRUNCATE PARTITION
+-- expect: the destination has the same rows as the source
 DROP DATABASE IF EXISTS case13;
 CREATE DATABASE case13;
 USE case13;

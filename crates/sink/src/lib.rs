@@ -63,10 +63,10 @@ pub use binlog_formats::files::UploadOptions;
 // The settings of reparo's library have these types, and its users name them here.
 pub use binlog_database::{Destination, MySqlDestination};
 pub use checkpoint::checkpoint_of_row;
+pub use ddl::existing_table::existing_table_doubt;
 pub use ddl::partition::definition::partition_clause_with;
 pub use ddl::partition::misplaced_row_queries;
 pub use ddl::recycle_bin::RecycleBin;
-pub use ddl::refused_text::execute_fitted_ddl;
 pub use ddl::scope::DdlScope;
 pub use ddl::statement_text::with_ttl_off;
 pub use ddl::tidb_column_definition;

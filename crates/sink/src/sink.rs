@@ -264,7 +264,7 @@ impl Sink {
 
     fn destination_kind(&self) -> DbKind {
         match &self.backend {
-            Backend::MySql(sink) => sink.destination_kind(),
+            Backend::MySql(sink) => sink.dialect().kind,
             Backend::Sqlite(_) => DbKind::Sqlite,
             // Files and messages have TiDB's own DDL.
             Backend::Files(_) | Backend::Topic(_) => DbKind::TiDb,

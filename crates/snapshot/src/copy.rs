@@ -7,12 +7,12 @@ use std::time::Duration;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{
-    ChangeKind, Chunk, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
+    ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
 };
 use binlog_changes::codec::row_size;
 use binlog_cli::time_left;
 use binlog_database::{Destination, Session, StatementOutcome};
-use binlog_sink::{Sink, SinkOptions, SinkQueue, execute_fitted_ddl};
+use binlog_sink::{MapperError, Sink, SinkOptions, SinkQueue, TableMapper};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
@@ -121,6 +121,7 @@ impl CopyWriter {
     pub async fn start(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Result<Self, Error> {
         let destination = target.destination;
         let mut session = Session::open(destination).await.map_err(Error::copy)?;
+        let mut mapper = TableMapper::open(destination, false).await?.translating_tables(false);
         let mut copies = Vec::new();
         for (number, source) in (1..).zip(tables) {
             let definition = &source.definition;
@@ -152,11 +153,12 @@ impl CopyWriter {
                         let why = "it has an unknown form".into();
                         Error::CopyNotCreated { statement, why }
                     })?;
-                execute(&mut session, &statement).await?;
+                create_table(&mut mapper, statement).await?;
             }
             let complete = with_name(name.clone());
             copies.push(TableCopy { source: definition.clone(), incomplete, complete, rows: 0 });
         }
+        mapper.close().await;
         let options = SinkOptions {
             workers: target.workers,
             batch_rows: target.batch_rows,
@@ -372,7 +374,7 @@ impl CopyWriter {
 
 /// Runs a DDL in the destination.
 async fn execute(session: &mut Session, sql: &str) -> Result<(), Error> {
-    match execute_fitted_ddl(session, None, sql, false).await.map_err(Error::copy)? {
+    match session.execute_ddl(None, sql, false).await.map_err(Error::copy)? {
         StatementOutcome::Done => Ok(()),
         StatementOutcome::AlreadyDone(why)
         | StatementOutcome::Unsupported(why)
@@ -380,6 +382,16 @@ async fn execute(session: &mut Session, sql: &str) -> Result<(), Error> {
         | StatementOutcome::NoPartition(why) => {
             Err(Error::CopyNotCreated { statement: sql.to_owned(), why })
         }
+    }
+}
+
+async fn create_table(mapper: &mut TableMapper, query: String) -> Result<(), Error> {
+    match mapper.run_ddl(&Ddl { query, ..ddl_of(CommitTs::ZERO, Vec::new()) }, false).await {
+        Err(MapperError::DdlFailed { statement, why, .. }) => {
+            Err(Error::CopyNotCreated { statement, why })
+        }
+        Err(MapperError::Sink { source, .. }) => Err(Error::copy(source)),
+        result => Ok(result?),
     }
 }
 

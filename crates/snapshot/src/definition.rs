@@ -2,7 +2,7 @@
 
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
-use binlog_database::shown_table::{Kind, Part, ShownTable};
+use binlog_database::shown_table::{Kind, Part, ShownTable, with_escaped_members};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 
 /// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`
@@ -12,7 +12,7 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 /// because TiDB would otherwise delete the old rows at once.
 pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let name = tokens(create_table).find(|token| token.kind == TokenKind::QuotedName)?;
-    let shown = ShownTable::parse(create_table)?;
+    let shown = ShownTable::parse(&with_escaped_members(create_table))?;
     let head = shown.head_without(|part| part.kind == Kind::ForeignKey);
     let (_, options) = shown.split_at_options();
     let options = binlog_sink::with_ttl_off(options);
@@ -48,21 +48,21 @@ pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
     format!("{kept}_{:08x}", hash as u32)
 }
 
-/// Removes the foreign keys that TiDB does not enforce from the output of SHOW CREATE TABLE, and
-/// returns their names. Only a comment marks them, so the statement would turn them on:
+/// Turns the output of SHOW CREATE TABLE into a statement that creates the same table. Returns the
+/// names of the foreign keys that it has removed because TiDB does not enforce them. Only a comment
+/// marks those, so the statement would turn them on:
 /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
-pub fn remove_dead_foreign_keys(create_table: &mut String) -> Vec<String> {
-    let Some(shown) = ShownTable::parse(create_table) else { return Vec::new() };
+pub fn make_executable(create_table: &mut String) -> Vec<String> {
+    let Some(shown) = ShownTable::parse(&with_escaped_members(create_table)) else {
+        return Vec::new();
+    };
+    let (_, options) = shown.split_at_options();
+    *create_table = shown.head_without(Part::is_unenforced_key) + options;
     let dead_keys = shown.parts.iter().filter(|part| part.is_unenforced_key());
-    let names: Vec<String> = dead_keys.map(|key| key.name.clone()).collect();
-    if !names.is_empty() {
-        let (_, options) = shown.split_at_options();
-        *create_table = shown.head_without(Part::is_unenforced_key) + options;
-    }
-    names
+    dead_keys.map(|key| key.name.clone()).collect()
 }
 
-/// Tells the user of a key that [`remove_dead_foreign_keys`] has removed.
+/// Tells the user of a key that [`make_executable`] has removed.
 pub fn dead_foreign_key_note(table: &str, key: &str) -> String {
     format!("{table}: the foreign key {key} is left out, because the source did not enforce it")
 }
@@ -133,6 +133,23 @@ mod tests {
     }
 
     #[test]
+    fn what_tidb_shows_becomes_executable() {
+        const TTL: &str = " /*T![ttl] TTL=`at` + INTERVAL 1 DAY */";
+        const PARTITIONS: &str = "\nPARTITION BY KEY () PARTITIONS 2";
+        let table = |member: &str, options: [&str; 2]| {
+            format!(r"CREATE TABLE `t` (`e` enum('{member}','a\nb','c\\d')){}", options.concat())
+        };
+        let shown = table(r"C:\temp\new", [PARTITIONS, TTL]);
+        let executable = table(r"C:\\temp\\new", [TTL, PARTITIONS]);
+        for mut text in [shown.clone(), executable.clone()] {
+            make_executable(&mut text);
+            assert_eq!(text, executable);
+        }
+        let copy = copy_statement(&shown, "`t`").unwrap();
+        assert_eq!(copy.replace("TTL_ENABLE = 'OFF' ", ""), executable);
+    }
+
+    #[test]
     fn only_dead_foreign_keys_are_removed() {
         let key =
             |name: &str| format!("  CONSTRAINT `{name}` FOREIGN KEY (`p`) REFERENCES `o` (`id`)");
@@ -140,7 +157,7 @@ mod tests {
         let table =
             |keys: &[String]| format!("CREATE TABLE `t` (\n  `p` int,\n{}\n)", keys.join(",\n"));
         let mut text = table(&[dead("a"), key("b"), dead("c"), dead("d")]);
-        assert_eq!(remove_dead_foreign_keys(&mut text), ["a", "c", "d"]);
+        assert_eq!(make_executable(&mut text), ["a", "c", "d"]);
         assert_eq!(text, table(&[key("b")]));
     }
 }

@@ -43,7 +43,7 @@ pub use compare::{
 };
 pub use copy::{CopyTarget, CopyWriter, RevertedRow, copy_names};
 pub use definition::{
-    copy_statement, ddl_of, dead_foreign_key_note, next_auto_increment, remove_dead_foreign_keys,
+    copy_statement, ddl_of, dead_foreign_key_note, make_executable, next_auto_increment,
     with_own_check_names,
 };
 pub use dump::{BackedUpTable, BackupDirectory, Dump, FileChecksum};

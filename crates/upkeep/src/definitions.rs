@@ -9,8 +9,8 @@ use binlog_database::names::{backtick, mysql_table};
 use binlog_selection::Routes;
 use binlog_sink::{Sink, SinkOptions};
 use binlog_snapshot::{
-    SnapshotReader, copy_statement, ddl_of, dead_foreign_key_note, next_auto_increment,
-    remove_dead_foreign_keys, with_own_check_names,
+    SnapshotReader, copy_statement, ddl_of, dead_foreign_key_note, make_executable,
+    next_auto_increment, with_own_check_names,
 };
 use binlog_source::{Failure, Schema};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
@@ -145,7 +145,7 @@ impl ObjectCreator {
         object: &TableRef,
         mut text: String,
     ) -> Result<(), Failure> {
-        for key in remove_dead_foreign_keys(&mut text) {
+        for key in make_executable(&mut text) {
             tracing::warn!(
                 "{}",
                 dead_foreign_key_note(&QualifiedName::of(object).to_string(), &key)

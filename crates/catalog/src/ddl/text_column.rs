@@ -1,8 +1,20 @@
 //! Parses the definition of a column in the text of a DDL.
 
 use crate::cursor::Cursor;
+use crate::ddl::literals::string_value;
 use crate::sql::{Token, TokenKind};
-use crate::{Column, ColumnType, flag, tp};
+use crate::{Column, ColumnType, Table, flag, tp};
+
+/// What a parsed definition is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// To compute the values of rows. The result has only what is certain whichever session and
+    /// version of TiDB ran the statement.
+    Rows,
+    /// To create the table in a server. The result has every attribute, and its strings are read as
+    /// that server would read them.
+    Creation,
+}
 
 /// A column, and what its definition says about the table.
 #[derive(Debug, Default)]
@@ -16,25 +28,38 @@ pub(crate) struct ColumnDefinition {
     pub(crate) after: Option<String>,
 }
 
-/// Parses all remaining tokens as a column definition. `sql` is the statement that the tokens point
-/// into. `charset` is the table's character set.
+/// Parses all remaining tokens as a column of `table`. `sql` is the statement that the tokens point
+/// into.
 pub(crate) fn parse_column(
     cursor: &mut Cursor<'_>,
     sql: &str,
-    charset: &str,
+    table: &Table,
+    purpose: Purpose,
 ) -> Result<ColumnDefinition, String> {
     let name = cursor.take_column().ok_or_else(|| cursor.unexpected_token_error())?;
-    let column =
-        Column { name, ty: parse_type(cursor, charset)?, public: true, ..Column::default() };
+    let ty = parse_type(cursor, table, purpose)?;
+    let column = Column { name, ty, public: true, ..Column::default() };
     let mut definition = ColumnDefinition { column, ..ColumnDefinition::default() };
     while !cursor.is_at_end() {
-        parse_option(cursor, sql, &mut definition)
+        parse_option(cursor, sql, &mut definition, purpose)
             .ok_or_else(|| cursor.unexpected_token_error())?;
+    }
+    let ty = &mut definition.column.ty;
+    if purpose == Purpose::Rows {
+        ty.flag &= !(flag::ZEROFILL | flag::ON_UPDATE_NOW);
+        // The real collation does not matter: rows in binlog files have the exact bytes of keys.
+        if ty.charset != "binary" {
+            set_collation(ty, "utf8mb4_bin");
+        }
     }
     Ok(definition)
 }
 
-fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, String> {
+fn parse_type(
+    cursor: &mut Cursor<'_>,
+    table: &Table,
+    purpose: Purpose,
+) -> Result<ColumnType, String> {
     let name = cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?.to_lowercase();
     cursor.take("precision");
     let arguments = cursor.take_brackets().unwrap_or_default();
@@ -67,35 +92,49 @@ fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, Stri
         "enum" => (tp::ENUM, -1, 0),
         "set" => (tp::SET, -1, 0),
         "json" => (tp::JSON, -1, 0),
+        "vector" => (tp::VECTOR_FLOAT32, -1, 0),
         _ => return Err(format!("the type {name} is not known")),
     };
     let mut ty = ColumnType { tp, flen: length.unwrap_or(flen), decimal, ..ColumnType::default() };
     if matches!(tp, tp::ENUM | tp::SET) {
         let members = arguments.iter().filter(|word| !word.is_symbol(','));
-        let member = |word| Some(string_contents(word)?.trim_end_matches(' ').to_owned());
+        let member = |word| Some(string_for(purpose, word)?.trim_end_matches(' ').to_owned());
         ty.elems = members
             .map(member)
             .collect::<Option<_>>()
             .ok_or("a member's name is not a plain text")?;
     }
     let is_text = ty.is_string() && !name.ends_with("blob") && !name.ends_with("binary");
-    set_charset(
-        &mut ty,
-        if is_text || matches!(tp, tp::ENUM | tp::SET) { charset } else { "binary" },
-    );
+    let has_charset = is_text || matches!(tp, tp::ENUM | tp::SET);
+    set_collation(&mut ty, if has_charset { &table.collate } else { "binary" });
     Ok(ty)
 }
 
-/// Marks a type as binary or as utf8mb4. The real collation does not matter, because rows in binlog
-/// files have the exact bytes of their keys.
-fn set_charset(ty: &mut ColumnType, charset: &str) {
-    let (charset, collate) = if charset.eq_ignore_ascii_case("binary") {
-        ("binary", "binary")
-    } else {
-        ("utf8mb4", "utf8mb4_bin")
-    };
-    ty.charset = charset.to_owned();
-    ty.collate = collate.to_owned();
+/// Sets the collation, and the character set that it belongs to.
+fn set_collation(ty: &mut ColumnType, collation: &str) {
+    ty.collate = collation.to_ascii_lowercase();
+    ty.charset = charset_of(&ty.collate);
+}
+
+pub(crate) fn charset_of(collation: &str) -> String {
+    collation.split('_').next().unwrap_or_default().to_owned()
+}
+
+/// TiDB's collation for a character set that a statement names without one:
+/// <https://docs.pingcap.com/tidb/stable/character-set-and-collation>.
+pub(crate) fn default_collation(charset: &str) -> String {
+    match charset.to_ascii_lowercase().as_str() {
+        "binary" => "binary".to_owned(),
+        chinese @ ("gbk" | "gb18030") => format!("{chinese}_chinese_ci"),
+        other => format!("{other}_bin"),
+    }
+}
+
+/// Takes the value of an option: a name or a string, after an optional `=`.
+pub(crate) fn take_option_value(cursor: &mut Cursor<'_>) -> Option<String> {
+    cursor.take("=");
+    let value = cursor.take_token()?;
+    value.name().or_else(|| string_for(Purpose::Creation, value))
 }
 
 /// Parses one column option into `definition`. Returns `None` if the option is unknown.
@@ -103,12 +142,26 @@ fn parse_option(
     cursor: &mut Cursor<'_>,
     sql: &str,
     definition: &mut ColumnDefinition,
+    purpose: Purpose,
 ) -> Option<()> {
     let column = &mut definition.column;
     if let Some(charset) = cursor.take_charset() {
-        set_charset(&mut column.ty, &charset);
-    } else if cursor.take_any(&["unsigned", "zerofill"]) {
+        set_collation(&mut column.ty, &default_collation(&charset));
+    } else if cursor.take("collate") {
+        let collation = take_option_value(cursor)?;
+        if purpose == Purpose::Creation && column.ty.charset != "binary" {
+            set_collation(&mut column.ty, &collation);
+        }
+    } else if cursor.take("comment") {
+        column.comment = take_option_value(cursor)?;
+    } else if cursor.take("unsigned") {
         column.ty.flag |= flag::UNSIGNED;
+    } else if cursor.take("zerofill") {
+        column.ty.flag |= flag::UNSIGNED | flag::ZEROFILL;
+    } else if cursor.take("on update") {
+        column.ty.flag |= flag::ON_UPDATE_NOW;
+        cursor.skip(1);
+        cursor.take_brackets();
     } else if cursor.take("not") {
         if cursor.take("null") {
             column.ty.flag |= flag::NOT_NULL;
@@ -116,7 +169,7 @@ fn parse_option(
     } else if cursor.take("auto_increment") {
         column.ty.flag |= flag::AUTO_INCREMENT;
     } else if cursor.take("default") {
-        parse_default(cursor, sql, column)?;
+        parse_default(cursor, sql, column, purpose)?;
     } else if cursor.take("as") {
         source_text(cursor.take_brackets()?, sql)?.clone_into(&mut column.generated_expr);
     } else if cursor.take("stored") {
@@ -132,14 +185,7 @@ fn parse_option(
         definition.after = Some(cursor.take_column()?);
     } else if cursor.take("references") {
         cursor.take_until(|word| word.is_word("first") || word.is_word("after"));
-    } else if cursor.take_any(&[
-        "comment",
-        "collate",
-        "constraint",
-        "column_format",
-        "storage",
-        "update",
-    ]) {
+    } else if cursor.take_any(&["constraint", "column_format", "storage"]) {
         cursor.skip(1);
         cursor.take_brackets();
     } else if cursor.take_any(&OPTIONS_WITHOUT_EFFECT) {
@@ -151,11 +197,10 @@ fn parse_option(
 }
 
 /// Column options that affect no value of a row.
-const OPTIONS_WITHOUT_EFFECT: [&str; 13] = [
+const OPTIONS_WITHOUT_EFFECT: [&str; 12] = [
     "null",
     "signed",
     "binary",
-    "on",
     "generated",
     "always",
     "virtual",
@@ -168,7 +213,12 @@ const OPTIONS_WITHOUT_EFFECT: [&str; 13] = [
 ];
 
 /// Parses what follows DEFAULT.
-pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Column) -> Option<()> {
+pub(crate) fn parse_default(
+    cursor: &mut Cursor<'_>,
+    sql: &str,
+    column: &mut Column,
+    purpose: Purpose,
+) -> Option<()> {
     column.default = None;
     column.default_is_expr = false;
     if cursor.take("null") {
@@ -184,9 +234,17 @@ pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Col
         }
         cursor.take_brackets();
     }
-    let words = cursor.since(start)?;
+    let mut words = cursor.since(start)?;
+    if purpose == Purpose::Creation {
+        words = Cursor::new(words).take_brackets().unwrap_or(words);
+    }
     let text = source_text(words, sql)?;
-    let literal = literal_value(words, text, &column.ty);
+    let literal = match words {
+        [word] if purpose == Purpose::Creation && word.kind == TokenKind::Text => {
+            Some(string_value(word).into_bytes())
+        }
+        _ => literal_value(words, text, &column.ty),
+    };
     column.default_is_expr = literal.is_none() && column.time_default(text.as_bytes()).is_none();
     column.default = Some(literal.unwrap_or_else(|| text.into()));
     Some(())
@@ -231,6 +289,13 @@ fn literal_value(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec
     let is_trimmed = ty.tp == tp::STRING && value.ends_with(' ');
     let has_time = ty.tp == tp::DATE && value.contains(' ');
     (!is_rounded && !is_trimmed && !has_time).then(|| value.into())
+}
+
+fn string_for(purpose: Purpose, word: &Token<'_>) -> Option<String> {
+    match purpose {
+        Purpose::Rows => string_contents(word),
+        Purpose::Creation => (word.kind == TokenKind::Text).then(|| string_value(word)),
+    }
 }
 
 /// The contents of a string. `None` if it has a backslash: versions of TiDB differ in whether they

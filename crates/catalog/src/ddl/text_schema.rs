@@ -8,6 +8,7 @@ use std::sync::Arc;
 use binlog_types::{CommitTs, TableId};
 
 use super::kind::Object;
+use super::text_column::Purpose;
 use super::text_table::{IndexKind, TableEditor};
 use crate::cursor::Cursor;
 use crate::ddl::{Name, Statement, StatementEffect, Subject};
@@ -227,7 +228,12 @@ impl TextSchema {
     }
 
     fn editor<'a>(&'a mut self, table: Table, statement: &Statement<'a>) -> TableEditor<'a> {
-        TableEditor { table, sql: statement.text, last_id: &mut self.last_id }
+        TableEditor {
+            table,
+            sql: statement.text,
+            purpose: Purpose::Rows,
+            last_id: &mut self.last_id,
+        }
     }
 
     fn drop_table(&mut self, effect: &StatementEffect) -> Option<SchemaChange> {

@@ -1,8 +1,11 @@
 //! Applies the clauses of a CREATE TABLE or ALTER TABLE to a table's definition.
 
 use crate::cursor::{Cursor, split_at_commas};
-use crate::ddl::text_column::{ColumnDefinition, parse_column, parse_default};
-use crate::sql::Token;
+use crate::ddl::text_column::{
+    ColumnDefinition, Purpose, charset_of, default_collation, parse_column, parse_default,
+    take_option_value,
+};
+use crate::sql::{Token, tokens};
 use crate::sql_name::SqlName as _;
 use crate::{Column, Index, IndexColumn, Table, flag, tp};
 
@@ -19,11 +22,24 @@ pub(crate) enum IndexKind {
     Plain,
 }
 
-/// Reads the columns and indexes of a CREATE TABLE. The cursor is after the table's name.
-pub fn table_of_definition(sql: &str, mut cursor: Cursor<'_>) -> Option<Table> {
-    let mut editor = TableEditor { table: Table::default(), sql, last_id: &mut 0 };
-    editor.create(&mut cursor).ok()?;
-    editor.finish().ok()
+/// Parses a CREATE TABLE, so that the table can be created in another dialect. Of partitions,
+/// foreign keys and CHECK constraints, the result has only that they exist.
+///
+/// # Errors
+/// If this is another statement, or a part of it is not understood.
+pub fn table_of_definition(sql: &str) -> Result<Table, String> {
+    let words: Vec<Token<'_>> = tokens(sql).collect();
+    let mut cursor = Cursor::new(&words);
+    let temporary = cursor.take("create global temporary table");
+    if !temporary && !cursor.take("create table") {
+        return Err(cursor.unexpected_token_error());
+    }
+    cursor.skip_if_exists();
+    let (_, name) = cursor.take_table().ok_or_else(|| cursor.unexpected_token_error())?;
+    let table = Table { name, temporary, ..Table::default() };
+    let mut editor = TableEditor { table, sql, purpose: Purpose::Creation, last_id: &mut 0 };
+    editor.create(&mut cursor)?;
+    editor.finish()
 }
 
 /// Changes a table by one statement.
@@ -31,6 +47,7 @@ pub(crate) struct TableEditor<'a> {
     pub(crate) table: Table,
     /// The statement.
     pub(crate) sql: &'a str,
+    pub(crate) purpose: Purpose,
     /// The last id that was assigned to a column or an index.
     pub(crate) last_id: &'a mut i64,
 }
@@ -39,12 +56,22 @@ impl TableEditor<'_> {
     /// Applies what follows the name in a CREATE TABLE.
     pub(crate) fn create(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
         let elements = cursor.take_brackets().ok_or_else(|| cursor.unexpected_token_error())?;
-        while !cursor.is_at_end() {
-            match cursor.take_charset() {
-                Some(charset) => self.table.charset = charset,
-                None => cursor.skip(1),
+        let (mut charset, mut collation) = (None, None);
+        while !cursor.is_at_end() && !cursor.is_at("partition by") {
+            if let Some(name) = cursor.take_charset() {
+                charset = Some(name);
+            } else if cursor.take("collate") {
+                collation = take_option_value(cursor).map(|name| name.to_ascii_lowercase());
+            } else if cursor.take("comment") {
+                self.table.comment = take_option_value(cursor).unwrap_or_default();
+            } else {
+                cursor.skip(1);
             }
         }
+        let collation = collation.or_else(|| Some(default_collation(&charset?)));
+        self.table.collate = collation.unwrap_or_default();
+        self.table.charset = charset_of(&self.table.collate);
+        self.table.partitioned = self.purpose == Purpose::Creation && !cursor.is_at_end();
         self.add_list(elements)
     }
 
@@ -124,13 +151,24 @@ impl TableEditor<'_> {
         let has_name = cursor.take("constraint")
             && !cursor.is_at_any(&["primary", "unique", "foreign", "check"]);
         let constraint = if has_name { cursor.take_name() } else { None };
-        if cursor.take_any(&["foreign", "check"]) {
+        if cursor.is_at_any(&["foreign", "check"]) {
+            if self.purpose == Purpose::Creation {
+                let Table { foreign_keys, checks, .. } = &mut self.table;
+                let names = if cursor.is_at("check") { checks } else { foreign_keys };
+                names.push(constraint.unwrap_or_default());
+            }
+            return Ok(());
+        }
+        // No row depends on these, and only the server that has them could create them.
+        if cursor.take_any(&["fulltext", "vector index"]) {
+            cursor.take_any(&["key", "index"]);
+            let name = cursor.take_name();
+            self.push_index(name, Vec::new(), IndexKind::Plain);
             return Ok(());
         }
         let primary = cursor.take("primary");
         let unique = cursor.take("unique");
-        let is_index = cursor.take("fulltext") || primary || unique;
-        if cursor.take_any(&["key", "index"]) || is_index {
+        if cursor.take_any(&["key", "index"]) || primary || unique {
             cursor.skip_if_exists();
             let has_name = !cursor.is_at("using");
             let name = if has_name { cursor.take_name() } else { None };
@@ -143,7 +181,7 @@ impl TableEditor<'_> {
             };
             return self.add_index(cursor, name.or(constraint), kind);
         }
-        let mut definition = parse_column(cursor, self.sql, &self.table.charset)?;
+        let mut definition = parse_column(cursor, self.sql, &self.table, self.purpose)?;
         if self.table.column(&definition.column.name).is_some() {
             return Err(format!("the table has a column {} already", definition.column.name));
         }
@@ -168,6 +206,11 @@ impl TableEditor<'_> {
         // An index over an expression gets no columns.
         let columns = parts.iter().map(column).collect::<Option<_>>().unwrap_or_default();
         self.push_index(name, columns, kind);
+        if cursor.skip_past("comment")
+            && let Some(index) = self.table.indexes.last_mut()
+        {
+            index.comment = take_option_value(cursor).unwrap_or_default();
+        }
         Ok(())
     }
 
@@ -264,7 +307,7 @@ impl TableEditor<'_> {
         cursor: &mut Cursor<'_>,
         old_name: Option<String>,
     ) -> Result<(), String> {
-        let mut definition = parse_column(cursor, self.sql, &self.table.charset)?;
+        let mut definition = parse_column(cursor, self.sql, &self.table, self.purpose)?;
         let new = &mut definition.column;
         let offset = self.rename_column(old_name.as_ref().unwrap_or(&new.name), &new.name)?;
         let old = self.table.columns.remove(offset);
@@ -324,7 +367,7 @@ impl TableEditor<'_> {
         let column = &mut self.table.columns[offset];
         column.default = None;
         if cursor.take("set") && cursor.take("default") {
-            parse_default(cursor, self.sql, column)
+            parse_default(cursor, self.sql, column, self.purpose)
                 .ok_or_else(|| cursor.unexpected_token_error())?;
         }
         Ok(())

@@ -22,6 +22,19 @@ pub fn columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
     Query::new(sql, |rows| rows.iter().map(ColumnInfo::parse).collect())
 }
 
+/// Like [`columns`], with the declared types. `collation` is set if a unique index compares the
+/// column otherwise than by its bytes.
+pub fn declared_columns(schema: &str, table: &str) -> Query<Vec<ColumnInfo>> {
+    let name = name_literal(schema, table);
+    let sql = format!(
+        "SELECT name, '', type, IIF(\"notnull\", 'NO', 'YES'), IIF(hidden > 1, 'GENERATED', ''), \
+         '', (SELECT part.coll FROM pragma_index_list({name}) list, pragma_index_xinfo(list.name) \
+         part WHERE list.\"unique\" AND part.key AND part.cid = own.cid \
+         AND UPPER(part.coll) <> 'BINARY') FROM pragma_table_xinfo({name}) own"
+    );
+    Query::new(sql, |rows| rows.iter().map(ColumnInfo::parse).collect())
+}
+
 /// The parts of the primary key, and of the unique indexes that cover all rows.
 pub fn key_parts(schema: &str, table: &str) -> Query<Vec<IndexPartInfo>> {
     let name = name_literal(schema, table);

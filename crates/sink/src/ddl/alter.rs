@@ -11,6 +11,7 @@ use super::auto_increment::AutoIncrementChange;
 use super::column_changes::ColumnChanges;
 use super::create::{describe_table, index_definition, report_relaxed_keys, table_options};
 use super::dialect::Dialect;
+use super::exact_keys::with_exact_keys;
 use super::hidden_key;
 use super::index_diff::IndexDiff;
 use super::innodb_limits::RowLayout;
@@ -29,10 +30,11 @@ pub(super) fn alter_table(
 ) -> Vec<PlannedSql> {
     let label = describe_table(after);
     report_relaxed_keys(dialect, after, warnings);
-    let auto_increment =
-        AutoIncrementChange { dialect, before: &before.table, after: &after.table, label: &label };
-    let old = &auto_increment.strip_unless_kept(&before.table);
-    let new = &auto_increment.strip_unless_kept(&after.table);
+    let old = &*with_exact_keys(dialect, &before.table, &label, &mut WarnOnce::silent());
+    let new = &*with_exact_keys(dialect, &after.table, &label, warnings);
+    let auto_increment = AutoIncrementChange { dialect, before: old, after: new, label: &label };
+    let old = &auto_increment.strip_unless_kept(old);
+    let new = &auto_increment.strip_unless_kept(new);
     let diff = TableDiff::new(old, new, ddl);
     let old_indexes: Vec<&Index> = supported_indexes(old, &label, warnings).collect();
     let new_indexes: Vec<&Index> = supported_indexes(new, &label, warnings).collect();

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use binlog_catalog::codec::PackedTime;
-use binlog_catalog::{Column, Ddl, TimeDefault, TimeKind, Value, flag, tp};
+use binlog_catalog::sql::tokens;
+use binlog_catalog::{Column, ColumnType, Ddl, TimeDefault, TimeKind, Value, flag, tp};
 use binlog_database::names::backtick;
 use binlog_database::{DbKind, literal};
 
@@ -153,7 +154,7 @@ pub(super) fn default_text(
     if is_expression {
         let lower = text.to_ascii_lowercase();
         if lower.contains("nextval") || lower.contains("next value") {
-            if dialect.is_tidb() {
+            if dialect.has_all_sequences && dialect.kind.has_sequences() {
                 return format!(" DEFAULT {text}");
             }
             warnings.report_omission(format!(
@@ -162,10 +163,10 @@ pub(super) fn default_text(
             ));
             return String::new();
         }
-        if column.ty.tp == tp::VECTOR_FLOAT32 && !dialect.is_tidb() {
+        if let Some(function) = missing_function(dialect, &text) {
             warnings.report_omission(format!(
-                "{label}: column `{}` does not get its default, because {} lacks TiDB's functions \
-                 for vectors",
+                "{label}: column `{}` does not get its default, because {} lacks the function \
+                 {function}",
                 column.name,
                 dialect.name()
             ));
@@ -177,17 +178,18 @@ pub(super) fn default_text(
         }
         return format!(" DEFAULT ({text})");
     }
-    let cannot_have_default = column.ty.tp == tp::JSON
-        || matches!(column.ty.tp, tp::TINY_BLOB | tp::BLOB | tp::MEDIUM_BLOB | tp::LONG_BLOB);
-    if cannot_have_default && dialect.kind != DbKind::MariaDb {
+    let is_refused = refuses_literal_default(dialect, column);
+    if is_refused && (default == DefaultFor::NewRows || is_implicit_default(dialect, column, value))
+    {
         return String::new();
     }
-    if adjustments.becomes_text && !dialect.has_expression_defaults() {
+    // MySQL accepts a default for a TEXT, BLOB or JSON column only in the form of an expression.
+    let needs_expression = is_refused || adjustments.becomes_text;
+    if needs_expression && !dialect.has_expression_defaults() {
         warn_no_expression_default(dialect, column, label, warnings);
         return String::new();
     }
-    // MySQL accepts a default for a TEXT column only in the form of an expression.
-    let (open, close) = if adjustments.becomes_text { ("(", ")") } else { ("", "") };
+    let (open, close) = if needs_expression { ("(", ")") } else { ("", "") };
     let mut out = format!(" DEFAULT {open}");
     if column.ty.tp == tp::BIT {
         out.push_str(&format!("b'{:b}'", bit_value(value)));
@@ -205,6 +207,59 @@ pub(super) fn default_text(
         literal::push_hex(&mut out, value);
     }
     out + close
+}
+
+/// The first function in a default expression that the server lacks. TiDB allows only a few there:
+/// see `getFuncCallDefaultValue` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/add_column.go>.
+fn missing_function(dialect: &Dialect, expression: &str) -> Option<&'static str> {
+    let missing: &[&str] = match dialect.kind {
+        DbKind::TiDb => &[],
+        DbKind::MySql => &["VEC_FROM_TEXT"],
+        DbKind::MariaDb | DbKind::Sqlite => &["VEC_FROM_TEXT", "UUID_TO_BIN"],
+    };
+    missing.iter().copied().find(|name| tokens(expression).any(|token| token.is_word(name)))
+}
+
+/// Whether the server refuses `DEFAULT 'literal'` for the type that it gives this column.
+fn refuses_literal_default(dialect: &Dialect, column: &Column) -> bool {
+    use tp::{BLOB, JSON, LONG_BLOB, MEDIUM_BLOB, TINY_BLOB, VECTOR_FLOAT32};
+    dialect.kind != DbKind::MariaDb
+        && matches!(
+            column.ty.tp,
+            TINY_BLOB | BLOB | MEDIUM_BLOB | LONG_BLOB | JSON | VECTOR_FLOAT32
+        )
+}
+
+/// Whether existing rows get `value` if a TEXT, BLOB, JSON or VECTOR is added without a default.
+fn is_implicit_default(dialect: &Dialect, column: &Column, value: &[u8]) -> bool {
+    let implicit: &[u8] = match column.ty.tp {
+        tp::JSON => b"null",
+        tp::VECTOR_FLOAT32 if dialect.is_tidb() => b"[]",
+        _ => b"",
+    };
+    column.ty.is_not_null() && value == implicit
+}
+
+/// Returns the VARCHAR or VARBINARY as which `column` must be added, if the server has no other way
+/// to give the existing rows their value. TiDB and MySQL 5.7 accept no constant default for a TEXT,
+/// BLOB or JSON, not even as an expression.
+pub(super) fn interim_column(dialect: &Dialect, column: &Column) -> Option<Column> {
+    let value = column.origin_default.as_deref()?;
+    if !refuses_literal_default(dialect, column)
+        || is_implicit_default(dialect, column, value)
+        || column.is_generated()
+        || !dialect.is_tidb() && dialect.has_expression_defaults()
+    {
+        return None;
+    }
+    let mut ty = ColumnType::varchar(value.len().max(1) as u32);
+    ty.flag = column.ty.flag & flag::NOT_NULL;
+    if column.ty.is_string() {
+        ty.charset.clone_from(&column.ty.charset);
+        ty.collate.clone_from(&column.ty.collate);
+    }
+    Some(Column { ty, ..column.clone() })
 }
 
 fn warn_no_expression_default(
@@ -230,7 +285,7 @@ pub(crate) fn stored_type(
     dialect: &Dialect,
     table: &binlog_catalog::Table,
     column: &Column,
-) -> binlog_catalog::ColumnType {
+) -> ColumnType {
     let mut ty = column.ty.clone();
     let adjustments = Adjustments::new(dialect, table, column);
     if ty.tp == tp::VECTOR_FLOAT32 {
@@ -256,7 +311,7 @@ fn needs_medium_text(Column { ty, .. }: &Column) -> bool {
 }
 
 /// The type of a string column that must leave the row.
-pub(super) fn text_type(column: &Column) -> &'static str {
+fn text_type(column: &Column) -> &'static str {
     match (column.ty.is_bytes(), needs_medium_text(column)) {
         (true, false) => "BLOB",
         (true, true) => "MEDIUMBLOB",

@@ -4,7 +4,7 @@ use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, flag, tp};
 use binlog_database::names::{backtick, mysql_table};
 
-use super::column::{DefaultFor, column_definition, ddl_time};
+use super::column::{DefaultFor, column_definition, ddl_time, interim_column};
 use super::conversion::{Conversion, ConversionStep, conversion};
 use super::dialect::Dialect;
 use super::innodb_limits::{Adjustments, RowLayout};
@@ -249,18 +249,18 @@ impl ColumnChanges<'_, '_> {
         let is_current_time = |text: &Option<Vec<u8>>| {
             text.as_deref().is_some_and(|t| column.time_default(t).is_some())
         };
+        let interim = interim_column(self.dialect, column);
         let same_default = column.is_generated()
             || (column.origin_default == column.default
                 && !column.default_is_expr
-                && !is_current_time(&column.default));
-        let first_default =
-            if same_default { DefaultFor::NewRows } else { DefaultFor::ExistingRows };
-        let mut added = column.clone();
+                && !is_current_time(&column.default)
+                && interim.is_none());
+        let mut added = interim.unwrap_or_else(|| column.clone());
         if is_current_time(&column.origin_default) {
             added.origin_default =
                 ddl_time(self.ddl, column).and_then(|value| value.to_text(column));
         }
-        let definition = self.definition(&added, first_default);
+        let definition = self.definition(&added, DefaultFor::ExistingRows);
         self.clauses.push(format!("ADD COLUMN {definition}{position}").into());
         if !same_default {
             self.change_column(&column.name, None, column, "");

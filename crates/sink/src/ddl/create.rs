@@ -6,6 +6,7 @@ use binlog_database::names::{backtick, mysql_table};
 
 use super::column::{DefaultFor, column_definition};
 use super::dialect::Dialect;
+use super::exact_keys::with_exact_keys;
 use super::hidden_key;
 use super::innodb_limits::{Adjustments, RowLayout, prefix_lengths, stays_unique};
 use super::partition::definition::partition_clause;
@@ -30,7 +31,7 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     }
     report_relaxed_keys(dialect, table, warnings);
     let name = mysql_table(&table.schema, &table.table.name);
-    let table = &*table.table;
+    let table = &*with_exact_keys(dialect, &table.table, &label, warnings);
     let mut lines = Vec::new();
     let layout = RowLayout::of(dialect, table);
     for column in visible_columns(table) {

@@ -12,8 +12,8 @@ use crate::warn_once::WarnOnce;
 #[derive(Clone, Debug)]
 pub(crate) struct Dialect {
     pub(crate) kind: DbKind,
-    /// The server's collations, in lower case. If empty, they are unknown, and the sink avoids
-    /// collations that only newer servers have.
+    /// The server's collations, in lower case. If empty, they are unknown, and the sink assumes
+    /// those of MySQL 8.0 or MariaDB 10.2.
     collations: HashSet<String>,
     /// The time zone for time literals in DDL text, used if the binlog does not specify one.
     /// `None`: UTC.
@@ -28,6 +28,11 @@ pub(crate) struct Dialect {
     /// Whether a unique index that is too long for InnoDB may become an ordinary one. In MySQL's
     /// binlog, the statements for that would change the GTIDs.
     pub(crate) relaxes_long_keys: bool,
+    /// Whether rows may be selected by the sort keys of their texts, as KEY partitions require. In
+    /// MySQL's binlog, the statements for that would change the GTIDs.
+    pub(crate) computes_sort_keys: bool,
+    /// Whether the caller has checked that each sequence which a default names exists.
+    pub(crate) has_all_sequences: bool,
     /// See [`crate::SinkOptions::expects_repairs`].
     pub(crate) expects_repairs: bool,
     /// The GTID numbering to plan for. Only MySQL's binlog may use an older one.
@@ -44,6 +49,8 @@ impl Dialect {
             compares_bytes: false,
             has_plain_zoned_columns: false,
             relaxes_long_keys: false,
+            computes_sort_keys: false,
+            has_all_sequences: kind == DbKind::TiDb,
             expects_repairs: false,
             numbering: Numbering::NEWEST,
         }
@@ -88,9 +95,12 @@ impl Dialect {
                 .any(|c| c.eq_ignore_ascii_case(charset))
     }
 
-    fn has_collation(&self, collation: &str) -> bool {
+    pub(crate) fn has_collation(&self, collation: &str) -> bool {
         if self.is_tidb() {
             return true;
+        }
+        if self.collations.is_empty() && self.kind == DbKind::MySql {
+            return !collation.contains("_nopad_") && !collation.contains("uca1400");
         }
         if self.collations.is_empty() {
             return !collation.contains("_0900_") && !collation.contains("uca1400");

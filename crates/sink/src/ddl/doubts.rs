@@ -5,33 +5,32 @@
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
-use binlog_database::DbKind;
 use binlog_database::names::mysql_table;
 use binlog_types::{Doubt, DoubtCause};
 
+use super::dialect::Dialect;
 use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition, is_unchecked};
 use crate::Error;
 use crate::sql::names::{Syntax, TableName};
 
 /// The doubts about the rows that a DDL adds or removes, and that a destination cannot know.
-pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
+pub(crate) fn unknown_rows(ddl: &Ddl, dialect: &Dialect) -> Vec<Doubt> {
     const PARTITION: (DoubtCause, &str) =
         (DoubtCause::Definition, "the binlogs do not say which rows a partition had");
     const RECOVERED: (DoubtCause, &str) =
         (DoubtCause::MissingRows, "it was recovered, and no binlog has its rows");
-    let syntax = Syntax::of(destination);
     let mut doubts = Vec::new();
     for change in &ddl.changes {
         let (cause, reason) = match change {
             SchemaChange::RecoverTable(_) => RECOVERED,
-            _ if destination == DbKind::TiDb => continue,
+            _ if dialect.is_tidb() => continue,
             SchemaChange::DropPartitions { before, after }
-                if delete_dropped_rows(before, after, syntax).is_none() =>
+                if delete_dropped_rows(before, after, dialect).is_none() =>
             {
                 PARTITION
             }
             SchemaChange::ExchangePartition { partitioned, plain }
-                if exchange_rows(partitioned, plain, &ddl.query, syntax).is_none() =>
+                if exchange_rows(partitioned, plain, &ddl.query, dialect).is_none() =>
             {
                 PARTITION
             }
@@ -132,7 +131,7 @@ pub(crate) struct UncheckedExchange {
 }
 
 impl UncheckedExchange {
-    pub(crate) fn of(ddl: &Ddl, destination: DbKind) -> Option<Self> {
+    pub(crate) fn of(ddl: &Ddl, dialect: &Dialect) -> Option<Self> {
         let [SchemaChange::ExchangePartition { partitioned, plain }] = ddl.changes.as_slice()
         else {
             return None;
@@ -140,8 +139,8 @@ impl UncheckedExchange {
         if !is_unchecked(&ddl.query) {
             return None;
         }
-        let condition = match Syntax::of(destination) {
-            Syntax::MySql => exchanged_condition(partitioned, &ddl.query, Syntax::MySql),
+        let condition = match Syntax::of(dialect.kind) {
+            Syntax::MySql => exchanged_condition(partitioned, &ddl.query, dialect),
             Syntax::Sqlite => None,
         };
         let plain = mysql_table(&plain.schema, &plain.table.name);

@@ -5,17 +5,115 @@
 //! value, or warns of it.
 
 use binlog_catalog::internals::SqlName as _;
-use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
+use binlog_catalog::{
+    Column, ColumnType, Index, IndexColumn, Table, TableRef, doubt_about, flag, tp,
+};
+use binlog_database::definitions::{self, ColumnInfo, IndexPartInfo, Query};
+use binlog_database::describe::table_definition;
+use binlog_database::{DbKind, Session};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
 
+use super::sqlite::sqlite_type;
 use crate::sql::generated::is_zoned;
 
-/// Describes the first such difference of the table `found`. `compares_bytes`: the source tells all
-/// texts apart, whatever their collation.
-pub(crate) fn silent_difference(
-    source: &Table,
-    found: &Table,
+/// Returns a doubt if the destination has a table with the name of `table` that could change its
+/// rows without an error. `compares_bytes`: see [`crate::SinkOptions::source_compares_bytes`].
+///
+/// # Errors
+/// If the destination cannot be read.
+pub async fn existing_table_doubt(
+    session: &mut Session,
+    table: &TableRef,
+    since: CommitTs,
     compares_bytes: bool,
-) -> Option<String> {
+) -> Result<Option<Doubt>, binlog_database::Error> {
+    let check = TableCheck { table, kind: session.kind(), compares_bytes };
+    let columns = session.read(check.columns()).await?;
+    let keys = session.read(check.keys()).await?;
+    Ok(check.doubt(columns, keys, since))
+}
+
+/// The steps of [`existing_table_doubt`], for a caller with another kind of connection.
+pub(crate) struct TableCheck<'a> {
+    /// The source's definition, under its name in the destination.
+    pub(crate) table: &'a TableRef,
+    pub(crate) kind: DbKind,
+    pub(crate) compares_bytes: bool,
+}
+
+impl TableCheck<'_> {
+    pub(crate) fn columns(&self) -> Query<Vec<ColumnInfo>> {
+        let is_sqlite = self.kind == DbKind::Sqlite;
+        let query =
+            if is_sqlite { definitions::sqlite::declared_columns } else { definitions::columns };
+        query(&self.table.schema, &self.table.table.name)
+    }
+
+    pub(crate) fn keys(&self) -> Query<Vec<IndexPartInfo>> {
+        let is_sqlite = self.kind == DbKind::Sqlite;
+        let query =
+            if is_sqlite { definitions::sqlite::key_parts } else { definitions::index_parts };
+        query(&self.table.schema, &self.table.table.name)
+    }
+
+    /// Judges the results of the two queries.
+    pub(crate) fn doubt(
+        &self,
+        columns: Vec<ColumnInfo>,
+        keys: Vec<IndexPartInfo>,
+        since: CommitTs,
+    ) -> Option<Doubt> {
+        let source = &self.table.table;
+        let found = table_definition(&source.name, columns.clone(), keys)?;
+        let how = match self.kind {
+            DbKind::Sqlite => sqlite_difference(source, &columns),
+            kind => column_difference(source, &found, self.compares_bytes && kind != DbKind::TiDb),
+        };
+        let how = how.or_else(|| key_difference(source, &found))?;
+        let reason = format!("the destination already had this table, which {how}");
+        Some(doubt_about(self.table, since, DoubtCause::Definition, reason))
+    }
+}
+
+/// Describes the first column that could change values in a SQLite file.
+fn sqlite_difference(source: &Table, found: &[ColumnInfo]) -> Option<String> {
+    source.columns.iter().filter(|column| column.is_writable()).find_map(|column| {
+        let name = &column.name;
+        let own = found.iter().find(|own| own.name.is_same_name(name) && !own.is_generated())?;
+        // <https://www.sqlite.org/datatype3.html#determination_of_column_affinity>
+        let declared = own.column_type.to_ascii_uppercase();
+        let has = |words: &[&str]| words.iter().any(|word| declared.contains(word));
+        let keeps_values = match sqlite_type(column) {
+            "BLOB" => true,
+            stored if has(&["INT"]) => stored != "TEXT",
+            stored if has(&["CHAR", "CLOB", "TEXT"]) => stored != "REAL",
+            _ if has(&["BLOB"]) || declared.is_empty() => true,
+            stored if has(&["REAL", "FLOA", "DOUB"]) => stored == "REAL",
+            // NUMERIC converts only a text that is a number.
+            "TEXT" => {
+                matches!(column.ty.tp, tp::DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION)
+            }
+            _ => true,
+        };
+        if !keeps_values {
+            Some(format!("may change the values of the column `{name}`"))
+        } else if may_be_null(column) && own.is_not_null {
+            Some(format!("may replace NULL in the column `{name}`"))
+        } else if !own.collation.is_empty() && column.ty.is_text() {
+            Some(format!("takes different values of the column `{name}` for equal"))
+        } else {
+            None
+        }
+    })
+}
+
+fn may_be_null(column: &Column) -> bool {
+    column.ty.flag & (flag::NOT_NULL | flag::AUTO_INCREMENT) == 0
+}
+
+/// Describes the first column that could change values in a server. `compares_bytes`: the source
+/// tells all texts apart, whatever their collation.
+fn column_difference(source: &Table, found: &Table, compares_bytes: bool) -> Option<String> {
     for column in source.columns.iter().filter(|column| column.is_visible()) {
         let Some(own) = found.column(&column.name).filter(|own| !own.is_generated()) else {
             continue;
@@ -28,8 +126,7 @@ pub(crate) fn silent_difference(
             return Some(format!("may change the values of the column `{name}`"));
         }
         // A TIMESTAMP gets the current time, and an AUTO_INCREMENT column the next number.
-        let may_be_null = column.ty.flag & (flag::NOT_NULL | flag::AUTO_INCREMENT) == 0;
-        if may_be_null && own.ty.is_not_null() {
+        if may_be_null(column) && own.ty.is_not_null() {
             return Some(format!("may replace NULL in the column `{name}`"));
         }
         if own.ty.is_text()
@@ -40,7 +137,11 @@ pub(crate) fn silent_difference(
             return Some(format!("takes different values of the column `{name}` for equal"));
         }
     }
-    // Without the key, a repeated insert adds a second row. With a part of it, rows replace others.
+    None
+}
+
+/// Without the key, a repeated insert adds a second row. With a part of it, rows replace others.
+fn key_difference(source: &Table, found: &Table) -> Option<String> {
     let key = source
         .key_columns_among(|offset| source.columns.get(offset).is_some_and(Column::is_writable))?;
     let is_key = |index: &&Index| index.columns.iter().map(|part| &part.offset).eq(&key);
@@ -105,15 +206,14 @@ fn keeps_values(source: &ColumnType, own: &ColumnType) -> bool {
     }
 }
 
-/// Whether the collation `own` tells apart the texts that `source` does, or is the substitute that
-/// the sink would choose.
+/// Whether the collation `own` tells apart the texts that `source` does. An empty `source` is
+/// unknown, and counts as TiDB's default.
 fn tells_apart(source: &str, own: &str, compares_bytes: bool) -> bool {
     let rules = |name: &str| name.split_once('_').unwrap_or_default().1.to_ascii_lowercase();
     let (source, own) = (rules(source), rules(own));
     match (source.as_str(), own.as_str()) {
         (_, "0900_bin" | "nopad_bin") => true,
         _ if compares_bytes => false,
-        ("0900_ai_ci", "uca1400_nopad_ai_ci" | "unicode_520_nopad_ci") => true,
         // The 0900 collations count trailing spaces.
         (_, "bin") => !source.starts_with("0900_"),
         _ => own == source,

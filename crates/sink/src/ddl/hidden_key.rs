@@ -15,7 +15,7 @@ use super::supported_parts::is_over_columns;
 pub(crate) const DROP_HIDDEN_KEY: &str = "DROP PRIMARY KEY, DROP COLUMN `my_row_id`";
 
 /// Returns the clauses of a CREATE TABLE that add the hidden key.
-pub(super) fn create_clauses() -> [String; 2] {
+pub(crate) fn create_clauses() -> [String; 2] {
     let name = backtick(HIDDEN_KEY);
     [
         format!("{name} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"),

@@ -3,7 +3,8 @@
 //! Start at `planner`: it turns a DDL into `statement`s for a `dialect`. For MySQL and MariaDB,
 //! `create` and `alter` write them from the table definitions, which `table_diff` and `index_diff`
 //! compare. `sqlite` does the same for SQLite. TiDB usually gets the user's text, adapted by
-//! `statement_text`. `scope` lists the tables that a DDL touches. `doubts` and `conversion_doubts`
+//! `statement_text`. `from_text` brings a CREATE TABLE that exists only as text to `create`.
+//! `scope` lists the tables that a DDL touches. `doubts` and `conversion_doubts`
 //! find the tables that may differ afterwards. Each other file handles one feature, such as
 //! partitions or renames.
 
@@ -17,8 +18,10 @@ mod create;
 pub(crate) mod dialect;
 pub(crate) mod doubts;
 mod dropped_indexes;
+pub(crate) mod exact_keys;
 pub(crate) mod existing_table;
 mod expression;
+pub(crate) mod from_text;
 pub(crate) mod hidden_key;
 mod index_diff;
 mod innodb_limits;
@@ -26,7 +29,6 @@ pub(crate) mod numbering;
 pub(crate) mod partition;
 mod planner;
 pub(crate) mod recycle_bin;
-pub(crate) mod refused_text;
 mod rename;
 pub(crate) mod scope;
 pub(crate) mod shown;

@@ -5,19 +5,24 @@
 //!
 //! - RANGE and LIST over columns, or over an expression that the destination can evaluate, too
 //! - HASH
-//! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot
-//!   compute.
+//! - KEY over integers, decimals, times and most strings. TiDB hashes other types in a form that
+//!   SQL cannot compute.
 
 pub(crate) mod definition;
+pub(crate) mod sort_key;
 mod sqlite_bounds;
 
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table, TableRef, tp};
+use binlog_database::DbKind;
 use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table_name};
 
 pub(crate) use self::definition::PartitionText;
 use self::definition::{HASH, KEY, LIST, MAXVALUE, PartitionDefinition, PartitionInfo, RANGE};
+use self::sort_key::sort_key;
+use super::dialect::Dialect;
+use super::exact_keys::with_source_collation;
 use super::sqlite::is_wide_number;
 use super::supported_parts::visible_columns;
 use crate::sql::names::{Syntax, TableName};
@@ -66,15 +71,23 @@ impl PartitionInfo {
     }
 
     /// Writes the condition that finds the rows of the partition with this index.
-    fn partition_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
+    fn partition_condition(
+        &self,
+        table: &Table,
+        index: usize,
+        dialect: &Dialect,
+    ) -> Option<String> {
+        let syntax = Syntax::of(dialect.kind);
         match self.kind {
             HASH => self.hash_condition(table, index, syntax),
             KEY if syntax == Syntax::Sqlite => None,
-            KEY => self.key_condition(table, index, false),
+            KEY => self.key_condition(table, index, dialect),
             _ if syntax == Syntax::Sqlite => {
                 self.for_sqlite(table)?.bounds_condition(index, syntax)
             }
-            _ => self.bounds_condition(index, syntax),
+            _ => {
+                Some(with_source_collation(dialect, table, &self.bounds_condition(index, syntax)?))
+            }
         }
     }
 
@@ -203,27 +216,31 @@ impl PartitionInfo {
         is_safe_integer.then(|| format!("(coalesce(abs({expression} % {count}), 0) = {index})"))
     }
 
+    /// The columns that a KEY partitioning hashes.
+    fn key_columns<'a>(&self, table: &'a Table) -> Option<Vec<&'a Column>> {
+        match self.columns.as_deref().unwrap_or_default() {
+            [] => {
+                table.primary_key()?.columns.iter().map(|c| table.columns.get(c.offset)).collect()
+            }
+            named => named.iter().map(|name| table.column(&name.original)).collect(),
+        }
+    }
+
     /// For KEY, TiDB computes the CRC-32 of the values as text. For a string, it takes the sort key
-    /// of its collation, which a query can compute only `in_source`.
-    fn key_condition(&self, table: &Table, index: usize, in_source: bool) -> Option<String> {
+    /// of its collation.
+    fn key_condition(&self, table: &Table, index: usize, dialect: &Dialect) -> Option<String> {
         let count = self.num;
         if count == 0 {
             return None;
         }
-        let named = self.columns.as_deref().unwrap_or_default();
-        let columns: Vec<&Column> = if named.is_empty() {
-            let key = table.primary_key()?;
-            key.columns.iter().map(|part| table.columns.get(part.offset)).collect::<Option<_>>()?
-        } else {
-            named.iter().map(|name| table.column(&name.original)).collect::<Option<_>>()?
-        };
+        let columns = self.key_columns(table)?;
         let text = |column: &Column| {
             let name = backtick(&column.name);
             let shown = match column.ty.tp {
                 tp::DATE | tp::DATETIME | tp::DURATION => name,
-                _ if in_source && column.ty.is_string() => {
-                    let key = format!("CAST(WEIGHT_STRING({name}) AS BINARY)");
-                    return Some(format!("COALESCE({key}, CHAR(0))"));
+                _ if column.ty.is_string() => {
+                    let key = sort_key(dialect, column)?;
+                    return Some(format!("COALESCE(CAST({key} AS BINARY), CHAR(0))"));
                 }
                 // Adding 0 removes the zeros of ZEROFILL.
                 _ if column.ty.is_integer() || column.ty.tp == tp::NEW_DECIMAL => {
@@ -262,7 +279,7 @@ fn below_condition(columns: &[String], bounds: &[String]) -> String {
 pub(super) fn delete_dropped_rows(
     before: &TableRef,
     after: &TableRef,
-    syntax: Syntax,
+    dialect: &Dialect,
 ) -> Option<Vec<String>> {
     let old = PartitionInfo::of(&before.table)?;
     let new = PartitionInfo::of(&after.table)?;
@@ -275,8 +292,8 @@ pub(super) fn delete_dropped_rows(
         .map(|(index, _)| {
             Some(format!(
                 "DELETE FROM {} WHERE {}",
-                TableName::of(before).quoted(syntax),
-                old.partition_condition(&before.table, index, syntax)?
+                TableName::of(before).quoted(Syntax::of(dialect.kind)),
+                old.partition_condition(&before.table, index, dialect)?
             ))
         })
         .collect()
@@ -287,7 +304,7 @@ pub(super) fn delete_dropped_rows(
 pub(super) fn exchanged_condition(
     partitioned: &TableRef,
     query: &str,
-    syntax: Syntax,
+    dialect: &Dialect,
 ) -> Option<String> {
     let partitions = PartitionInfo::of(&partitioned.table)?;
     let partition_name = exchanged_partition(query)?;
@@ -295,7 +312,7 @@ pub(super) fn exchanged_condition(
         .definitions()
         .iter()
         .position(|d| d.name.original.is_same_name(&partition_name))?;
-    partitions.partition_condition(&partitioned.table, index, syntax)
+    partitions.partition_condition(&partitioned.table, index, dialect)
 }
 
 /// Writes a query for each partition of a table in TiDB. It returns a row if the partition has one
@@ -305,11 +322,9 @@ pub fn misplaced_row_queries(TableRef { schema, table }: &TableRef) -> Vec<Strin
         return Vec::new();
     };
     let name = mysql_table(schema, &table.name);
+    let source = Dialect::new(DbKind::TiDb, Default::default());
     let query = |(index, definition): (usize, &PartitionDefinition)| {
-        let belongs = match partitions.kind {
-            KEY => partitions.key_condition(table, index, true),
-            _ => partitions.partition_condition(table, index, Syntax::MySql),
-        };
+        let belongs = partitions.partition_condition(table, index, &source);
         let belongs = belongs.unwrap_or_else(|| "FALSE".to_owned());
         let partition = backtick(&definition.name.original);
         // With a plain NOT, TiDB would prune the partition, and read nothing.
@@ -342,9 +357,10 @@ pub(super) fn exchange_rows(
     partitioned: &TableRef,
     plain: &TableRef,
     query: &str,
-    syntax: Syntax,
+    dialect: &Dialect,
 ) -> Option<Vec<String>> {
-    let condition = exchanged_condition(partitioned, query, syntax)?;
+    let condition = exchanged_condition(partitioned, query, dialect)?;
+    let syntax = Syntax::of(dialect.kind);
     let temporary = format!("_binlog_exchange_{}", plain.table.id);
     let columns: Vec<String> = visible_columns(&plain.table)
         .filter(|c| !c.is_generated())

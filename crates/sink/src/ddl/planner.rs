@@ -275,7 +275,7 @@ impl Planner<'_> {
                 }
             },
             SchemaChange::DropPartitions { before, after } => {
-                let Some(statements) = partition::delete_dropped_rows(before, after, self.syntax())
+                let Some(statements) = partition::delete_dropped_rows(before, after, self.dialect)
                 else {
                     return self.unsupported(
                         before,
@@ -289,7 +289,7 @@ impl Planner<'_> {
             SchemaChange::ExchangePartition { partitioned, plain } => {
                 let query = &self.ddl.query;
                 let Some(statements) =
-                    partition::exchange_rows(partitioned, plain, query, self.syntax())
+                    partition::exchange_rows(partitioned, plain, query, self.dialect)
                 else {
                     return self.unsupported(
                         partitioned,

@@ -30,7 +30,7 @@ pub(crate) fn is_wide_number(column: &Column) -> bool {
         || (column.ty.tp == tp::BIT && column.ty.flen > 63)
 }
 
-fn sqlite_type(column: &Column) -> &'static str {
+pub(super) fn sqlite_type(column: &Column) -> &'static str {
     if is_wide_number(column) {
         return "TEXT";
     }

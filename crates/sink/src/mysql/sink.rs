@@ -6,12 +6,14 @@ use std::sync::Arc;
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, Transaction};
+use binlog_database::MySqlDestination;
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::ServerInstance;
-use binlog_database::{DbKind, MySqlDestination};
 use binlog_types::{CommitTs, JobId, RecordId, TableId};
 
+use crate::ddl::dialect::Dialect;
 use crate::ddl::doubts::UncheckedExchange;
+use crate::ddl::partition::sort_key::AmbiguousKeys;
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
 use crate::mysql::session::columns::DestinationColumns;
@@ -75,7 +77,6 @@ impl MySqlSink {
         let mut server = Server::detect(main).await?;
         server.dialect.compares_bytes = options.source_compares_bytes;
         server.dialect.has_plain_zoned_columns = true;
-        server.dialect.relaxes_long_keys = !server.dialect.is_tidb();
         server.dialect.expects_repairs = options.expects_repairs;
         options.workers = free_connections::limit_workers(main, options.workers).await?;
         if let Some(marks) = options.loopback_marks {
@@ -221,8 +222,8 @@ impl MySqlSink {
         may_equal_source && self.highest_submitted > saved && state.wants_destination_time()
     }
 
-    pub(crate) fn destination_kind(&self) -> DbKind {
-        self.server.dialect.kind
+    pub(crate) fn dialect(&self) -> &Dialect {
+        &self.server.dialect
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -388,9 +389,10 @@ impl MySqlSink {
             earlier_intent,
             unsure,
             skip_missing_objects: self.options.skip_ddl_of_missing_objects,
-            is_for_tidb: dialect.is_tidb(),
-            compares_bytes: dialect.compares_bytes && !dialect.is_tidb(),
-            unchecked_exchange: UncheckedExchange::of(ddl, dialect.kind),
+            kind: dialect.kind,
+            compares_bytes: dialect.compares_bytes,
+            unchecked_exchange: UncheckedExchange::of(ddl, dialect),
+            ambiguous_keys: AmbiguousKeys::of(ddl, dialect),
         };
         if let Some(state) = &mut self.saved_state {
             state.expect_intent();

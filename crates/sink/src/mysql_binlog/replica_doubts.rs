@@ -5,13 +5,15 @@ use binlog_database::DbKind;
 use binlog_types::{Doubt, DoubtCause};
 
 use crate::ddl::conversion_doubts::conversion_doubts;
+use crate::ddl::dialect::Dialect;
 use crate::ddl::doubts::UncheckedExchange;
 
 /// Returns the doubts about the replicas that run `ddl`. Unlike a destination, they cannot be asked
 /// whether an exchange has really misplaced rows.
 pub fn doubts_about_replicas(ddl: &Ddl) -> Vec<Doubt> {
     let mut doubts = conversion_doubts(ddl, DbKind::MySql);
-    if let Some(UncheckedExchange { partitioned, .. }) = UncheckedExchange::of(ddl, DbKind::MySql) {
+    let dialect = Dialect::new(DbKind::MySql, Default::default());
+    if let Some(UncheckedExchange { partitioned, .. }) = UncheckedExchange::of(ddl, &dialect) {
         let reason = "an exchange without validation may have put rows into the wrong partition";
         doubts.push(doubt_about(&partitioned, ddl.commit_ts, DoubtCause::MisplacedRows, reason));
     }

@@ -5,6 +5,7 @@ use binlog_types::DoubtCause;
 
 use super::{Backend, Sink};
 use crate::ddl::conversion_doubts::conversion_doubts;
+use crate::ddl::dialect::Dialect;
 use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
 use crate::{Error, position};
 
@@ -78,17 +79,20 @@ impl Sink {
         if !self.writes_database() {
             return;
         }
-        let kind = self.destination_kind();
+        let dialect = match &self.backend {
+            Backend::MySql(sink) => sink.dialect(),
+            _ => &Dialect::sqlite(),
+        };
         if self.doubts.expects_repairs() {
-            for doubt in unknown_rows(ddl, kind) {
+            for doubt in unknown_rows(ddl, dialect) {
                 self.doubts.add(doubt);
             }
         }
-        for doubt in conversion_doubts(ddl, kind) {
+        for doubt in conversion_doubts(ddl, dialect.kind) {
             self.doubts.add(doubt);
         }
         if let Some(UncheckedExchange { partitioned, query: None }) =
-            UncheckedExchange::of(ddl, kind)
+            UncheckedExchange::of(ddl, dialect)
         {
             self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
         }

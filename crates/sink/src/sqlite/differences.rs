@@ -1,13 +1,20 @@
-//! Reads which columns and unique indexes the user has added to the tables of a SQLite file.
+//! Reads how the tables of a SQLite file differ from the source's: the columns and unique indexes
+//! that the user has added, and the definition of a table that the user has created.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use binlog_catalog::{TableRef, Transaction};
+use binlog_database::DbKind;
+use binlog_database::definitions::Query;
 use binlog_database::names::sqlite_table_name;
+use binlog_types::Doubt;
 use sqlx::sqlite::SqliteConnection;
+use sqlx::{AssertSqlSafe, Row as _};
 
+use crate::ddl::doubts::NewTable;
+use crate::ddl::existing_table::TableCheck;
 use crate::dml::own_index::{IndexPart, UniqueIndex};
 use crate::sql::layout::TableDifferences;
 use crate::sql::names::TableName;
@@ -67,4 +74,24 @@ async fn read_table(
     own_indexes.retain(|index| index.is_own(&table.table));
     let has_extra_columns = columns.iter().any(|name| table.table.column(name).is_none());
     Ok(TableDifferences { has_extra_columns, own_indexes, ..TableDifferences::default() })
+}
+
+/// See [`crate::existing_table_doubt`].
+pub(super) async fn definition_doubt(
+    connection: &mut SqliteConnection,
+    new: &NewTable,
+) -> sqlx::Result<Option<Doubt>> {
+    let check = TableCheck { table: &new.source, kind: DbKind::Sqlite, compares_bytes: true };
+    let columns = run(connection, check.columns()).await?;
+    let keys = run(connection, check.keys()).await?;
+    Ok(check.doubt(columns, keys, new.doubt.since))
+}
+
+async fn run<T>(connection: &mut SqliteConnection, query: Query<T>) -> sqlx::Result<T> {
+    let mut texts = Vec::new();
+    for row in sqlx::raw_sql(AssertSqlSafe(query.sql().to_owned())).fetch_all(connection).await? {
+        let values = (0..row.len()).map(|position| row.try_get_unchecked(position));
+        texts.push(values.collect::<sqlx::Result<_>>()?);
+    }
+    Ok(query.parse(texts))
 }

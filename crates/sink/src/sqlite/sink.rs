@@ -15,7 +15,7 @@ use binlog_types::{CommitTs, JobId, TableId};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
-use super::differences::Differences;
+use super::differences::{Differences, definition_doubt};
 use super::state::SavedState;
 use super::{rows, statements};
 use crate::ddl;
@@ -45,8 +45,8 @@ pub(crate) struct SqliteSink {
     /// See [`SinkOptions::guards_own_rows`].
     guards_own_rows: bool,
     differences: Differences,
-    /// Whether a new table had rows, and its doubt waits until the transaction frees the file.
-    has_found_rows: bool,
+    /// Whether the doubt about a new table must be saved once the transaction frees the file.
+    has_unsaved_doubt: bool,
 }
 
 impl SqliteSink {
@@ -90,7 +90,7 @@ impl SqliteSink {
             late_rows: options.late_rows,
             guards_own_rows: options.guards_own_rows,
             differences: Differences::default(),
-            has_found_rows: false,
+            has_unsaved_doubt: false,
         })
     }
 
@@ -122,7 +122,7 @@ impl SqliteSink {
     pub(crate) async fn apply(&mut self, events: &[Event]) -> Result<(), Error> {
         if !self.commits_each_ddl() {
             self.commit_new_events(events).await?;
-            return if std::mem::take(&mut self.has_found_rows) {
+            return if std::mem::take(&mut self.has_unsaved_doubt) {
                 self.doubts.save().await
             } else {
                 Ok(())
@@ -170,13 +170,19 @@ impl SqliteSink {
         for table in NewTable::all_of(ddl, Syntax::Sqlite) {
             let query = table.query.clone();
             match sqlx::raw_sql(AssertSqlSafe(query)).fetch_all(&mut self.connection).await {
-                Ok(rows) if rows.is_empty() => {}
+                Ok(rows) if rows.is_empty() => {
+                    let doubt = definition_doubt(&mut self.connection, &table).await;
+                    if let Some(doubt) = doubt.map_err(Error::cannot("read a definition"))? {
+                        self.doubts.add(doubt);
+                        self.has_unsaved_doubt = true;
+                    }
+                }
                 Ok(_) => {
                     if table.must_be_saved && self.dialect.expects_repairs {
                         self.save_earlier_rows(&table).await?;
                     }
                     self.doubts.add(table.doubt);
-                    self.has_found_rows = true;
+                    self.has_unsaved_doubt = true;
                 }
                 Err(error) if is_refusal(&error) => {}
                 Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),

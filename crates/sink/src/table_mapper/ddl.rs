@@ -9,11 +9,12 @@ use binlog_database::{StatementOutcome, shorten_sql};
 use binlog_types::{Doubt, DoubtCause};
 
 use super::TableMapper;
+use super::collations::with_collations;
 use super::error::MapperError as Error;
 use super::spelling::respell;
-use crate::ddl::hidden_key::DROP_HIDDEN_KEY;
+use crate::ddl::from_text::created_table;
+use crate::ddl::hidden_key::{self, DROP_HIDDEN_KEY};
 use crate::ddl::only_drops;
-use crate::ddl::refused_text::execute_fitted_ddl;
 
 impl TableMapper {
     /// Runs a DDL. `unsure`: an earlier run may have run it already.
@@ -23,16 +24,53 @@ impl TableMapper {
         let query = query
             .map_err(|source| Error::Sink { position: ddl.commit_ts.ts().prev().into(), source })?;
         let statement = Statement::parse(&query);
-        let text = match self.add_database(&statement, ddl).await? {
+        let Some(table) = created_table(&statement) else {
+            return self.run_text(&statement, ddl, unsure).await;
+        };
+        if !unsure && !self.doubts.may_be_inherited(ddl) {
+            self.check_existing(&table, ddl).await?;
+        }
+        if self.session.is_tidb() || self.session.is_sqlite() {
+            return self.run_text(&statement, ddl, unsure).await;
+        }
+        if self.translates_tables {
+            if self.create_translated(&table, &statement, ddl).await? {
+                return Ok(());
+            }
+            return self.run_text(&statement, ddl, unsure).await;
+        }
+        match self.run_text(&statement, ddl, unsure).await {
+            Err(Error::Sink { source, position }) if source.is_retryable() => {
+                Err(Error::Sink { source, position })
+            }
+            Err(_) if self.create_translated(&table, &statement, ddl).await? => {
+                // The translation has IF NOT EXISTS, so the table may have been there.
+                if !unsure {
+                    self.doubt_skipped(&statement, ddl).await;
+                }
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Runs the text of a DDL, with small changes for the destination.
+    async fn run_text(
+        &mut self,
+        statement: &Statement<'_>,
+        ddl: &Ddl,
+        unsure: bool,
+    ) -> Result<(), Error> {
+        let text = match self.add_database(statement, ddl).await? {
             Some(text) => text,
-            None => self.destination_text(&statement, ddl),
+            None => self.destination_text(statement, ddl),
         };
         // Handle multiple partitions one by one. The server rejects a list that has as many names
         // as the table has partitions, even if some of the names do not exist.
         let mut outcome = if statement.partitions_one_by_one().len() > 1 {
-            self.drop_partitions(&statement, ddl, String::new()).await?
+            self.drop_partitions(statement, ddl, String::new()).await?
         } else {
-            self.execute(&statement, ddl, &text, unsure).await?
+            self.execute(statement, ddl, &text, unsure).await?
         };
         if let StatementOutcome::Unsupported(why) = &outcome
             && let Some(text) = Statement::parse(&text).without_mysql_8_parts()
@@ -43,13 +81,13 @@ impl TableMapper {
                 why,
                 "running a DDL without its indexes over expressions, and without ENFORCED"
             );
-            outcome = self.execute(&statement, ddl, &text, unsure).await?;
+            outcome = self.execute(statement, ddl, &text, unsure).await?;
         }
         if let StatementOutcome::HasPrimaryKey(why) = outcome {
-            outcome = self.replace_primary_key(&statement, ddl, why).await?;
+            outcome = self.replace_primary_key(statement, ddl, why).await?;
         }
         if let StatementOutcome::NoPartition(why) = outcome {
-            outcome = self.drop_partitions(&statement, ddl, why).await?;
+            outcome = self.drop_partitions(statement, ddl, why).await?;
         }
         let commit_ts = ddl.commit_ts.raw();
         match outcome {
@@ -61,7 +99,7 @@ impl TableMapper {
                     why,
                     "skipped a DDL that does not fit what the destination has"
                 );
-                self.doubt_skipped(&statement, ddl).await;
+                self.doubt_skipped(statement, ddl).await;
                 Ok(())
             }
             StatementOutcome::AlreadyDone(why) => {
@@ -129,7 +167,7 @@ impl TableMapper {
             Subject::Tables(_) | Subject::Other => statement.database.as_deref(),
         };
         let position = ddl.commit_ts.ts().prev().into();
-        match execute_fitted_ddl(&mut self.session, database, text, unsure).await {
+        match self.session.execute_ddl(database, text, unsure).await {
             Ok(StatementOutcome::NoPartition(why)) if self.can_skip(statement) => {
                 Ok(StatementOutcome::Unsupported(why))
             }
@@ -224,7 +262,16 @@ impl TableMapper {
             );
             return text;
         }
-        let text = self.collations.add_to(statement);
+        let mut text = with_collations(&self.dialect, statement);
+        let words: Vec<Token<'_>> = tokens(statement.text).collect();
+        let clauses = Cursor::new(&words);
+        if self.dialect.needs_hidden_keys
+            && clauses.has_ahead("drop primary key")
+            && !clauses.has_ahead("add primary key")
+        {
+            let [column, key] = hidden_key::create_clauses();
+            text += &format!("\n, ADD {column}, ADD {key}");
+        }
         match &statement.database {
             // This removes the qualifiers of columns, which MySQL 8 refuses.
             Some(database)

@@ -5,10 +5,11 @@
 //! keys from the destination, and caches them until the next DDL.
 //!
 //! This file maps the rows. `ddl` runs the text of a DDL, after `spelling` and `collations` have
-//! adapted it to the server. `message_ddl` adds the checkpoints that make this exactly-once. For
+//! adapted it to the server, or `create_table` has translated it. `message_ddl` adds the checkpoints that make this exactly-once. For
 //! SQLite, `ddl_log` supplies the table definitions.
 
 mod collations;
+mod create_table;
 mod ddl;
 mod ddl_log;
 pub(crate) mod error;
@@ -25,9 +26,11 @@ use binlog_catalog::{ChangeKind, Column, Row, Table, TableRef, Transaction};
 use binlog_database::{Destination, Session};
 use binlog_types::{CommitTs, StartTs};
 
-use self::collations::Collations;
 use self::ddl_log::DdlLog;
 use self::error::MapperError as Error;
+use crate::ddl::dialect::Dialect;
+use crate::mysql::session::server::Server;
+use crate::mysql::session::sink_connection::Connection;
 use crate::{Doubts, SinkOptions};
 
 /// The capacity of the mapping cache. When the cache is full, it is cleared.
@@ -49,7 +52,9 @@ struct Mapping {
 pub struct TableMapper {
     session: Session,
     doubts: Doubts,
-    collations: Collations,
+    dialect: Dialect,
+    /// See [`TableMapper::translating_tables`].
+    translates_tables: bool,
     /// Only for SQLite: see [`TableMapper::read_definitions`].
     ddl_log: Option<DdlLog>,
     destination_tables: HashMap<(String, String), TableRef>,
@@ -65,14 +70,22 @@ impl TableMapper {
     /// compares strings byte by byte.
     pub async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
         let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
-        let mut session =
+        let session =
             Session::open(destination).await.map_err(crate::Error::from).map_err(sink_error)?;
-        let collations =
-            Collations::read(&mut session, compares_bytes).await.map_err(sink_error)?;
+        let mut dialect = Dialect::new(session.kind(), Default::default());
+        if let Destination::MySql(server) = destination
+            && !session.is_tidb()
+        {
+            let mut connection = Connection::new(server);
+            dialect = Server::detect(&mut connection).await.map_err(sink_error)?.dialect;
+            connection.close().await;
+        }
+        dialect.compares_bytes = compares_bytes;
         Ok(TableMapper {
             session,
             doubts: Doubts::default(),
-            collations,
+            dialect,
+            translates_tables: false,
             ddl_log: None,
             destination_tables: HashMap::new(),
             mappings: HashMap::new(),
@@ -85,6 +98,18 @@ impl TableMapper {
     #[must_use]
     pub fn with_doubts(self, doubts: Doubts) -> Self {
         TableMapper { doubts, ..self }
+    }
+
+    /// Makes the mapper create tables in MySQL and MariaDB as a sink does, which is what the DDL that
+    /// a sink plans expects. `has_all_sequences`: each sequence that a default names exists.
+    ///
+    /// By default, the mapper translates a CREATE TABLE only if the server refuses its text, because
+    /// the texts of later DDLs may name its partitions and constraints.
+    #[must_use]
+    pub fn translating_tables(mut self, has_all_sequences: bool) -> Self {
+        self.translates_tables = true;
+        self.dialect.has_all_sequences |= has_all_sequences;
+        self
     }
 
     /// The mapper's connection.

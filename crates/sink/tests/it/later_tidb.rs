@@ -93,13 +93,24 @@ async fn a_hash_partition_has_the_rows_that_tidb_puts_there() {
 
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]
-async fn a_key_partition_over_text_is_refused() {
-    let table = builder(1, "t").column("word", ColumnType::varchar(9)).build();
+async fn a_key_partition_with_unknown_rows_is_refused_or_flagged() {
+    let table = builder(1, "t").column("word", ColumnType::enumeration(["a"])).build();
+    let ty = ColumnType { collate: "utf8mb4_general_ci".into(), ..ColumnType::varchar(9) };
+    let words = builder(2, "words").column("word", ty).build();
     let head = r#""type":4,"columns":[{"O":"word","L":"word"}]"#;
     let [before, after] = [21, 29].map(|id| partitioned(&table, head, &[(20, ""), (id, "")]));
     for database in Database::servers() {
-        let events = vec![created(100, &[&before]), lose_partitions(&before, &after)];
-        let error = database.open().await.apply(events).await.unwrap_err().to_string();
+        let mut sink = database.open().await;
+        let [old, new] = [21, 29].map(|id| partitioned(&words, head, &[(20, ""), (id, "")]));
+        let row = txn(110, vec![insert(&old, vec![text("a\u{fffd}")])]);
+        let events = vec![created(100, &[&before, &old]), row, lose_partitions(&old, &new)];
+        sink.apply(events).await.unwrap();
+        assert!(sink.doubts().about("d", "words")[0].reason.contains("U+FFFD"));
+
+        let truncate =
+            SchemaChange::DropPartitions { before: before.clone(), after: after.clone() };
+        let error =
+            sink.apply(vec![ddl(130, "alter", vec![truncate])]).await.unwrap_err().to_string();
         assert!(error.contains("do not say which rows it has"), "{error}");
     }
 }

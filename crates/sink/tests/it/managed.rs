@@ -2,11 +2,13 @@
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{ColumnType, Ddl, Event, SchemaChange, TableRef, flag, tp};
-use binlog_database::{Destination, MySqlDestination, Session, StatementOutcome};
-use binlog_sink::{Sink, SinkOptions, execute_fitted_ddl};
+use binlog_database::{Destination, MySqlDestination};
+use binlog_sink::{Sink, SinkOptions, TableMapper};
 use binlog_testkit::Mysql;
 
-use crate::support::{builder, created, ddl, destination_of, in_db, insert, int, options, txn};
+use crate::support::{
+    builder, created, ddl, destination_of, in_db, insert, int, options, text_ddl, txn,
+};
 
 const KEY_RULES: [&str; 2] = ["sql_require_primary_key", "sql_generate_invisible_primary_key"];
 
@@ -77,15 +79,14 @@ async fn tables_get_the_primary_key_that_the_server_demands() {
         sink.close().await.unwrap();
         assert_eq!(server.sql("SELECT * FROM d.t").unwrap().trim(), "7");
 
-        let mut session = Session::open(&destination_of(&server)).await.unwrap();
+        let mut mapper = TableMapper::open(&destination_of(&server), false).await.unwrap();
         for text in [
             &format!("CREATE TABLE a ({wide_columns}k int AUTO_INCREMENT, UNIQUE KEY u (k));"),
             "CREATE TABLE b (k int) PARTITION BY HASH (k) PARTITIONS 2",
             "CREATE TABLE c (k int PRIMARY KEY)",
             "ALTER TABLE c DROP PRIMARY KEY",
         ] {
-            let outcome = execute_fitted_ddl(&mut session, Some("d"), text, false).await;
-            assert_eq!(outcome.unwrap(), StatementOutcome::Done, "{rule}: {text}");
+            mapper.run_ddl(&text_ddl("d", text), false).await.unwrap();
         }
         let default = server.sql("INSERT INTO d.a (k) VALUES (1); SELECT c79 FROM d.a").unwrap();
         assert_eq!(default.trim(), "x");

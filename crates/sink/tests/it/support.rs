@@ -150,6 +150,13 @@ pub(crate) fn ddl(commit_ts: u64, query: &str, changes: Vec<SchemaChange>) -> Ev
     })
 }
 
+/// A DDL that exists only as text, as in a backup or in the Go implementation's files.
+pub(crate) fn text_ddl(database: &str, text: &str) -> Ddl {
+    let query = format!("use `{database}`; {text}");
+    let Event::Ddl(ddl) = ddl(100, &query, Vec::new()) else { unreachable!() };
+    ddl
+}
+
 /// Creates database `d` with these tables.
 pub(crate) fn created(commit_ts: u64, tables: &[&TableRef]) -> Event {
     let database = binlog_catalog::Database {

@@ -2,11 +2,11 @@
 
 use binlog_catalog::{ColumnType, Event, Remarks, SchemaChange, TableRef, doubt_about};
 use binlog_database::Session;
-use binlog_sink::Sink;
+use binlog_sink::{Doubts, Sink, TableMapper};
 use binlog_testkit::Mariadb;
 use binlog_types::{CommitTs, DoubtCause};
 
-use crate::support::{Database, builder, created, ddl, in_db, insert, int, txn};
+use crate::support::{Database, builder, created, ddl, in_db, insert, int, text, text_ddl, txn};
 
 fn table(id: i64, name: &str) -> TableRef {
     in_db(builder(id, name).column("n", ColumnType::int()).index("n", &["n"]).build())
@@ -100,7 +100,69 @@ async fn an_empty_table_is_in_doubt_if_it_would_change_rows_without_an_error() {
         found.sort();
         let expected = cases[3..].iter().map(|(name, ..)| format!("{name} Definition"));
         assert_eq!(found, Vec::from_iter(expected), "{}", database.name());
+
+        // The same DDLs, from files that have only their texts.
+        let flagged = Doubts::default();
+        let mapper = TableMapper::open(&database.destination(), false).await.unwrap();
+        let mut mapper = mapper.with_doubts(flagged.clone());
+        for (name, ..) in cases {
+            let ddl = text_ddl("d", &format!("CREATE TABLE {name} ({fitting})"));
+            mapper.run_ddl(&ddl, false).await.unwrap();
+        }
+        let mut names = Vec::from_iter(flagged.list().into_iter().map(|doubt| doubt.table));
+        names.sort();
+        assert_eq!(names, Vec::from_iter(cases[3..].iter().map(|case| case.0)));
     }
+}
+
+#[tokio::test]
+async fn an_empty_sqlite_table_is_flagged_if_it_would_change_rows() {
+    let fitting = "k TEXT NOT NULL PRIMARY KEY, n INTEGER, x REAL, at DATETIME, s VARCHAR(3)";
+    let cases = [
+        ("same", "", ""),
+        ("untyped", "n INTEGER", "n"),
+        ("bad_case", "k TEXT", "k TEXT COLLATE NOCASE"),
+        ("bad_digits", "x REAL", "x TEXT"),
+        ("bad_integer", "n INTEGER", "n DOUBLE"),
+        ("bad_key", " PRIMARY KEY", ""),
+        ("bad_null", "n INTEGER", "n INTEGER NOT NULL DEFAULT 0"),
+        ("bad_zeros", "s VARCHAR(3)", "s STRING"),
+    ];
+    let database = Database::file();
+    let mut session = Session::open(&database.destination()).await.unwrap();
+    let mut tables = Vec::new();
+    for (id, (name, old, new)) in (1..).zip(cases) {
+        let columns = fitting.replace(old, new);
+        session.execute(&format!("CREATE TABLE `d.{name}` ({columns})")).await.unwrap();
+        let table = builder(id, name)
+            .column("k", ColumnType::varchar(9).not_null())
+            .column("n", ColumnType::bigint())
+            .column("x", ColumnType::double())
+            .column("at", ColumnType::datetime(0))
+            .column("s", ColumnType::varchar(9));
+        tables.push(in_db(table.primary_key(&["k"]).build()));
+    }
+    let mut sink = database.open().await;
+    sink.apply(vec![created(10, &Vec::from_iter(&tables))]).await.unwrap();
+    let mut found = doubts(&sink);
+    found.sort();
+    let expected = cases[2..].iter().map(|(name, ..)| format!("{name} Definition"));
+    assert_eq!(found, Vec::from_iter(expected));
+}
+
+/// Releases up to 0.4.0 created such tables.
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_key_with_an_approximate_collation_is_flagged() {
+    let server = Mariadb::start().unwrap();
+    let create = "CREATE TABLE d.t (k VARCHAR(9) COLLATE utf8mb4_uca1400_nopad_ai_ci PRIMARY KEY)";
+    server.sql(&format!("CREATE DATABASE d; {create}")).unwrap();
+    let ty = ColumnType { collate: "utf8mb4_0900_ai_ci".into(), ..ColumnType::varchar(9) };
+    let table = in_db(builder(1, "t").column("k", ty).primary_key(&["k"]).build());
+    let database = Database::Server(Box::new(server));
+    let mut sink = database.open().await;
+    sink.apply(vec![txn(10, vec![insert(&table, vec![text("ა")])])]).await.unwrap();
+    assert_eq!(doubts(&sink), ["t Definition"]);
 }
 
 /// Each run gets further before it is killed, and none saves a checkpoint.

@@ -62,6 +62,7 @@ mod tests {
             new_name: &|_| None,
             workers: 1,
             compares_bytes: false,
+            replays_ddl_text: false,
             omissions: Doubts::default(),
         };
         load.run(&mut load_table).await.unwrap();

@@ -25,7 +25,7 @@ use binlog_catalog::internals::QualifiedName;
 use binlog_cli::Progress;
 use binlog_database::Destination;
 use binlog_formats::backup::DumpForm;
-use binlog_sink::Doubts;
+use binlog_sink::{Doubts, TableMapper};
 use binlog_types::ByteSize;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -59,6 +59,9 @@ pub struct Load<'a> {
     pub workers: usize,
     /// The source compares texts by their bytes, whatever the collation.
     pub compares_bytes: bool,
+    /// Whether the DDL after the backup may exist only as text, as in the Go implementation's files.
+    /// See [`binlog_sink::TableMapper::translating_tables`].
+    pub replays_ddl_text: bool,
     /// Collects the views, sequences and defaults that the destination does not get.
     pub omissions: Doubts,
 }
@@ -102,13 +105,12 @@ impl Load<'_> {
     }
 
     async fn schema_writer(&self) -> Result<SchemaWriter<'_>, Error> {
-        SchemaWriter::open(
-            self.destination,
-            self.compares_bytes,
-            self.new_name,
-            self.omissions.clone(),
-        )
-        .await
+        let mut mapper = TableMapper::open(self.destination, self.compares_bytes).await?;
+        if !self.replays_ddl_text {
+            // The schema writer removes the defaults of missing sequences.
+            mapper = mapper.translating_tables(true);
+        }
+        Ok(SchemaWriter::new(mapper, self.new_name, self.omissions.clone()))
     }
 
     /// Writes all rows that earlier runs have not written.

@@ -6,14 +6,13 @@ use binlog_catalog::Ddl;
 use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{backtick, tokens};
-use binlog_database::Destination;
 use binlog_formats::backup::OtherObject;
 use binlog_sink::{Doubts, MapperError, TableMapper};
-use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
+use binlog_types::CommitTs;
 
 use super::selection::SelectedBackup;
 use super::sequence_defaults::without_missing_sequences;
-use crate::definition::{dead_foreign_key_note, has_ttl, remove_dead_foreign_keys};
+use crate::definition::{ddl_of, dead_foreign_key_note, has_ttl, make_executable};
 use crate::error::Error;
 use crate::new_name::{NewName, renamed};
 
@@ -25,14 +24,8 @@ pub(super) struct SchemaWriter<'a> {
 }
 
 impl<'a> SchemaWriter<'a> {
-    pub(super) async fn open(
-        destination: &Destination,
-        compares_bytes: bool,
-        new_name: NewName<'a>,
-        omissions: Doubts,
-    ) -> Result<Self, Error> {
-        let mapper = TableMapper::open(destination, compares_bytes).await?;
-        Ok(SchemaWriter { new_name, mapper: mapper.with_doubts(omissions.clone()), omissions })
+    pub(super) fn new(mapper: TableMapper, new_name: NewName<'a>, omissions: Doubts) -> Self {
+        SchemaWriter { new_name, mapper: mapper.with_doubts(omissions.clone()), omissions }
     }
 
     /// Creates the databases, the sequences, and all tables that are not in `existing_tables`.
@@ -63,7 +56,7 @@ impl<'a> SchemaWriter<'a> {
             let (mut statement, missing) = without_missing_sequences(&table.statement, |name| {
                 sequences.contains(&name.folded())
             });
-            for key in remove_dead_foreign_keys(&mut statement) {
+            for key in make_executable(&mut statement) {
                 self.omit(dead_foreign_key_note(&name, &key));
             }
             if has_ttl(&statement) && self.mapper.session().is_tidb() {
@@ -153,17 +146,9 @@ impl<'a> SchemaWriter<'a> {
     async fn run(&mut self, object: &str, database: &str, statement: String) -> Result<(), Error> {
         let new_name = |name: &str| (self.new_name)(name).map(|new_name| new_name.to_string());
         let ddl = Ddl {
-            start_ts: StartTs::new(0),
-            commit_ts: CommitTs::ZERO,
-            job_id: JobId(0),
-            job_type: 0,
             schema: new_name(database).unwrap_or_else(|| database.to_owned()),
-            schema_version: SchemaVersion(0),
             query: rename_databases(&statement, new_name),
-            user_query: String::new(),
-            zone: None,
-            changes: Vec::new(),
-            early_index_drop: false,
+            ..ddl_of(CommitTs::ZERO, Vec::new())
         };
         match self.mapper.run_ddl(&ddl, false).await {
             Err(MapperError::DdlFailed { statement, why, .. }) => {

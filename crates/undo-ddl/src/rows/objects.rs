@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use binlog_catalog::internals::{SqlName as _, marker};
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Database, SchemaChange, TableKind};
-use binlog_snapshot::{dead_foreign_key_note, remove_dead_foreign_keys};
+use binlog_snapshot::{dead_foreign_key_note, make_executable};
 use binlog_task::Error;
 
 use super::counters;
@@ -86,7 +86,7 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
         table.block("the backup lacks its definition".to_owned());
         return table.entry.set_stage(&mut run.server, Stage::Copying).await;
     }
-    for key in remove_dead_foreign_keys(&mut statement) {
+    for key in make_executable(&mut statement) {
         run.report.warn(dead_foreign_key_note(&table.name(), &key));
     }
     if let Some(counter) = counters::above_old_rows(run, table).await? {

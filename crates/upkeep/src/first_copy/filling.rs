@@ -38,6 +38,7 @@ pub(super) async fn run(access: &Access, schema: &Schema, copy: &FirstCopy) -> R
     let kept_rows = kept.values().map(|finished| finished.rows).sum();
     doubts.extend(fill_tables(access, &fill, open, kept_rows).await?);
     record(access, &fill, &tables, doubts)?;
+    survey::check_existing_tables(access, &tables, copy).await?;
     tracing::info!(
         tables = tables.len(),
         rows = kept_rows + fill.rows.load(Ordering::Relaxed),

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Session;
-use binlog_snapshot::Fill;
+use binlog_sink::existing_table_doubt;
+use binlog_snapshot::{Fill, TablePair};
 use binlog_source::{Failure, Schema, stores_rows};
 
 use crate::access::Access;
@@ -61,6 +62,28 @@ impl<'a> CopyPlan<'a> {
         }
         Ok(survey)
     }
+}
+
+/// Flags those of `tables` that the user has created, if they could change rows without an error.
+pub(super) async fn check_existing_tables(
+    access: &Access,
+    tables: &[TablePair],
+    copy: &FirstCopy,
+) -> Result<(), Failure> {
+    let existing = copy.claims.iter().filter(|claim| !claim.undo.starts_with("DROP "));
+    let existing = BTreeSet::from_iter(existing.map(|claim| &claim.table));
+    if existing.is_empty() {
+        return Ok(());
+    }
+    let compares_bytes = access.sink_options().source_compares_bytes;
+    let mut session = access.session().await?;
+    for table in tables.iter().filter(|pair| existing.contains(&QualifiedName::of(&pair.source))) {
+        let doubt =
+            existing_table_doubt(&mut session, &table.target, copy.snapshot, compares_bytes);
+        doubt.await?.into_iter().for_each(|doubt| access.doubts.add(doubt));
+    }
+    session.close().await;
+    Ok(())
 }
 
 fn drop_verb(session: &Session, kind: TableKind) -> &'static str {

@@ -154,6 +154,7 @@ async fn load(
             new_name: &new_name,
             workers,
             compares_bytes,
+            replays_ddl_text: settings.range.source.may_lack_definitions(),
             omissions,
         };
         lock.keep_lock_during(load.run(&mut table)).await?;

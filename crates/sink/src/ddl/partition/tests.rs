@@ -7,6 +7,10 @@ use binlog_types::{SchemaVersion, TableId};
 
 use super::*;
 
+fn mysql() -> Dialect {
+    Dialect::new(DbKind::MySql, Default::default())
+}
+
 fn table(json: &str) -> TableRef {
     let table = Table { name: "p".into(), json: json.to_owned().into(), ..Table::default() };
     TableRef { schema: "d".into(), table: Arc::new(table) }
@@ -31,7 +35,7 @@ fn rows_of_ranges_and_lists() {
     let before = of(&[p0, p1.clone(), p2]);
     let after = of(&[definition(9, "p0", "\"10\""), p1]);
     assert_eq!(
-        delete_dropped_rows(&before, &after, Syntax::MySql).unwrap(),
+        delete_dropped_rows(&before, &after, &mysql()).unwrap(),
         [
             "DELETE FROM `d`.`p` WHERE ((`d`) IS NULL OR (`d`) < 10)",
             "DELETE FROM `d`.`p` WHERE ((`d`) >= 20)"
@@ -40,7 +44,7 @@ fn rows_of_ranges_and_lists() {
     let list = r#"{"partition":{"type":3,"expr":"","columns":[{"O":"c","L":"c"}],"definitions":[{"id":1,"name":{"O":"a","L":"a"},"in_values":[["1"],["NULL"]]}]}}"#;
     let none = r#"{"partition":{"type":3,"definitions":[]}}"#;
     assert_eq!(
-        delete_dropped_rows(&table(list), &table(none), Syntax::Sqlite).unwrap(),
+        delete_dropped_rows(&table(list), &table(none), &Dialect::sqlite()).unwrap(),
         ["DELETE FROM \"d.p\" WHERE (\"c\" IN (1) OR \"c\" IS NULL)"]
     );
 }
@@ -54,10 +58,10 @@ fn sqlite_does_not_guess_the_rows_of_a_collation() {
             json: json.into(),
             ..TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty).build()
         };
-        let condition = |syntax| {
-            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, syntax).is_some()
+        let condition = |dialect: &Dialect| {
+            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, dialect).is_some()
         };
-        assert_eq!((condition(Syntax::MySql), condition(Syntax::Sqlite)), (true, is_known));
+        assert_eq!((condition(&mysql()), condition(&Dialect::sqlite())), (true, is_known));
     }
 }
 
@@ -82,26 +86,26 @@ fn rows_of_a_default_hash_or_key_partition() {
         };
         (numbered(2), numbered(3))
     };
-    let rows = |head: &str, syntax| {
+    let rows = |head: &str, dialect: &Dialect| {
         let (before, after) = truncated(head);
-        delete_dropped_rows(&before, &after, syntax)
+        delete_dropped_rows(&before, &after, dialect)
             .map(|s| s.join(";").split_once(" WHERE ").unwrap().1.to_owned())
     };
     let hash = r#""type":2,"num":2,"expr":"`a`""#;
     assert_eq!(
-        rows(hash, Syntax::MySql).unwrap(),
+        rows(hash, &mysql()).unwrap(),
         "(COALESCE(ABS(MOD(CAST((`a`) AS SIGNED), 2)), 0) = 1)"
     );
-    assert_eq!(rows(hash, Syntax::Sqlite).unwrap(), "(coalesce(abs((`a`) % 2), 0) = 1)");
-    assert_eq!(rows(r#""type":2,"num":2,"expr":"year(`b`)""#, Syntax::Sqlite), None);
+    assert_eq!(rows(hash, &Dialect::sqlite()).unwrap(), "(coalesce(abs((`a`) % 2), 0) = 1)");
+    assert_eq!(rows(r#""type":2,"num":2,"expr":"year(`b`)""#, &Dialect::sqlite()), None);
     let key = |column: &str| format!(r#""type":4,"num":2,"expr":"","columns":[{}]"#, name(column));
     assert_eq!(
-        rows(&key("a"), Syntax::MySql).unwrap(),
+        rows(&key("a"), &mysql()).unwrap(),
         "(MOD(CRC32(CONCAT(COALESCE(CAST(`a` + 0 AS CHAR), CHAR(0)))), 2) = 1)"
     );
-    assert_eq!((rows(&key("a"), Syntax::Sqlite), rows(&key("b"), Syntax::MySql)), (None, None));
+    assert_eq!((rows(&key("a"), &Dialect::sqlite()), rows(&key("b"), &mysql())), (None, None));
     assert_eq!(
-        rows(r#""type":3,"expr":"`a`""#, Syntax::MySql).unwrap(),
+        rows(r#""type":3,"expr":"`a`""#, &mysql()).unwrap(),
         "((`a`) NOT IN (1) OR (`a`) IS NULL)"
     );
 }
@@ -148,7 +152,7 @@ fn sqlite_gets_a_bound_as_it_stores_that_value() {
         let table = TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty.clone());
         let table = Table { json: json.into(), ..table.build() };
         let found =
-            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, Syntax::Sqlite);
+            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, &Dialect::sqlite());
         assert_eq!(found, expected.map(|value| format!("(\"b\" IN ({value}))")), "{bound}");
     }
 }

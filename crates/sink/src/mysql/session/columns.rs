@@ -15,6 +15,7 @@ use binlog_database::definitions;
 use binlog_types::{CommitTs, DoubtCause};
 use tokio::time::Instant;
 
+use crate::ddl::exact_keys::{UNICODE_9, is_unicode_9_key};
 use crate::mysql::session::own_indexes::OwnIndexes;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::session::width::{DestinationType, is_narrower};
@@ -35,6 +36,8 @@ struct TableColumns {
     is_writable: HashMap<String, bool>,
     /// When the sink noticed that columns of the source are missing.
     missing_since: Option<Instant>,
+    /// The unique columns whose collation treats values as equal that the source distinguishes.
+    merging_keys: Vec<String>,
     /// Whether the sink has seen rows of the table.
     has_seen_rows: bool,
     own_indexes: OwnIndexes,
@@ -135,7 +138,7 @@ impl DestinationColumns {
                         if !last_table.is_some_and(|last| Arc::ptr_eq(last, &table.table)) {
                             self.read_table(connection, pipeline, table).await?;
                             self.read_indexes(connection, pipeline, table, now).await?;
-                            self.doubt_zoned_columns(&connection.doubts, table, txn.commit_ts);
+                            self.doubt_inexact_columns(&connection.doubts, table, txn.commit_ts);
                         }
                         last_table = Some(&table.table);
                     }
@@ -158,11 +161,19 @@ impl DestinationColumns {
     }
 
     /// Puts a table in doubt, once in a run, if the destination computes columns that depend on the
-    /// writer's time zone.
-    fn doubt_zoned_columns(&mut self, doubts: &Doubts, table: &TableRef, commit_ts: CommitTs) {
+    /// writer's time zone, or may merge unique values.
+    fn doubt_inexact_columns(&mut self, doubts: &Doubts, table: &TableRef, commit_ts: CommitTs) {
         let known = self.get_mut(table);
         let Some(columns) = known.filter(|columns| !columns.has_seen_rows) else { return };
         columns.has_seen_rows = true;
+        if !columns.merging_keys.is_empty() {
+            let reason = format!(
+                "the destination only approximates {UNICODE_9}, so unique values of {} can replace \
+                 each other. Give them a binary collation there",
+                columns.merging_keys.join(", ")
+            );
+            doubts.add(doubt_about(table, commit_ts, DoubtCause::Definition, reason));
+        }
         let is_computed = |c: &&Column| columns.is_writable.get(&c.name.folded()) == Some(&false);
         let zoned =
             table.table.columns.iter().filter(|c| is_zoned(&table.table, c)).filter(is_computed);
@@ -334,6 +345,13 @@ async fn read_columns(
     for column in connection.read(definitions::columns(schema, name)).await.map_err(sink_error)? {
         if column.is_hidden_key() {
             continue;
+        }
+        let source = table.table.column(&column.name);
+        if source.is_some_and(|source| is_unicode_9_key(&table.table, source))
+            && column.collation.ends_with("_ci")
+            && column.collation != UNICODE_9
+        {
+            columns.merging_keys.push(column.name.clone());
         }
         let column_type = column.column_type.to_lowercase();
         types.insert(

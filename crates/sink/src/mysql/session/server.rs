@@ -56,6 +56,8 @@ impl Server {
         let max_packet_bytes = usize::try_from(max_packet).unwrap_or(usize::MAX);
         let max_statement_bytes = (max_packet_bytes / 2).clamp(1 << 10, DEFAULT_STATEMENT_BYTES);
         let mut dialect = Dialect::new(kind, collations);
+        dialect.relaxes_long_keys = !dialect.is_tidb();
+        dialect.computes_sort_keys = true;
         dialect.source_zone = parse_time_zone(connection.ddl_time_zone().unwrap_or(&zone));
         dialect.needs_hidden_keys = kind == DbKind::MySql && needs_hidden_keys(connection).await?;
         Ok(Server { dialect, version, max_statement_bytes, max_packet_bytes })

@@ -8,12 +8,13 @@ use binlog_database::definitions::{self, HIDDEN_KEY};
 use binlog_database::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
-use binlog_database::{NotApplied, shorten_sql};
+use binlog_database::{DbKind, NotApplied, shorten_sql};
 use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 
 use super::ddl_history::MarkedDdl;
 use super::{ddl_result, earlier_rows};
 use crate::ddl::doubts::UncheckedExchange;
+use crate::ddl::partition::sort_key::AmbiguousKeys;
 use crate::ddl::{DdlStatement, only_drops};
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
@@ -36,11 +37,12 @@ pub(crate) struct DdlRun {
     pub(crate) unsure: bool,
     /// See [`crate::SinkOptions::skip_ddl_of_missing_objects`].
     pub(crate) skip_missing_objects: bool,
-    /// A TiDB gets the user's text, so the new definitions are compared with the source's.
-    pub(crate) is_for_tidb: bool,
+    /// A TiDB gets the user's text, so its new definitions are compared with the source's.
+    pub(crate) kind: DbKind,
     /// A new table needs collations that compare bytes.
     pub(crate) compares_bytes: bool,
     pub(crate) unchecked_exchange: Option<UncheckedExchange>,
+    pub(crate) ambiguous_keys: Option<AmbiguousKeys>,
 }
 
 impl DdlRun {
@@ -60,8 +62,9 @@ impl DdlRun {
                 && !connection.doubts.may_be_inherited(&self.ddl)
                 && let Some(tables) = sink_tables
             {
-                let DdlRun { ddl, compares_bytes, .. } = self;
-                earlier_rows::protect(connection, ddl, &tables.schema, *compares_bytes).await?;
+                let DdlRun { ddl, kind, compares_bytes, .. } = self;
+                earlier_rows::protect(connection, ddl, &tables.schema, *kind, *compares_bytes)
+                    .await?;
             }
             // After a crash, the intent means that all earlier rows of these tables are applied.
             self.save_intent(connection, sink_tables, intent).await?;
@@ -93,7 +96,7 @@ impl DdlRun {
             intent.finished_statements = number + 1;
             intent.is_done = number + 1 == self.statements.len() as u64;
             if intent.is_done {
-                if has_run && self.is_for_tidb {
+                if has_run && self.kind == DbKind::TiDb {
                     self.check_result(connection).await?;
                 }
                 connection.doubts.move_refusals(&self.ddl);
@@ -119,20 +122,23 @@ impl DdlRun {
         self.ddl.changes.iter().all(|change| matches!(change, SchemaChange::RenameTable { .. }))
     }
 
-    /// Does the validation that the source has left out of an exchange.
+    /// Does the validation that the source has left out of an exchange, and looks for rows whose
+    /// partition is ambiguous.
     async fn look_for_misplaced_rows(&self, connection: &mut Connection) -> Result<(), Error> {
-        let Some(UncheckedExchange { partitioned, query: Some(query) }) = &self.unchecked_exchange
-        else {
-            return Ok(());
-        };
-        let may_have_some = match connection.fetch(query).await {
-            Ok(rows) => !rows.is_empty(),
-            // The exchange itself reports a missing table.
-            Err(error) if classify(&error) == ErrorClass::Permanent => true,
-            Err(error) => return Err(Error::cannot("check the rows of an exchange")(error)),
-        };
-        if may_have_some {
-            connection.doubts.add_misplaced_rows(partitioned, self.record.commit_ts);
+        let since = self.record.commit_ts;
+        if let Some(UncheckedExchange { partitioned, query: Some(query) }) =
+            &self.unchecked_exchange
+            && may_find_rows(connection, query).await?
+        {
+            connection.doubts.add_misplaced_rows(partitioned, since);
+            connection.doubts.save().await?;
+        }
+        if let Some(AmbiguousKeys { table, query }) = &self.ambiguous_keys
+            && may_find_rows(connection, query).await?
+        {
+            let reason = "a partition was emptied or exchanged, and the versions of TiDB differ in \
+                          the partition of a key that contains U+FFFD";
+            connection.doubts.add(doubt_about(table, since, DoubtCause::Definition, reason));
             connection.doubts.save().await?;
         }
         Ok(())
@@ -198,7 +204,7 @@ impl DdlRun {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
         let mut retries = Retries::default();
         let mut refusals = Refusals::default();
-        let marked = if self.is_for_tidb {
+        let marked = if self.kind == DbKind::TiDb {
             MarkedDdl::new(&statement.sql, &self.ddl.changes, self.record.commit_ts)
         } else {
             None
@@ -375,6 +381,15 @@ impl DdlRun {
                 return Err(with_statement(error));
             }
         }
+    }
+}
+
+async fn may_find_rows(connection: &mut Connection, query: &str) -> Result<bool, Error> {
+    match connection.fetch(query).await {
+        Ok(rows) => Ok(!rows.is_empty()),
+        // The DDL itself reports a missing table.
+        Err(error) if classify(&error) == ErrorClass::Permanent => Ok(true),
+        Err(error) => Err(Error::cannot("check the rows of a partition")(error)),
     }
 }
 

@@ -2,15 +2,15 @@
 //! empty table, too, if it would change the new rows.
 
 use binlog_catalog::Ddl;
+use binlog_database::DbKind;
 use binlog_database::connection::Retries;
 use binlog_database::definitions;
-use binlog_database::describe::table_definition;
 use binlog_database::error_class::{ErrorClass, classify, server_code};
 use binlog_database::names::{backtick, mysql_table};
-use binlog_types::DoubtCause;
+use binlog_types::Doubt;
 
 use crate::ddl::doubts::NewTable;
-use crate::ddl::existing_table::silent_difference;
+use crate::ddl::existing_table::TableCheck;
 use crate::mysql::session::sink_connection::Connection;
 use crate::sql::names::{Syntax, TableName};
 use crate::{Error, saved_tables};
@@ -25,6 +25,7 @@ pub(super) async fn protect(
     connection: &mut Connection,
     ddl: &Ddl,
     schema: &str,
+    kind: DbKind,
     compares_bytes: bool,
 ) -> Result<(), Error> {
     for table in NewTable::all_of(ddl, Syntax::MySql) {
@@ -35,13 +36,11 @@ pub(super) async fn protect(
                     let mut doubt = table.doubt;
                     doubt.reason = VIEW_HAS_NAME.to_owned();
                     connection.doubts.add(doubt);
-                } else if let Some(how) = difference(connection, &table, compares_bytes)
-                    .await
-                    .map_err(Error::cannot("read a definition in the destination"))?
+                } else if let Some(doubt) =
+                    definition_doubt(connection, &table, kind, compares_bytes)
+                        .await
+                        .map_err(Error::cannot("read a definition in the destination"))?
                 {
-                    let mut doubt = table.doubt;
-                    doubt.cause = DoubtCause::Definition;
-                    doubt.reason = format!("the destination already had this table, which {how}");
                     connection.doubts.add(doubt);
                 }
             }
@@ -59,15 +58,16 @@ pub(super) async fn protect(
     connection.doubts.save().await
 }
 
-async fn difference(
+async fn definition_doubt(
     connection: &mut Connection,
-    NewTable { name, source, .. }: &NewTable,
+    new: &NewTable,
+    kind: DbKind,
     compares_bytes: bool,
-) -> sqlx::Result<Option<String>> {
-    let columns = connection.read(definitions::columns(&name.schema, &name.table)).await?;
-    let indexes = connection.read(definitions::index_parts(&name.schema, &name.table)).await?;
-    let found = table_definition(&name.table, columns, indexes);
-    Ok(found.and_then(|found| silent_difference(&source.table, &found, compares_bytes)))
+) -> sqlx::Result<Option<Doubt>> {
+    let check = TableCheck { table: &new.source, kind, compares_bytes };
+    let columns = connection.read(check.columns()).await?;
+    let keys = connection.read(check.keys()).await?;
+    Ok(check.doubt(columns, keys, new.doubt.since))
 }
 
 async fn save(connection: &mut Connection, table: &NewTable, schema: &str) -> sqlx::Result<()> {

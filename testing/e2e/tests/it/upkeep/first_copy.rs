@@ -226,3 +226,21 @@ fn a_unique_value_that_sqlite_cannot_tell_from_another_is_named() -> Result<()> 
     replica.start(&COPY_ANEW)?;
     replica.ctl("compare", 0).map(drop)
 }
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_pre_existing_table_that_rounds_values_is_flagged() -> Result<()> {
+    let source = StandIn::start()?;
+    let tables = "CREATE DATABASE shop; CREATE TABLE shop.same (id INT PRIMARY KEY);
+                  CREATE TABLE shop.visit (id INT PRIMARY KEY, at DATETIME(3))";
+    source.sql(&format!("{tables}; INSERT INTO shop.visit VALUES (1, '2026-01-01 0:0:0.125')"))?;
+    let server = Mariadb::start()?;
+    server.sql(&tables.replace("(3)", ""))?;
+    let mut replica = source.replica(Some(*server))?;
+    replica.start(&["-copy", "-repairs-per-day=0"])?;
+    let status: Value = serde_json::from_str(&replica.http("GET", "/status")?)?;
+    let flagged = status["TablesInDoubt"].to_string();
+    ensure!(flagged.contains("may change the values of the column `at`"), "{status}");
+    ensure!(!flagged.contains("same"), "{status}");
+    Ok(())
+}
