@@ -28,6 +28,7 @@ mod session;
 mod set_aside;
 mod sqlite;
 mod support;
+mod table_features;
 mod taken_names;
 mod takeover;
 mod whole;

@@ -46,6 +46,7 @@ mod shared_capture;
 mod shop;
 mod site;
 mod staged;
+mod table_features;
 mod two_servers;
 mod under_writes;
 mod undo;
@@ -121,6 +122,11 @@ fn main() -> anyhow::Result<ExitCode> {
             trials.push(live.trial(mode, "pipelined_dml", pipelined::NEEDS, test));
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
+            let needs = Needs { version: binlog_testkit::TidbVersion(8, 5), program: None };
+            trials.extend([
+                live.trial(mode, "table_features", needs, table_features::through_all_paths),
+                live.alone(mode, "record_table_features", needs, table_features::record),
+            ]);
         }
         if mode == Mode::Binlogs {
             trials.extend(
