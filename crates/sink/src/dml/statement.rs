@@ -338,6 +338,10 @@ mod tests {
              `j` <=> CAST('{\"\": 1}' AS JSON) ORDER BY ((NOT FIND_IN_SET(JSON_TYPE(\
              JSON_EXTRACT(`j`, CONVERT(0x242E2222 USING utf8mb4))), 'DOUBLE'))) DESC"
         );
+        let double = Value::from_text(br#"{"": 1.0}"#, &table.table.columns[1]).unwrap();
+        let in_script =
+            equal_row_condition(&Layout::for_server(&table, None), &vec![None, Some(double)]);
+        assert!(in_script.starts_with("(`j` <=> /*!50700 ANY_VALUE( */"), "{in_script}");
         let rows = [1, 2, 3, 4].map(row);
         let fingerprints = crate::Fingerprints::new(&layout, &rows.each_ref()).unwrap();
         assert!(fingerprints.hash_sql().contains("SHA2(CAST(`v` AS CHAR), 256)"));

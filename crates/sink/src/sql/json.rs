@@ -44,6 +44,10 @@ fn text_of(layout: &Layout, json: &JsonBinary) -> String {
     text.unwrap_or_else(|error| error.to_string())
 }
 
+fn may_be_tidb(layout: &Layout) -> bool {
+    layout.is_portable || layout.kind == DbKind::TiDb
+}
+
 fn may_misread_doubles(layout: &Layout) -> bool {
     layout.is_portable || layout.kind == DbKind::MySql
 }
@@ -61,7 +65,7 @@ fn double_replacements(layout: &Layout, text: &str) -> String {
 /// wildcard, and would overwrite the object's first member: see `extractTo` in
 /// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/types/json_binary_functions.go#L302>.
 fn can_replace(layout: &Layout, path: &str) -> bool {
-    !(layout.is_portable || layout.kind == DbKind::TiDb) || !path.contains(r#"."*""#)
+    !may_be_tidb(layout) || !path.contains(r#"."*""#)
 }
 
 fn arguments(parts: impl IntoIterator<Item = ExactPart>, quote: fn(&str) -> String) -> String {
@@ -168,11 +172,25 @@ fn replaced(layout: &Layout, text: &str, replacements: &str) -> String {
     )
 }
 
+/// Like [`replaced`], as the operand of a comparison. TiDB does not fold a `JSON_REPLACE` of
+/// constants, and would push it down to TiKV, which rejects some paths: see [`type_position`].
+/// `ANY_VALUE` returns its argument, and is not pushed down.
+fn operand(layout: &Layout, text: &str, replacements: &str) -> String {
+    let json = parsed(layout, &replaced(layout, text, replacements));
+    if replacements.is_empty() || !may_be_tidb(layout) {
+        return json;
+    }
+    format!("{}{json}{}", if_has_types(layout, "ANY_VALUE("), if_has_types(layout, ")"))
+}
+
 /// Writes the value for an INSERT or an UPDATE.
 pub fn value(layout: &Layout, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
-    let doubles = double_replacements(layout, &text);
-    replaced(layout, &text, &(type_replacements(layout, json) + &doubles))
+    replaced(layout, &text, &all_replacements(layout, json, &text))
+}
+
+fn all_replacements(layout: &Layout, json: &JsonBinary, text: &str) -> String {
+    type_replacements(layout, json) + &double_replacements(layout, text)
 }
 
 /// Like [`value`], for JSON that a server has printed.
@@ -184,7 +202,7 @@ pub(crate) fn printed_value(layout: &Layout, text: &str) -> String {
 /// the types inside its JSON, and matches, too. So does a row whose doubles MySQL has misread.
 pub fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
-    let written = |replacements: &str| parsed(layout, &replaced(layout, &text, replacements));
+    let written = |replacements: &str| operand(layout, &text, replacements);
     let equals = |replacements: &str| format!("{name} <=> {}", written(replacements));
     let types = type_replacements(layout, json);
     let doubles = double_replacements(layout, &text);
@@ -220,7 +238,9 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
         };
         let name = backtick(&column.name);
         if has_inexact_text(layout, json) {
-            exact_values.push(format!("{name} <=> {}", parsed(layout, &value(layout, json))));
+            let text = text_of(layout, json);
+            let exact = operand(layout, &text, &all_replacements(layout, json, &text));
+            exact_values.push(format!("{name} <=> {exact}"));
         }
         let mut scalars = json.scalars(|_| true);
         scalars.sort_by_key(|scalar| scalar.ty == ScalarType::Integer);
