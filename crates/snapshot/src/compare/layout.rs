@@ -114,8 +114,11 @@ impl Field {
             return "?".to_owned();
         }
         // Members are shown by their names, which is how SQLite stores them.
-        let Some(value) =
-            comparable(row, self.index, &self.column, DbKind::Sqlite, JsonTypes::Ignored)
+        let json_types = match self.json_types {
+            JsonTypes::Ignored => JsonTypes::Ignored,
+            JsonTypes::Numbers | JsonTypes::NumbersAndTimes => JsonTypes::Numbers,
+        };
+        let Some(value) = comparable(row, self.index, &self.column, DbKind::Sqlite, json_types)
         else {
             return "NULL".to_owned();
         };
