@@ -24,7 +24,7 @@
 //! Each file ends with `-- compare`. `-- down mysql: …` limits a step to that destination.
 //! `BINLOG_STAGED=a,b` runs only the files whose names have one of these texts.
 
-mod recovery;
+pub(crate) mod recovery;
 
 use std::collections::HashMap;
 use std::thread::JoinHandle;

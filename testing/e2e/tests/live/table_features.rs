@@ -11,6 +11,7 @@ use binlog_testkit::{LoneTidb, Mariadb, Replica, SqlClient, TidbPrograms};
 use serde_json::{Value, json};
 
 use crate::site::{Site, Target, drop_databases, reparo};
+use crate::staged::recovery::undo_ddl;
 
 /// The database whose tables are older than the drainers and the backup.
 const OLD: &str = "features_old";
@@ -236,8 +237,7 @@ fn undo_a_drop(site: &Site, features: &Features) -> Result<()> {
     let definitions = features.definitions(source)?;
     let before = site.source.now()?;
     source.sql(&format!("DROP DATABASE {OLD}"))?;
-    let range = [format!("-after-tso={before}"), format!("-stop={}", site.source.now()?)];
-    site.reparo("undo", &[&range[0], &range[1], "-with-ddl", "-into", &source.url()])?;
+    undo_ddl(site, before, "root")?;
     expect_equal(source.at(before), source, OLD)?;
     for (expected, found) in definitions.iter().zip(features.definitions(source)?) {
         ensure!(*expected == found, "it was\n{expected}\nand has come back as\n{found}");

@@ -26,7 +26,7 @@ pub(super) fn undo(site: &Site, (after, through): (Ts, Ts), step: &str) -> Resul
 }
 
 /// Undoes the first DDL above `after`.
-pub(super) fn undo_ddl(site: &Site, after: Ts, user: &str) -> Result<()> {
+pub(crate) fn undo_ddl(site: &Site, after: Ts, user: &str) -> Result<()> {
     let range = [format!("-after-tso={after}"), format!("-stop={}", site.source.now()?)];
     let activity = site.reparo("activity", &range)?;
     let mut words = activity.split_whitespace().skip_while(|word| *word != "-txn");
