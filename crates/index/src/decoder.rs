@@ -217,6 +217,7 @@ impl Decoder {
                 Ok(Interpreted::Skipped(_)) => return Ok(Decoded::Done),
                 Ok(Interpreted::EarlyIndexDrop(_)) => true,
                 Ok(Interpreted::NeedVersion(version)) => self.load_versions(version)?,
+                Ok(Interpreted::NeedJob(job)) if body.ddl_job_id == 0 => self.load_job(job)?,
                 Ok(Interpreted::Event(Event::Ddl(_)) | Interpreted::NeedJob(_)) => {
                     return Ok(Decoded::Undecodable(
                         "it is a DDL, but not marked as one".to_owned(),
@@ -312,8 +313,10 @@ impl Decoder {
                 Ok(ObjectKind::Table) if self.loaded_tables.contains(&TableId(id.id)) => {
                     changed.insert(TableId(id.id));
                 }
+                // A marker has a negative id, and counts only until its version has a job.
                 Ok(ObjectKind::Job) => {
-                    self.jobs.insert(id.schema_version.0, id.id);
+                    let job = self.jobs.entry(id.schema_version.0).or_insert(id.id);
+                    *job = id.id.max(*job);
                 }
                 _ => {}
             }
@@ -324,6 +327,15 @@ impl Decoder {
         }
         self.interpreter.add_schema_objects(objects, complete)?;
         self.loaded_version = complete;
+        Ok(true)
+    }
+
+    /// Loads a job that was unfinished when its version was stored. Returns `false` if it still is.
+    fn load_job(&mut self, id: JobId) -> Result<bool, Error> {
+        let job = decode_objects(self.store.schema_object(ObjectKind::Job as u8, id.0)?)?;
+        let Some(version) = job.first().map(|job| job.schema_version) else { return Ok(false) };
+        self.jobs.insert(version, id.0);
+        self.interpreter.add_schema_objects(job, self.loaded_version)?;
         Ok(true)
     }
 
@@ -350,14 +362,19 @@ impl Decoder {
             |kind: ObjectKind, id| decode_objects(self.store.schema_object(kind as u8, id)?);
         let mut objects = stored(ObjectKind::Table, id.0)?;
         let changes = objects.iter().enumerate().filter(|(at, table)| {
-            (*at > 0 || table.parent_id == 0) && !table.dropped && table.schema_version > after.0
+            (*at > 0 || table.parent_id == 0) && table.schema_version > after.0
         });
-        let jobs: Vec<i64> = changes
-            .filter_map(|(_, table)| self.jobs.get(&table.schema_version).copied())
+        let jobs: Vec<(i64, bool)> = changes
+            .filter_map(|(_, table)| Some((*self.jobs.get(&table.schema_version)?, table.dropped)))
             .collect();
         objects.retain(|table| table.schema_version > after.0);
-        for job in jobs {
+        for (job, removes_id) in jobs {
             let Some(job) = stored(ObjectKind::Job, job)?.pop() else { continue };
+            // Of the jobs that remove the id, only those that move its rows to another id matter.
+            let drops_rows = |job: Job| job.effective && job.successor_of(id).is_none();
+            if removes_id && Job::parse(&job.json).is_ok_and(drops_rows) {
+                continue;
+            }
             for other in objects_of_job(&job.json).unwrap_or_default() {
                 if other.kind() == ObjectKind::Table && other.id != id.0 {
                     objects.extend(stored(ObjectKind::Table, other.id)?);

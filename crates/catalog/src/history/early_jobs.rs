@@ -70,7 +70,7 @@ impl SchemaHistory {
 
     /// The job that has ended with this version.
     pub(crate) fn job_of_version(&self, version: SchemaVersion) -> Option<Arc<Job>> {
-        self.jobs.values().find(|job| job.effective && job.version == version).cloned()
+        self.jobs_by_version.get(&version).cloned()
     }
 
     pub(crate) fn has_early_jobs(&self) -> bool {
@@ -95,6 +95,14 @@ impl SchemaHistory {
         // DROP PARTITION always takes effect early, even if an older pump stored no mark for it.
         job.job_type == job_type::DROP_TABLE_PARTITION
             || self.early_job(table, job.version).is_some_and(|early| early.job.id == job.id)
+    }
+
+    /// The job that created this version of the table by reorganizing its partitions.
+    pub(crate) fn reorganization(&self, table: &Table) -> Option<Arc<Job>> {
+        self.job_of_version(table.version).filter(|job| {
+            job_type::reorganizes_partitions(job.job_type)
+                && job.remaining_tables().any(|id| id == table.id)
+        })
     }
 
     /// The partitions that were dropped, truncated or exchanged by the job that created this

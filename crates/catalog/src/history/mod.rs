@@ -2,7 +2,9 @@
 //!
 //! This file stores the versions, and looks them up. `compare` checks that the copies from
 //! different pumps agree. `derive` fills in the tables that a job changed but does not describe.
-//! `early_jobs` and `enforced_indexes` track the steps of a DDL before its end.
+//! `early_jobs` and `enforced_indexes` track the steps of a DDL before its end. `reload` corrects a
+//! stored history from TiKV, and `markers` finds such corrections for readers. `forget` bounds the
+//! memory.
 
 mod compare;
 mod derive;
@@ -10,6 +12,9 @@ mod early_jobs;
 mod enforced_indexes;
 mod existing_tables;
 pub(crate) mod imports;
+mod forget;
+mod markers;
+pub(crate) mod reload;
 pub(crate) mod ttl;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -20,6 +25,8 @@ use binlog_types::{JobId, SchemaVersion, TableId};
 
 use self::compare::{SameContent, may_name_another_database};
 pub use self::compare::{object_key, precedes_start, same_object};
+use self::markers::DatedMarker;
+use crate::meta::marker::SchemaMarker;
 use crate::meta::{Job, job_type, parse_database, partition_ids};
 use crate::packed::{PackedTable, unpack_json};
 use crate::sql_name::SqlName as _;
@@ -45,6 +52,8 @@ pub struct SchemaHistory {
     databases: HashMap<i64, Versions<Database>>,
     tables: HashMap<TableId, Versions<PackedTable>>,
     jobs: HashMap<JobId, Arc<Job>>,
+    /// An index of the effective jobs.
+    jobs_by_version: BTreeMap<SchemaVersion, Arc<Job>>,
     /// The ids of the views, by each of their names in lower case.
     views: HashMap<String, BTreeSet<TableId>>,
     /// The jobs that have brought dropped tables back.
@@ -61,6 +70,10 @@ pub struct SchemaHistory {
     enforced: EnforcedHistory,
     /// The jobs that have taken effect before their end, by table.
     early_jobs: HashMap<TableId, Vec<EarlyJob>>,
+    /// By version and id.
+    markers: BTreeMap<(SchemaVersion, i64), DatedMarker>,
+    /// The versions of the tables that have foreign keys.
+    child_versions: BTreeSet<(SchemaVersion, TableId)>,
     once_had_ttl: BTreeSet<TableId>,
     complete: SchemaVersion,
 }
@@ -96,6 +109,9 @@ impl SchemaHistory {
                 {
                     self.views.entry(view.name.folded()).or_default().insert(TableId(object.id));
                 }
+                if value.as_ref().is_some_and(|table| table.has_foreign_keys) {
+                    self.child_versions.insert((version, TableId(object.id)));
+                }
                 self.note_ttl(TableId(object.id), &object.json);
                 let mut new = new_version(value, &object);
                 let versions = self.tables.entry(TableId(object.id)).or_default();
@@ -106,7 +122,14 @@ impl SchemaHistory {
                 }
                 insert_version(versions, version, new).map_err(|()| conflict("table", &object))
             }
-            ObjectKind::Job => self.insert_job(&object),
+            ObjectKind::Job => {
+                let Some(marker) = SchemaMarker::of(&object) else {
+                    return self.insert_job(&object);
+                };
+                let dated = DatedMarker { marker, version, visible_at: object.finished_ts };
+                self.markers.insert((version, object.id), dated);
+                Ok(())
+            }
             ObjectKind::EnforcedIndexes => {
                 self.insert_early_job(&object)?;
                 self.enforced.insert(&object)
@@ -145,6 +168,9 @@ impl SchemaHistory {
         }
         let job = Arc::new(job);
         self.jobs.insert(JobId(job.id), Arc::clone(&job));
+        if job.effective {
+            self.jobs_by_version.insert(job.version, Arc::clone(&job));
+        }
         if job.effective
             && matches!(job.job_type, job_type::RECOVER_TABLE | job_type::RECOVER_SCHEMA)
         {
@@ -234,62 +260,6 @@ impl SchemaHistory {
             names.extend(parents.map(|database| (database, table.name.to_string())));
         }
         names
-    }
-
-    /// Deletes the versions, dropped objects and DDL jobs that records above schema version `below`
-    /// do not need.
-    ///
-    /// Keeps the last version of dropped databases and of the tables that were dropped with them.
-    /// FLASHBACK DATABASE restores these tables, and its job does not describe them.
-    pub(crate) fn forget(&mut self, below: SchemaVersion) {
-        let databases = &self.databases;
-        self.tables.retain(|_, versions| {
-            let Some((&newest, version)) = versions.range(..=below).next_back() else {
-                return true;
-            };
-            if version.value.is_some() {
-                *versions = versions.split_off(&newest);
-                return true;
-            }
-            let dropped_with_database = databases
-                .get(&version.parent_id)
-                .and_then(|database| database.get(&newest))
-                .is_some_and(|database| database.value.is_none());
-            if dropped_with_database {
-                let last = versions.range(..newest).next_back().map_or(newest, |(last, _)| *last);
-                *versions = versions.split_off(&last);
-                return true;
-            }
-            *versions = versions.split_off(&SchemaVersion(newest.0.saturating_add(1)));
-            !versions.is_empty()
-        });
-        for versions in self.databases.values_mut() {
-            // Keep the last version before a drop, because the database may be restored.
-            let alive =
-                versions.range(..=below).rev().find(|(_, v)| v.value.is_some()).map(|(at, _)| *at);
-            if let Some(alive) = alive {
-                *versions = versions.split_off(&alive);
-            }
-        }
-        let tables = &self.tables;
-        self.enforced.forget(below, |id| tables.contains_key(&id));
-        self.once_had_ttl.retain(|id| tables.contains_key(id));
-        let is_old = |job: &Job| job.version <= below;
-        self.recoveries.retain(|job| !is_old(job));
-        self.views.retain(|_, ids| {
-            ids.retain(|id| tables.contains_key(id));
-            !ids.is_empty()
-        });
-        self.early_jobs.retain(|_, jobs| {
-            jobs.retain(|early| !is_old(&early.job));
-            !jobs.is_empty()
-        });
-        let gone: Vec<JobId> =
-            self.jobs.iter().filter(|(_, job)| is_old(job)).map(|(id, _)| *id).collect();
-        for id in gone {
-            self.jobs.remove(&id);
-            self.derived.remove(&id);
-        }
     }
 
     /// Returns the schema version of a running DDL's last step, and the ids of the unique indexes

@@ -1,7 +1,7 @@
 //! Applies a DDL job to the tracked schema, and finds out which databases and tables changed.
 //!
-//! `docs/design/schema.md` lists what each kind of job does. Three functions here depend on the
-//! kind: [`affects_only_tidb`], [`redirect_old_id`] and [`table_changes`].
+//! `docs/design/schema.md` lists what each kind of job does. Two functions here depend on the
+//! kind: [`affects_only_tidb`] and [`table_changes`].
 //!
 //! Jobs without an effect never get here: [`super`] skips cancelled jobs, SETVAL, and the early
 //! binlog of DROP COLUMN.
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use binlog_proto::store::ObjectKind;
 use binlog_types::{JobId, TableId};
 
-use super::state::{RemovedTable, State};
+use super::state::State;
 use crate::history::Version;
 use crate::meta::{Job, job_type};
 use crate::{SchemaChange, SchemaHistory, Table, TableRef};
@@ -89,7 +89,7 @@ pub(super) fn apply(
         if object.dropped {
             let tables = state.tables_of(object.id);
             for table in &tables {
-                state.drop_table(table.table.id, RemovedTable::Dropped);
+                state.drop_table(table.table.id);
             }
             state.drop_database(object.id);
             changes.extend(before.map(|database| SchemaChange::DropDatabase { database, tables }));
@@ -118,12 +118,19 @@ pub(super) fn apply(
             state.table_ref(*parent_id, table.unpack())
         });
         if after.is_none() {
-            state.drop_table(id, RemovedTable::Dropped);
+            state.drop_table(id);
         }
         effects.push(Effect { id, before, after });
     }
+    // The downstream rewrites these foreign keys by itself, so they are no schema change.
+    for id in history.children_changed_at(job.version).filter(|id| !ids.contains(id)) {
+        if let Some(Version { value: Some(child), parent_id, .. }) =
+            history.table_version(id, job.version)
+        {
+            state.put_table(*parent_id, Arc::clone(child));
+        }
+    }
     if job.job_type != job_type::DROP_SCHEMA {
-        redirect_old_id(state, job, &effects);
         changes.extend(table_changes(job, effects));
     }
     if created && changes.is_empty() {
@@ -187,26 +194,6 @@ fn table_before_job(
         _ => history
             .table_before(id, job.version)
             .map(|(parent_id, table)| state.table_ref(parent_id, table)),
-    }
-}
-
-/// Maps the table's old id to its new one. Rows written under the old id may still be committed
-/// after the job. They belong to the new table, unless the job was a TRUNCATE.
-fn redirect_old_id(state: &mut State, job: &Job, effects: &[Effect]) {
-    use job_type::*;
-    if !matches!(
-        job.job_type,
-        ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING | EXCHANGE_TABLE_PARTITION
-    ) {
-        return;
-    }
-    // After an exchange, the plain table's old id identifies a partition. Redirect it to the
-    // partitioned table, which is the one that the job describes.
-    if let Some(new) = effects.iter().find(|e| e.after.is_some()) {
-        let old = TableId(job.table_id);
-        if old != new.id {
-            state.drop_table(old, RemovedTable::Renumbered(new.id));
-        }
     }
 }
 

@@ -4,7 +4,6 @@
 use binlog_proto::PrewriteBody;
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, SchemaVersion, StartTs};
 
-use super::state::RemovedTable;
 use super::{Interpreted, Interpreter, Start, UnknownDdlPolicy, ddl, session_names};
 use crate::ddl_text::is_setval;
 use crate::meta::{Job, job_type};
@@ -94,6 +93,7 @@ impl Interpreter {
             return Ok(Interpreted::no_effect(format!("job {id} was applied at an earlier step")));
         }
         self.prepare_state(SchemaVersion(job.version.0 - 1));
+        self.apply_reloads(SchemaVersion(job.version.0 - 1), commit_ts);
         if let Some(ddl) = self.index_drop_before_ddl(start_ts, commit_ts, job.remaining_tables()) {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
         }
@@ -124,17 +124,18 @@ impl Interpreter {
         if unknown {
             let applied = self.unknown_ddl == UnknownDdlPolicy::Store;
             tracing::warn!(%commit_ts, job = %id, kind = job.job_type, query, applied, "a DDL of \
-                an unknown kind; compare the changed table in source and destination");
-            if !applied {
-                self.add_doubts_for_job(
-                    &job,
-                    commit_ts,
-                    DoubtCause::Skip,
-                    "a DDL of an unknown kind was skipped",
-                );
+                an unknown kind; its tables are flagged");
+            if applied {
+                let reason =
+                    "a DDL of an unknown kind has changed it, and may have changed its rows";
+                self.add_doubts_for_job(&job, commit_ts, DoubtCause::Definition, reason);
+            } else {
+                let reason = "a DDL of an unknown kind was skipped";
+                self.add_doubts_for_job(&job, commit_ts, DoubtCause::Skip, reason);
                 changes.clear();
             }
         }
+        self.apply_reloads(job.version, commit_ts);
         let mut ddl = Ddl {
             start_ts,
             commit_ts,
@@ -166,7 +167,7 @@ impl Interpreter {
         self.ddls_since_forget = 0;
         let Some(state) = &self.state else { return };
         self.history.forget(SchemaVersion(state.version.0 - KEPT_OLD_VERSIONS));
-        let keep = |id| state.removed(id) != Some(RemovedTable::Dropped);
+        let keep = |id| !state.is_removed(id);
         self.plans.retain(keep);
         self.selection.retain(keep);
     }

@@ -10,11 +10,12 @@ use binlog_proto::binlog::MutationType;
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use bytes::Bytes;
 
+use super::mirrored_writes::{LOOKBACK, is_mirror};
 use super::payload::{Content, Cursor, PayloadReader};
 use super::{Interpreter, Start};
 use crate::row::Plan;
 use crate::undo_marks::is_undo_mark;
-use crate::{Chunk, Ddl, Error, RowChange, TableRef, Transaction};
+use crate::{ChangeKind, Chunk, Ddl, Error, RowChange, TableRef, Transaction};
 
 /// A chunk ends once its encoded rows reach this size.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -80,6 +81,10 @@ struct OpenTable {
     remaining: u64,
     /// The index of the next change, for error messages.
     at: u64,
+    /// Where the table's changes begin in the present chunk.
+    first_in_chunk: usize,
+    /// The table's last changes in the earlier chunks, newest first.
+    preceding: Vec<ChangeKind>,
 }
 
 /// Reads the sequence: the kinds of the changes, in the order in which they were written.
@@ -169,7 +174,9 @@ impl Interpreter {
             return Ok(InterpretedLarge::NeedVersion(schema_version));
         }
         self.prepare_state(schema_version);
+        self.apply_reloads(schema_version, commit_ts);
         let ids = tables.iter().map(|rows| TableId(rows.table));
+        ids.clone().for_each(|table| self.flag_tables_of_missing_job(table, commit_ts));
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, ids)? {
             return Ok(InterpretedLarge::EarlyIndexDrop(ddl));
         }
@@ -211,7 +218,7 @@ impl Interpreter {
         let mut bytes = 0;
         while changes.len() < CHUNK_ROWS && bytes < CHUNK_BYTES {
             let Some(open) = &mut large.open else {
-                if !self.open_table(large)? {
+                if !self.open_table(large, changes.len())? {
                     break;
                 }
                 continue;
@@ -241,14 +248,18 @@ impl Interpreter {
                     continue;
                 }
             };
-            self.report_lost_values(&open.table, &open.plan, commit_ts, &kind);
-            let kind = self.discard_lost_rows(&open.table, &open.plan, commit_ts, kind);
-            if let Some(kind) = kind {
-                changes.push(RowChange { table: open.table.clone(), kind });
+            if !is_mirror(&open.plan, &kind, open.newest_first(&changes)) {
+                self.report_lost_values(&open.table, &open.plan, commit_ts, &kind);
+                let kind = self.discard_lost_rows(&open.table, &open.plan, commit_ts, kind);
+                changes.extend(kind.map(|kind| RowChange { table: open.table.clone(), kind }));
             }
             open.remaining -= 1;
             open.at += 1;
             large.decoded += 1;
+        }
+        if let Some(open) = &mut large.open {
+            open.preceding = open.newest_first(&changes).take(LOOKBACK).cloned().collect();
+            open.first_in_chunk = 0;
         }
         let chunk =
             Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };
@@ -263,7 +274,11 @@ impl Interpreter {
     }
 
     /// Opens the next table. Returns false if there is none.
-    fn open_table(&mut self, large: &mut LargeTransaction) -> Result<bool, Error> {
+    fn open_table(
+        &mut self,
+        large: &mut LargeTransaction,
+        first_in_chunk: usize,
+    ) -> Result<bool, Error> {
         let Some(rows) = large.tables.next() else { return Ok(false) };
         let id = TableId(rows.table);
         let changes = rows.count[SEQUENCE];
@@ -283,12 +298,19 @@ impl Interpreter {
             kinds: ChangeKinds { cursor: cursor(SEQUENCE), packed_end: 0 },
             remaining: changes,
             at: 0,
+            first_in_chunk,
+            preceding: Vec::new(),
         });
         Ok(true)
     }
 }
 
 impl OpenTable {
+    /// The table's changes so far, as far as they are kept. `chunk` is the present one.
+    fn newest_first<'a>(&'a self, chunk: &'a [RowChange]) -> impl Iterator<Item = &'a ChangeKind> {
+        chunk[self.first_in_chunk..].iter().rev().map(|change| &change.kind).chain(&self.preceding)
+    }
+
     /// Reads the next change's kind and row.
     fn next(&mut self) -> Result<(usize, Bytes), Error> {
         let kind = match MutationType::try_from(self.kinds.next()?) {

@@ -13,8 +13,9 @@
 //! - DDLs go to `ddl_record`. `ddl` applies the job to the schema in `state`, and `session_names`
 //!   corrects the DDL's text.
 //!
-//! `early_ddl`, `early_index_drop`, `lost_values`, `new_tables` and `partition_writes` handle rows
-//! that are written while a DDL runs. `notices` collects the [`Remarks`].
+//! `early_ddl`, `early_index_drop`, `lost_values`, `mirrored_writes`, `new_tables` and
+//! `partition_writes` handle rows that are written while a DDL runs. `reloads` follows the schema
+//! changes that have no DDL. `notices` collects the [`Remarks`].
 
 mod ahead;
 mod ddl;
@@ -23,6 +24,7 @@ mod early_ddl;
 mod early_index_drop;
 mod large;
 mod lost_values;
+mod mirrored_writes;
 mod mutation;
 mod new_tables;
 mod notices;
@@ -32,6 +34,7 @@ mod partition_writes;
 mod payload;
 mod plans;
 mod recent_writes;
+mod reloads;
 mod remarks;
 mod rows;
 mod session_names;
@@ -142,6 +145,8 @@ pub struct Interpreter {
     /// A lower bound for the schema version at the stream's start, inferred from the records up to
     /// the first DDL.
     min_start_version: SchemaVersion,
+    /// The reloads up to this version are applied to `state`.
+    reloaded_through: SchemaVersion,
     skipped_rows: u64,
     unknown_ddl: UnknownDdlPolicy,
     selection: TableSelection,
@@ -175,6 +180,7 @@ impl Interpreter {
             ddl_applied: false,
             repeatable_jobs: HashSet::new(),
             min_start_version: SchemaVersion(0),
+            reloaded_through: SchemaVersion(0),
             skipped_rows: 0,
             unknown_ddl: UnknownDdlPolicy::default(),
             selection: TableSelection::default(),
@@ -259,6 +265,7 @@ impl Interpreter {
             return Ok(Interpreted::NeedVersion(schema_version));
         }
         self.prepare_state(schema_version);
+        self.apply_reloads(schema_version, commit_ts);
         let value = body.prewrite_value.as_ref().map(|value| self.ahead.take(value));
         let (value, decoded) = value.transpose().map_err(undecodable)?.unwrap_or_default();
         if value.mutations.is_empty()
@@ -268,6 +275,9 @@ impl Interpreter {
             return Ok(Interpreted::no_effect("a notice of the capture"));
         }
         let tables = value.mutations.iter().map(|mutation| TableId(mutation.table_id));
+        if let Some(job) = tables.clone().find_map(|table| self.missing_job(table)) {
+            return Ok(Interpreted::NeedJob(job));
+        }
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, tables)? {
             return Ok(Interpreted::EarlyIndexDrop(ddl));
         }
@@ -359,6 +369,10 @@ mod early_index_drop_tests;
 #[cfg(test)]
 mod large_tests;
 #[cfg(test)]
+mod reload_tests;
+#[cfg(test)]
 mod remarks_tests;
+#[cfg(test)]
+mod reorganization_tests;
 #[cfg(test)]
 mod tests;

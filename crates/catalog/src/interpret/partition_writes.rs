@@ -26,6 +26,9 @@ use crate::{ChangeKind, Ddl, Row, SchemaChange, TableRef};
 const UNKNOWN_PARTITION: &str = "a transaction committed during a DDL on partitions, and its \
     binlog does not name its partition";
 
+const DUPLICATED_ROWS: &str = "it has no key, and TiDB may have duplicated the rows that were \
+    written while it reorganized the partitions";
+
 fn new_image(change: &ChangeKind) -> Option<&Row> {
     match change {
         ChangeKind::Insert(row) | ChangeKind::Update { after: row, .. } => Some(row),
@@ -220,9 +223,22 @@ impl Interpreter {
             && let Some(table) = ddl.changes.iter().flat_map(SchemaChange::tables).rfind(is_keyless)
             && self.selection.includes(table)
         {
-            let reason = "TiDB may have doubled the rows that were written while it reorganised \
-                          the partitions";
-            self.add_doubt(doubt_about(table, ddl.commit_ts, DoubtCause::DdlUnderWrites, reason));
+            let cause = DoubtCause::DdlUnderWrites;
+            self.add_doubt(doubt_about(table, ddl.commit_ts, cause, DUPLICATED_ROWS));
+        }
+    }
+
+    /// Adds the same doubt for a write that follows the job's record. Until the job ends, there
+    /// are transactions that still write to both sets of partitions.
+    pub(super) fn check_write_after_reorganization(
+        &mut self,
+        table: &TableRef,
+        plan: &Plan,
+        commit_ts: CommitTs,
+    ) {
+        if commit_ts.raw() < plan.reorganized_until {
+            let cause = DoubtCause::DdlUnderWrites;
+            self.add_doubt(doubt_about(table, commit_ts, cause, DUPLICATED_ROWS));
         }
     }
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::Interpreter;
 use super::ahead::DecodedAhead;
+use super::mirrored_writes::is_mirror;
 use super::mutation::{DecodedRows, InvalidRows, decode_rows};
-use super::state::RemovedTable;
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
 use crate::{ChangeKind, Error, RowChange, TableRef};
@@ -30,13 +30,18 @@ impl Interpreter {
         mut decoded: Vec<Option<DecodedRows>>,
     ) -> Result<Vec<RowChange>, Error> {
         let version = SchemaVersion(value.schema_version);
-        let mut changes =
+        let mut changes: Vec<RowChange> =
             Vec::with_capacity(value.mutations.iter().map(|m| m.sequence.len()).sum());
         for (at, mutation) in value.mutations.iter().enumerate() {
             let id = TableId(mutation.table_id);
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
+            let first = changes.len();
             let add = |kind: ChangeKind| {
+                let preceding = changes[first..].iter().rev().map(|change| &change.kind);
+                if is_mirror(&plan, &kind, preceding) {
+                    return;
+                }
                 self.report_lost_values(&table, &plan, commit_ts, &kind);
                 if let Some(kind) = self.discard_lost_rows(&table, &plan, commit_ts, kind) {
                     changes.push(RowChange { table: table.clone(), kind });
@@ -95,6 +100,7 @@ impl Interpreter {
             self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
         let plan = self.plans.get_or_build(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;
+        self.check_write_after_reorganization(&table, &plan, commit_ts);
         Ok(Some((table, plan)))
     }
 
@@ -109,11 +115,17 @@ impl Interpreter {
         if let Some(table) = state.table(id) {
             return Ok(Some(table));
         }
-        match state.removed(id) {
-            Some(RemovedTable::Renumbered(new)) => return Ok(state.table(new)),
-            Some(RemovedTable::Dropped) => return Ok(None),
-            None if id.0 > MAX_GLOBAL_ID || self.omitted.has_table(id.0) => return Ok(None),
-            None => {}
+        if state.is_removed(id) {
+            let Some(new) = self.history.successor(id, state.version) else { return Ok(None) };
+            // A caller that loads only the tables it meets may not have met the new id.
+            if !state.knows(new) {
+                let position = state.version;
+                state.add_table(&self.history, new, |version, _| version <= position);
+            }
+            return Ok(state.table(new));
+        }
+        if id.0 > MAX_GLOBAL_ID || self.omitted.has_table(id.0) {
+            return Ok(None);
         }
         // No DDL of the stream has created this table. Use its definition from the schema history.
         let entry = self.history.table_entry_at(id, version);

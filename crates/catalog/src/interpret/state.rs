@@ -1,6 +1,6 @@
 //! The schema at one position of the stream.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
@@ -13,15 +13,6 @@ use crate::packed::PackedTable;
 use crate::sql_name::SqlName as _;
 use crate::{Database, SchemaHistory, Table, TableRef};
 
-/// Where to apply rows that carry the id of a removed table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RemovedTable {
-    /// Nowhere: the table was dropped or truncated.
-    Dropped,
-    /// To the same table under its new id.
-    Renumbered(TableId),
-}
-
 #[derive(Debug, Default)]
 pub(super) struct State {
     pub(super) version: SchemaVersion,
@@ -31,7 +22,8 @@ pub(super) struct State {
     by_database: BTreeSet<(i64, TableId)>,
     /// An index of the tables by [`name_hash`].
     by_name: BTreeSet<(i64, TableId)>,
-    removed: HashMap<TableId, RemovedTable>,
+    /// The ids that tables no longer have.
+    removed: HashSet<TableId>,
     /// Tables that had an index drop in progress when the stream started, with the schema version
     /// of the drop's last step. Whether the destination has dropped the index is unknown.
     unconfirmed_drop: HashMap<TableId, SchemaVersion>,
@@ -94,7 +86,7 @@ impl State {
             history.has_database(parent_id) && !self.databases.contains_key(&parent_id);
         let table = match &entry.value {
             Some(table) if !is_database_dropped => Arc::clone(table),
-            _ => return self.drop_table(id, RemovedTable::Dropped),
+            _ => return self.drop_table(id),
         };
         if history.had_index_drops(id)
             && let Some((step, _)) = history.unenforced(&table.unpack(), &applies)
@@ -178,18 +170,18 @@ impl State {
         self.table(id)
     }
 
-    pub(super) fn drop_table(&mut self, id: TableId, removed: RemovedTable) {
+    pub(super) fn drop_table(&mut self, id: TableId) {
         self.remove_table(id);
-        self.removed.insert(id, removed);
+        self.removed.insert(id);
     }
 
     /// Whether a table has this id, or had it.
     pub(super) fn knows(&self, id: TableId) -> bool {
-        self.tables.contains_key(&id) || self.removed.contains_key(&id)
+        self.tables.contains_key(&id) || self.is_removed(id)
     }
 
-    pub(super) fn removed(&self, id: TableId) -> Option<RemovedTable> {
-        self.removed.get(&id).copied()
+    pub(super) fn is_removed(&self, id: TableId) -> bool {
+        self.removed.contains(&id)
     }
 
     pub(super) fn table(&self, id: TableId) -> Option<TableRef> {

@@ -3,6 +3,7 @@
 use binlog_types::{SchemaVersion, TableId};
 use serde::Deserialize;
 
+use super::job_type;
 use super::json_keys::lower_keys;
 use crate::Error;
 
@@ -39,6 +40,8 @@ struct Diff {
     #[serde(default)]
     old_schema_id: i64,
     affected_options: Option<Vec<Affected>>,
+    #[serde(default)]
+    regenerate_schema_map: bool,
 }
 
 #[derive(Deserialize)]
@@ -74,9 +77,30 @@ pub fn parse_diff(json: &[u8]) -> Result<SchemaDiff, Error> {
     })
 }
 
+/// Whether only a reload of the whole schema shows what this diff has changed. That is so if the
+/// diff or its job type is unknown, or if TiDB itself asks for a reload, as after FLASHBACK CLUSTER:
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/schema_version.go#L281>.
+pub fn requires_reload(json: &[u8]) -> bool {
+    !serde_json::from_slice::<Diff>(&lower_keys(json))
+        .is_ok_and(|diff| job_type::is_known(diff.action) && !diff.regenerate_schema_map)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_diff_that_is_not_understood_requires_a_reload() {
+        for (json, expected) in [
+            (r#"{"version":7,"type":5,"table_id":10,"regenerate_schema_map":false}"#, false),
+            (r#"{"version":7,"type":62,"table_id":-1,"regenerate_schema_map":true}"#, true),
+            (r#"{"version":7,"type":79,"table_id":10}"#, true),
+            (r#"{"version":7,"type":256,"table_id":10}"#, true),
+            (r#"{"version":7,"type":5,"affected_options":{}}"#, true),
+        ] {
+            assert_eq!(requires_reload(json.as_bytes()), expected, "{json}");
+        }
+    }
 
     #[test]
     fn an_exchange_names_both_tables() {

@@ -98,6 +98,20 @@ impl Job {
         tables.map(|o| TableId(o.id))
     }
 
+    /// The table that gets the rows which are committed under the id `old` after this job has
+    /// retired that id. `None` if the job has dropped or truncated the table instead.
+    #[doc(hidden)]
+    pub fn successor_of(&self, old: TableId) -> Option<TableId> {
+        use job_type::{ALTER_TABLE_PARTITIONING, EXCHANGE_TABLE_PARTITION, REMOVE_PARTITIONING};
+        // After an exchange, the plain table's old id identifies a partition of the table that the
+        // job describes.
+        let keeps_rows = matches!(
+            self.job_type,
+            ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING | EXCHANGE_TABLE_PARTITION
+        );
+        self.remaining_tables().next().filter(|_| keeps_rows && self.table_id == old.0)
+    }
+
     /// Whether the job changed a table that TiDB uses internally.
     pub fn is_internal(&self) -> bool {
         self.table_id > super::MAX_GLOBAL_ID

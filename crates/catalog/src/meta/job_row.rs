@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::job_type;
 use super::parse::canonical_json;
+use super::{SchemaDiff, job_type};
 use crate::row::stored_bytes;
 use crate::sql_name::SqlName as _;
 use crate::{Error, TableFilter};
@@ -183,11 +183,42 @@ impl JobStep {
                 || self.has_truncated_partitions())
     }
 
+    /// Whether TiDB has begun to run the job.
+    fn has_started(&self) -> bool {
+        const NOT_STARTED: [u8; 2] = [0, 8];
+        !NOT_STARTED.contains(&self.state)
+    }
+
+    /// Whether `diff` can be a step of this job.
+    #[doc(hidden)]
+    pub fn has_step(&self, diff: &SchemaDiff) -> bool {
+        self.has_started()
+            && self.table_id != 0
+            && [diff.table_id.0, diff.old_table_id.0].contains(&self.table_id)
+    }
+
+    /// The ids of the databases and tables that this job may have written so far, and other
+    /// numbers. The layout of a job's arguments depends on its type and on TiDB's version, so
+    /// every integer in them counts. The arguments of an unknown job do not count, because the
+    /// objects that it changes must be found by a reload.
+    pub(crate) fn involved_ids(&self) -> Vec<i64> {
+        let mut ids = Vec::new();
+        if !self.has_started() || self.job_type == job_type::FLASHBACK_CLUSTER {
+            return ids;
+        }
+        ids.push(if self.table_id == 0 { self.schema_id } else { self.table_id });
+        if job_type::is_known(self.job_type) {
+            let job: Value = serde_json::from_slice(&self.json).unwrap_or_default();
+            collect_integers(&job["raw_args"], &mut ids);
+            collect_integers(&job["binlog"]["TableInfo"]["id"], &mut ids);
+        }
+        ids
+    }
+
     /// Whether the job may already have visibly changed the name, the columns or the rows of
     /// `table`.
     pub fn may_have_changed(&self, table: &crate::TableRef) -> bool {
-        const NOT_STARTED: [u8; 2] = [0, 8];
-        if NOT_STARTED.contains(&self.state) {
+        if !self.has_started() {
             return false;
         }
         match self.job_type {
@@ -242,6 +273,16 @@ impl JobStep {
         for part in self.multi_schema_info.iter().flat_map(|info| info.sub_jobs.iter().flatten()) {
             indexes.retain(|index| !part.drops_index(&index["idx_name"]));
         }
+    }
+}
+
+fn collect_integers(value: &Value, integers: &mut Vec<i64>) {
+    match value {
+        Value::Array(values) => values.iter().for_each(|value| collect_integers(value, integers)),
+        Value::Object(fields) => {
+            fields.values().for_each(|value| collect_integers(value, integers))
+        }
+        _ => integers.extend(value.as_i64()),
     }
 }
 

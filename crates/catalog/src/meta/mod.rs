@@ -2,10 +2,10 @@
 //!
 //! `keys` locates the objects in TiKV. `parse`, `job` and `diff` parse their JSON with the help of
 //! `json_keys` and `json_types`, and `write` generates such JSON. `job_row` and `running_ddl`
-//! inspect unfinished DDLs. `enforced_indexes`, `early_job` and `notice` define what pumps add for
-//! their readers. `foreign_keys` reads the actions of foreign keys.
+//! inspect unfinished DDLs. `enforced_indexes`, `early_job`, `marker` and `notice` define what pumps
+//! add for their readers. `foreign_keys` reads the actions of foreign keys.
 
-mod diff;
+pub(crate) mod diff;
 mod early_job;
 mod enforced_indexes;
 mod foreign_keys;
@@ -15,6 +15,7 @@ pub mod job_type;
 mod json_keys;
 mod json_types;
 pub(crate) mod keys;
+pub(crate) mod marker;
 mod notice;
 mod parse;
 mod running_ddl;

@@ -56,6 +56,10 @@ pub(crate) struct Plan {
     pub(crate) loss: Option<PartitionLoss>,
     /// Whether `source` still has the partitions in `loss`.
     pub(crate) precedes_loss: bool,
+    /// Whether a key identifies each row, in `source` and in `target`.
+    pub(crate) has_row_key: bool,
+    /// The end of the partition reorganization that created `target`, if it is keyless; otherwise 0.
+    pub(crate) reorganized_until: u64,
 }
 
 impl Plan {
@@ -98,6 +102,8 @@ impl Plan {
             (0..target.columns.len()).filter(|at| is_newer(&target.columns[*at])).collect();
         let forms = target.columns.iter().map(|column| UsualForm::of(&column.ty)).collect();
         Ok(Plan {
+            has_row_key: source.row_key().is_some() && target.row_key().is_some(),
+            reorganized_until: 0,
             source,
             target,
             slots,
@@ -109,6 +115,11 @@ impl Plan {
             loss: None,
             precedes_loss: false,
         })
+    }
+
+    /// Whether TiDB stores the rows under a hidden row id, and not under their primary key.
+    pub(crate) fn has_row_ids(&self) -> bool {
+        matches!(self.handle, Handle::RowId)
     }
 
     /// Also decodes the values of virtual columns. TiDB writes them only for deleted rows.

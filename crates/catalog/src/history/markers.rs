@@ -1,0 +1,52 @@
+//! Looks up the changes that no job describes: the pumps' [markers](SchemaMarker), retired table
+//! ids, and rewritten foreign keys.
+
+use std::ops::Bound::{Excluded, Included};
+
+use binlog_types::{JobId, SchemaVersion, TableId};
+
+use super::SchemaHistory;
+use crate::meta::marker::SchemaMarker;
+
+/// A marker, and when its version became visible.
+#[derive(Clone, Debug)]
+pub(crate) struct DatedMarker {
+    pub(crate) marker: SchemaMarker,
+    pub(crate) version: SchemaVersion,
+    pub(crate) visible_at: u64,
+}
+
+impl SchemaHistory {
+    /// The markers of the versions above `after`, up to `through`, in order.
+    pub(crate) fn markers(
+        &self,
+        after: SchemaVersion,
+        through: SchemaVersion,
+    ) -> impl Iterator<Item = &DatedMarker> {
+        let bounds = (Excluded((after, i64::MAX)), Included((through.max(after), i64::MAX)));
+        self.markers.range(bounds).map(|(_, marker)| marker)
+    }
+
+    /// The job that has changed `table` at or below `version`, but is not in the history yet.
+    pub(crate) fn missing_job(&self, table: TableId, version: SchemaVersion) -> Option<JobId> {
+        let markers = self.markers(SchemaVersion(0), version);
+        markers.filter_map(|dated| dated.marker.job_of(table)).find(|id| self.job(*id).is_none())
+    }
+
+    /// The table that gets the rows of the id `old`, if a job at or below `version` has replaced
+    /// that id and kept the rows.
+    pub(crate) fn successor(&self, old: TableId, version: SchemaVersion) -> Option<TableId> {
+        let (retired_at, _) = self.versions_of(old)?.range(..=version).next_back()?;
+        self.job_of_version(*retired_at)?.successor_of(old)
+    }
+
+    /// The tables with foreign keys that have a new definition at exactly this version. A job that
+    /// renames a parent table or its columns also rewrites these, but does not describe them.
+    pub(crate) fn children_changed_at(
+        &self,
+        version: SchemaVersion,
+    ) -> impl Iterator<Item = TableId> {
+        let of_version = (version, TableId(i64::MIN))..=(version, TableId(i64::MAX));
+        self.child_versions.range(of_version).map(|(_, id)| *id)
+    }
+}

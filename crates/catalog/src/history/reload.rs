@@ -1,0 +1,125 @@
+//! Brings a stored schema history into line with a snapshot of TiDB's schema.
+//!
+//! A pump normally builds its history from DDL jobs, which is cheap and keeps every version. But it
+//! cannot interpret every change: FLASHBACK CLUSTER names no table, and each TiDB release has new
+//! job types. The pump then reads the whole schema, and stores what differs from its history. It
+//! does the same when it starts, which corrects what an earlier release has stored.
+
+use std::collections::{HashMap, HashSet};
+
+use binlog_proto::store::{ObjectKind, SchemaObject};
+use binlog_types::{SchemaVersion, Ts};
+use bytes::Bytes;
+
+use super::compare::SameContent as _;
+use super::ttl::{TtlRule, has_ttl};
+use crate::meta::marker::SchemaMarker;
+use crate::meta::{JobStep, cascading_keys, has_no_running_ddl, partition_ids};
+use crate::packed::{PackedTable, unpack_json};
+use crate::{Table, same_object};
+
+/// Why a pump reloads the schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReloadCause {
+    /// The pump has started. Readers can follow the jobs in its history.
+    Start,
+    /// The pump does not understand the snapshot's version, so all its changes are unexplained.
+    UnknownChange,
+}
+
+/// The whole schema at one version, for comparison with a stored history.
+#[derive(Clone, Copy, Debug)]
+pub struct Reload<'a> {
+    /// All databases and tables. They may be packed.
+    pub objects: &'a [SchemaObject],
+    /// Their schema version.
+    pub version: SchemaVersion,
+    /// A time at which that version was visible.
+    pub visible_at: Ts,
+}
+
+impl Reload<'_> {
+    /// Returns the objects that differ from `stored`, and drop markers for the missing ones. They
+    /// may be packed. `stored` has the newest version of each object, up to the reload's version.
+    pub fn differences(&self, stored: &[SchemaObject]) -> Vec<SchemaObject> {
+        let stamped = |object: &SchemaObject| SchemaObject {
+            schema_version: self.version.0,
+            finished_ts: self.visible_at.raw(),
+            ..object.clone()
+        };
+        let mut remaining: HashMap<_, _> = stored.iter().map(|old| (key(old), old)).collect();
+        let mut differences = Vec::new();
+        for object in self.objects {
+            if remaining.remove(&key(object)).is_none_or(|old| !has_same_definition(old, object)) {
+                differences.push(stamped(object));
+            }
+        }
+        let missing = stored.iter().filter(|old| !old.dropped && remaining.contains_key(&key(old)));
+        differences.extend(missing.map(|old| SchemaObject {
+            dropped: true,
+            json: Bytes::new(),
+            ..stamped(old)
+        }));
+        differences
+    }
+
+    /// Returns what a history lacks: the [differences](Self::differences), and a marker that makes
+    /// readers apply them. Leaves out the objects of `running_jobs`, which readers must get from
+    /// these jobs.
+    pub fn corrections(
+        &self,
+        stored: &[SchemaObject],
+        running_jobs: &[JobStep],
+        cause: ReloadCause,
+    ) -> Vec<SchemaObject> {
+        let involved: HashSet<i64> = running_jobs.iter().flat_map(JobStep::involved_ids).collect();
+        let is_in_ddl = |object: &SchemaObject| {
+            let is_table = object.kind() == ObjectKind::Table && !object.dropped;
+            involved.contains(&object.id)
+                || involved.contains(&object.parent_id)
+                || (is_table && !has_no_running_ddl(&unpack_json(&object.json)))
+        };
+        // A stored version never changes.
+        let of_version = stored.iter().filter(|old| old.schema_version == self.version.0);
+        let taken: HashSet<_> = of_version.clone().map(key).collect();
+        let mut objects = self.differences(stored);
+        objects.retain(|object| !taken.contains(&key(object)) && !is_in_ddl(object));
+
+        let unexplained = of_version.filter(|_| cause == ReloadCause::UnknownChange);
+        let ids = |kind: ObjectKind| {
+            let changed = objects.iter().chain(unexplained.clone());
+            Vec::from_iter(changed.filter(|object| object.kind() == kind).map(|object| object.id))
+        };
+        let (databases, tables) = (ids(ObjectKind::Database), ids(ObjectKind::Table));
+        if !databases.is_empty() || !tables.is_empty() {
+            tracing::warn!(version = %self.version, ?databases, ?tables, "reloaded the schema from \
+                TiKV, and found changes that no known DDL explains; readers flag the tables whose \
+                rows may be affected");
+            let marker = SchemaMarker::Reload { databases, tables };
+            objects.push(marker.into_object(self.version, self.visible_at));
+        }
+        objects
+    }
+}
+
+fn key(object: &SchemaObject) -> (i32, i64) {
+    (object.kind, object.id)
+}
+
+/// Compares what readers use. A job and TiKV have different counters and timestamps for one table.
+fn has_same_definition(stored: &SchemaObject, current: &SchemaObject) -> bool {
+    if stored.dropped || stored.parent_id != current.parent_id {
+        return false;
+    }
+    if stored.json == current.json || stored.kind() != ObjectKind::Table {
+        let current = SchemaObject { schema_version: stored.schema_version, ..current.clone() };
+        return same_object(stored, &current);
+    }
+    let parse = |object: &SchemaObject| PackedTable::parse(&object.json, SchemaVersion(0));
+    let (Ok(stored), Ok(current)) = (parse(stored), parse(current)) else { return false };
+    let details = |table: &Table| {
+        let json = &table.json;
+        (partition_ids(json), cascading_keys(table).ok(), TtlRule::of(json), has_ttl(json))
+    };
+    stored.has_same_content(&current) && details(&stored.unpack()) == details(&current.unpack())
+}
