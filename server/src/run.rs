@@ -1,5 +1,6 @@
 //! Starts and stops a pump. All steps are here, in order.
 
+mod backdated_renames;
 mod joining;
 mod store_opening;
 

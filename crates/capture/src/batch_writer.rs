@@ -1,22 +1,25 @@
 //! Writes the batches of a capture into a store.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use binlog_catalog::packed::unpack;
-use binlog_cluster::SchemaSnapshot;
+use binlog_catalog::internals::{Reload, ReloadCause};
+use binlog_catalog::meta::JobStep;
+use binlog_catalog::packed::{pack, unpack};
+use binlog_cluster::{PdClient, SchemaSnapshot};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_storage::{CaptureWriter, SchemaEntry, Store};
 use binlog_types::{CommitTs, SchemaVersion};
-use bytes::Bytes;
 use prost::Message as _;
 
+use crate::capture::Capture;
 use crate::error::Error;
 use crate::recorder::Batch;
 
 /// A snapshot is stored in parts of this size.
 const PART_BYTES: usize = 4 << 20;
 
-/// Stores schema objects and records. All methods block.
+/// Stores schema objects and records. All methods block while they write.
 #[derive(Debug)]
 pub struct BatchWriter {
     store: Store,
@@ -47,6 +50,53 @@ impl BatchWriter {
     /// All records at or below this commit_ts are stored.
     pub fn complete_through(&self) -> CommitTs {
         self.records.complete_through()
+    }
+
+    /// Stores what the history lacks, compared with the snapshot at which the capture starts.
+    /// `running_jobs` are those at the snapshot.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub fn correct_history(
+        &self,
+        snapshot: &SchemaSnapshot,
+        running_jobs: &[JobStep],
+    ) -> Result<(), Error> {
+        self.reload(snapshot, running_jobs, ReloadCause::Start)
+    }
+
+    /// Reloads the schema if the batch [asks for it](Batch::reload_at). Call this before
+    /// [`BatchWriter::write`], because readers do not ask again for a complete version.
+    ///
+    /// # Errors
+    /// When PD, TiKV or the store fails.
+    pub async fn reload_for(
+        &self,
+        batch: &Batch,
+        pd: &PdClient,
+        rollback_after: Duration,
+    ) -> Result<(), Error> {
+        let Some(at) = batch.reload_at else { return Ok(()) };
+        let snapshot = Capture::read_schema(pd, at, rollback_after).await?;
+        let running_jobs = Capture::read_jobs(pd, at, rollback_after).await?;
+        put_schema(&self.store, &batch.schema_objects, SchemaVersion(0))?;
+        self.reload(&snapshot, &running_jobs, ReloadCause::UnknownChange)
+    }
+
+    fn reload(
+        &self,
+        snapshot: &SchemaSnapshot,
+        running_jobs: &[JobStep],
+        cause: ReloadCause,
+    ) -> Result<(), Error> {
+        let version = snapshot.version;
+        let stored = newest_objects(&self.store, version)?;
+        let reload = Reload { objects: &snapshot.objects, version, visible_at: snapshot.ts };
+        put_in_parts(
+            &self.store,
+            &reload.corrections(&stored, running_jobs, cause),
+            SchemaVersion(0),
+        )
     }
 
     /// Stores a batch, and lets readers see its complete records.
@@ -84,50 +134,53 @@ fn put_schema(
     Ok(store.put_schema(entries, complete)?)
 }
 
-/// Brings the store's schema history to the state of the snapshot. Only the last part raises the
-/// store's version.
+/// Returns the newest version of each database and table up to `through`, packed.
+///
+/// # Errors
+/// When the store cannot be read.
+pub fn newest_objects(
+    store: &Store,
+    through: SchemaVersion,
+) -> Result<Vec<SchemaObject>, binlog_storage::Error> {
+    let kinds = [ObjectKind::Database as u8, ObjectKind::Table as u8];
+    let ids = store.schema_ids(SchemaVersion(-1))?.into_iter();
+    let ids = ids.filter(|id| kinds.contains(&id.kind) && id.schema_version <= through);
+    // The ids are sorted by version, so the newest one of each object remains.
+    let newest: BTreeMap<_, _> = ids.map(|id| ((id.kind, id.id), id)).collect();
+    let mut objects = Vec::with_capacity(newest.len());
+    for id in newest.into_values() {
+        let entry = store.schema_entry(id)?;
+        objects.extend(entry.and_then(|entry| SchemaObject::decode(entry.value).ok()).map(pack));
+    }
+    Ok(objects)
+}
+
+/// Brings the store's schema history to the state of the snapshot.
 fn put_snapshot(
     store: &Store,
     snapshot: &SchemaSnapshot,
     version: SchemaVersion,
 ) -> Result<(), Error> {
-    let ids = store.schema_ids(SchemaVersion(-1))?.into_iter();
-    let ids = ids
-        .filter(|id| id.kind == ObjectKind::Database as u8 || id.kind == ObjectKind::Table as u8);
-    // The ids are sorted by version, so the newest one of each object remains.
-    let mut newest: BTreeMap<_, _> = ids.map(|id| ((i32::from(id.kind), id.id), id)).collect();
-    let read = |id| {
-        Ok::<_, Error>(
-            store.schema_entry(id)?.and_then(|entry| SchemaObject::decode(entry.value).ok()),
-        )
-    };
-    let stamped = |object| SchemaObject {
-        schema_version: version.0,
-        finished_ts: snapshot.ts.raw(),
-        ..object
-    };
+    let reload = Reload { objects: &snapshot.objects, version, visible_at: snapshot.ts };
+    let objects = reload.differences(&newest_objects(store, snapshot.version)?);
+    put_in_parts(store, &objects, snapshot.version)
+}
+
+/// Unpacks and stores objects. Only the last part raises the store's version to `complete`.
+fn put_in_parts(
+    store: &Store,
+    objects: &[SchemaObject],
+    complete: SchemaVersion,
+) -> Result<(), Error> {
     let mut part = Vec::new();
     let mut bytes = 0;
-    for object in snapshot.objects.iter().map(unpack) {
-        let stored = newest.remove(&(object.kind, object.id)).map(read).transpose()?.flatten();
-        if stored
-            .is_none_or(|stored| stored.json != object.json || stored.parent_id != object.parent_id)
-        {
-            bytes += object.json.len();
-            part.push(stamped(object));
-        }
+    for object in objects.iter().map(unpack) {
+        bytes += object.json.len();
+        part.push(object);
         if bytes >= PART_BYTES {
             put_schema(store, &std::mem::take(&mut part), SchemaVersion(0))?;
             bytes = 0;
         }
     }
-    // The remaining objects are not in the snapshot, so mark them as dropped.
-    for id in newest.into_values() {
-        if let Some(object) = read(id)?
-            && !object.dropped
-        {
-            part.push(stamped(SchemaObject { dropped: true, json: Bytes::new(), ..object }));
-        }
-    }
-    put_schema(store, &part, snapshot.version)
+    put_schema(store, &part, complete)
 }

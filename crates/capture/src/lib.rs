@@ -36,7 +36,7 @@ mod subscriber;
 #[doc(hidden)]
 pub mod internals;
 
-pub use batch_writer::{BatchWriter, schema_entry};
+pub use batch_writer::{BatchWriter, newest_objects, schema_entry};
 pub use capture::{Capture, ranges_of_tables};
 pub use change::{Change, Images};
 pub use change_feed::{ChangeFeed, MemoryLimit};

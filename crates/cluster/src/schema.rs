@@ -1,8 +1,9 @@
 //! Reads the schema history of a TiDB cluster from TiKV, and follows its changes.
 //!
 //! [`SchemaFollower`] polls TiKV through `reader`, and asks `version_tracker` which versions are
-//! complete. `requests` holds the jobs that readers ask for by id. `snapshot` and `collations` use
-//! `reader` for single reads, without a follower.
+//! complete. `jobs` stores finished jobs, and `requests` holds those that readers ask for by id.
+//! `reload` reads the whole schema where jobs and diffs are not enough. `snapshot` and `collations`
+//! use `reader` for single reads, without a follower.
 //!
 //! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the
 //! ids of the changed objects. The *job* of a finished DDL contains the full definition of the
@@ -20,32 +21,29 @@
 
 mod collations;
 mod error;
+mod jobs;
 mod reader;
+mod reload;
 mod requests;
 mod snapshot;
 mod version_tracker;
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::meta::{self, Job};
+use binlog_catalog::internals::SchemaMarker;
+use binlog_catalog::meta::{self, JobStep};
 use binlog_proto::store::SchemaObject;
-use binlog_types::{ClockHandle, JobId, SchemaVersion, Ts};
+use binlog_types::{ClockHandle, SchemaVersion, Ts};
 
 pub use self::collations::compares_bytes;
 pub use self::error::{FollowError, SchemaStorageError};
-use self::reader::{MetaReader, RawJob, TablePage};
+use self::reader::{MetaReader, TablePage, VersionDiff};
 pub use self::requests::JobRequests;
 pub use self::snapshot::SchemaSnapshot;
 use self::version_tracker::{CreatedDatabase, IndexDrops, TableInDdl, VersionTracker, object_key};
 use crate::{PdClient, TikvClient};
-
-/// Jobs do not finish in id order, so after a schema change the follower rereads this many ids
-/// below the highest one. Jobs with lower ids are read only on request.
-const JOB_OVERLAP: i64 = 4096;
-/// How often to reread the `JOB_OVERLAP` window while some versions are incomplete.
-const OVERLAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Stores the schema objects that a [`SchemaFollower`] reads.
 pub trait SchemaStorage: Send + Sync {
@@ -69,6 +67,16 @@ pub trait SchemaStorage: Send + Sync {
     /// # Errors
     /// When it cannot be read.
     fn has_object(&self, object: &SchemaObject) -> Result<bool, SchemaStorageError>;
+
+    /// The newest version of each database and table, up to `through`. Tables may be
+    /// [packed](binlog_catalog::packed).
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    fn newest_objects(
+        &self,
+        through: SchemaVersion,
+    ) -> Result<Vec<SchemaObject>, SchemaStorageError>;
 
     /// Stores objects. Afterwards the history is complete up to `complete_version`.
     fn save(
@@ -99,8 +107,12 @@ pub struct SchemaFollower<K> {
     /// The history is needed only after this version and `start_ts`. See `starting_after`.
     start_version: SchemaVersion,
     start_ts: Ts,
-    /// Whether the snapshot was read.
+    /// Whether the history has the objects that predate it.
     has_snapshot: bool,
+    /// The versions that need a reload, because the follower does not understand their diffs.
+    unknown_versions: BTreeSet<SchemaVersion>,
+    /// Whether the stored history still has to be compared with the present schema.
+    needs_reload: bool,
 }
 
 impl<K: SchemaStorage> SchemaFollower<K> {
@@ -109,6 +121,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     pub fn new(pd: PdClient, storage: K, requests: Arc<JobRequests>, clock: ClockHandle) -> Self {
         let reader = MetaReader::new(TikvClient::new(pd.clone()));
         let tracker = VersionTracker::new(storage.complete_version());
+        let has_history = storage.complete_version() > SchemaVersion(0);
         SchemaFollower {
             storage,
             clock,
@@ -122,7 +135,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             last_poll_ts: Ts::ZERO,
             start_version: SchemaVersion(0),
             start_ts: Ts::ZERO,
-            has_snapshot: false,
+            has_snapshot: has_history,
+            unknown_versions: BTreeSet::new(),
+            needs_reload: has_history,
         }
     }
 
@@ -157,21 +172,38 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         }
         self.last_poll_ts = read_ts;
         if version <= self.tracker.complete_through() {
+            self.reload_if_due(read_ts).await?;
             return Ok(true);
         }
         let through = self.tracker.find_complete_through(version, self.clock.monotonic());
         if through > self.tracker.complete_through() {
-            let mut objects = self.read_tables_without_job(through, version, read_ts).await?;
+            let running = if self.tracker.has_steps_without_job(through) {
+                self.reader.running_jobs(read_ts).await?
+            } else {
+                Vec::new()
+            };
+            let mut objects =
+                self.read_tables_without_job(through, version, &running, read_ts).await?;
+            objects.extend(self.mark_unfinished_jobs(through, &running).await?);
             objects.extend(self.read_databases(through, read_ts).await?);
             // A table has one list of enforced indexes for each version. The mark of a job in
             // effect includes that list, so the mark replaces the plain list.
-            let marks = self.read_jobs_in_effect(through, read_ts).await?;
+            let marks = self.read_jobs_in_effect(through, &running, read_ts).await?;
             let marked: HashSet<_> =
                 marks.iter().map(|mark| (mark.id, mark.schema_version)).collect();
             let lists = self.read_enforced_indexes(through, read_ts).await?.into_iter();
             objects.extend(
                 lists.filter(|list| !marked.contains(&(list.id, list.schema_version))).chain(marks),
             );
+            // Readers do not ask again for a complete version, so reloads come first.
+            if self.needs_reload || !self.unknown_versions.is_empty() {
+                let objects = std::mem::take(&mut objects);
+                self.storage.save(objects, self.tracker.complete_through()).await?;
+                self.reload_unknown_versions(through).await?;
+                if through == version {
+                    self.reload_if_due(read_ts).await?;
+                }
+            }
             self.storage.save(objects, through).await?;
             self.tracker.advance(through);
             tracing::info!(version = %through, "stored new schema versions");
@@ -179,100 +211,16 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(through == version)
     }
 
-    /// Reads the jobs above the highest id read so far. Rereads the `JOB_OVERLAP` window if the
-    /// version has changed or some versions are incomplete. Reads all jobs if the stored history is
-    /// empty.
-    async fn read_jobs(&mut self, version: SchemaVersion, read_ts: Ts) -> Result<(), FollowError> {
-        let highest_job = match self.highest_job {
-            Some(highest_job) => highest_job,
-            // No version is complete: the first poll has not run or was interrupted. Read all jobs.
-            None if self.tracker.complete_through() == SchemaVersion(0) => 0,
-            None => self.storage.highest_job()?,
-        };
-        let now = self.clock.monotonic();
-        let is_due = now.saturating_sub(self.overlap_read_at) >= OVERLAP_INTERVAL;
-        let rereads_overlap =
-            version != self.overlap_version || (!self.tracker.all_complete() && is_due);
-        let first_id = if rereads_overlap { highest_job - JOB_OVERLAP } else { highest_job + 1 };
-        let mut first_id = first_id.max(0);
-        let mut highest = highest_job;
-        loop {
-            let page = self.reader.jobs(first_id, read_ts).await?;
-            let Some(last_id) = page.last().map(|job| job.id) else { break };
-            let new_jobs = page.into_iter().filter(|job| !self.tracker.knows_job(job.id)).collect();
-            self.save_jobs(new_jobs).await?;
-            highest = highest.max(last_id);
-            first_id = last_id + 1;
-        }
-        if self.highest_job != Some(highest) {
-            self.storage.save_highest_job(highest).await?;
-            self.highest_job = Some(highest);
-        }
-        if rereads_overlap {
-            self.overlap_version = version;
-            self.overlap_read_at = now;
-        }
-        self.tracker.forget_jobs(highest - JOB_OVERLAP);
-        Ok(())
-    }
-
-    /// Reads the requested jobs, even if they were read before, because the storage may have
-    /// deleted them.
-    async fn read_requested_jobs(
-        &mut self,
-        job_ids: Vec<JobId>,
-        read_ts: Ts,
-    ) -> Result<(), FollowError> {
-        for id in job_ids {
-            let Some(job) = self.reader.job(id, read_ts).await? else { continue };
-            self.save_jobs(vec![job]).await?;
-            self.requests.remove(id);
-        }
-        Ok(())
-    }
-
-    /// Stores jobs and the objects in them.
-    async fn save_jobs(&mut self, jobs: Vec<RawJob>) -> Result<(), FollowError> {
-        let mut objects = Vec::new();
-        let mut parsed_jobs = Vec::new();
-        for raw_job in jobs {
-            let parsed = meta::objects_of_job(&raw_job.json)
-                .and_then(|job_objects| Ok((Job::parse(&raw_job.json)?, job_objects)));
-            match parsed {
-                Ok((job, job_objects)) => {
-                    objects.extend(job_objects.iter().cloned());
-                    parsed_jobs.push((raw_job.id, Some((job, job_objects))));
-                }
-                // An unreadable job must not hold up the others. A reader that needs it reports the
-                // error.
-                Err(error) => {
-                    tracing::warn!(job = raw_job.id, %error, "cannot decode a DDL job; a drainer \
-                        that needs it reports the error");
-                    objects.push(meta::unreadable_job(raw_job.id, &raw_job.json));
-                    parsed_jobs.push((raw_job.id, None));
-                }
-            }
-        }
-        if !objects.is_empty() {
-            self.storage.save(objects, self.tracker.complete_through()).await?;
-        }
-        // Update the tracker only after saving, so that the next poll rereads the jobs if saving
-        // fails.
-        for (id, parsed) in parsed_jobs {
-            match parsed {
-                Some((job, job_objects)) => self.tracker.add_job(&job, &job_objects),
-                None => self.tracker.add_unreadable_job(id),
-            }
-        }
-        Ok(())
-    }
-
     async fn read_diffs(&mut self, version: SchemaVersion, read_ts: Ts) -> Result<(), FollowError> {
         let unread = self.tracker.unread_diffs(version);
-        for (diff_version, diff) in self.reader.diffs(unread, read_ts).await? {
+        for read in self.reader.diffs(unread, read_ts).await? {
+            let VersionDiff { version: diff_version, diff, requires_reload } = read;
+            if requires_reload {
+                self.unknown_versions.insert(diff_version);
+            }
             // TiDB raises the version in one transaction and writes the diff in the next, so the
             // newest diff may not exist yet.
-            if diff.is_some() || diff_version < version {
+            if diff.is_some() || requires_reload || diff_version < version {
                 self.tracker.add_diff(diff_version, diff, self.last_poll_ts);
             } else {
                 self.tracker.add_version_without_diff(diff_version);
@@ -327,14 +275,16 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         &self,
         through: SchemaVersion,
         version: SchemaVersion,
+        running: &[JobStep],
         read_ts: Ts,
     ) -> Result<Vec<SchemaObject>, FollowError> {
         let mut objects = Vec::new();
-        for change in self.tracker.tables_without_job(through, version) {
+        for change in self.tracker.tables_without_job(through, version, running) {
             // The table stays the same until the next version that changes it.
             let table_ts = change.next_change.unwrap_or(read_ts);
-            match self.reader.table(change.database, change.table, change.version, table_ts).await?
-            {
+            let table =
+                self.reader.table(change.database, change.table, change.version, table_ts).await?;
+            let object = match table {
                 // A DDL is running on the table. Rows are decoded with the previous version until
                 // the DDL's job provides the final definition.
                 Some(table) if !meta::has_no_running_ddl(&table.json) => {
@@ -343,9 +293,10 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                         version = %change.version,
                         "skipped a table that a DDL is changing"
                     );
+                    continue;
                 }
-                Some(table) => objects.push(table),
-                None if change.was_dropped() => objects.push(change.drop_marker()),
+                Some(table) => table,
+                None if change.was_dropped() => change.drop_marker(),
                 // The table is not visible at `table_ts`, perhaps because of TiKV's GC. Keep using
                 // its previous definition.
                 None => {
@@ -354,14 +305,39 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                         version = %change.version,
                         "no table of that version"
                     );
+                    continue;
                 }
-            }
+            };
+            // The table's own timestamp may be that of an earlier DDL.
+            let estimate = object.finished_ts.max(change.newer_than.raw());
+            let finished_ts =
+                self.reader.visible_at(change.version).await?.map_or(estimate, Ts::raw);
+            objects.push(SchemaObject { finished_ts, ..object });
         }
         Ok(objects)
     }
-}
 
-impl<K: SchemaStorage> SchemaFollower<K> {
+    /// Returns a marker for each job whose last version is stored before the job itself.
+    async fn mark_unfinished_jobs(
+        &self,
+        through: SchemaVersion,
+        running: &[JobStep],
+    ) -> Result<Vec<SchemaObject>, FollowError> {
+        let mut markers = Vec::new();
+        for job in running {
+            let Some(version) = job.last_version().filter(|last| *last <= through) else {
+                continue;
+            };
+            let Some(tables) = self.tracker.table_ids(version).filter(|ids| !ids.is_empty()) else {
+                continue;
+            };
+            let visible_at = self.reader.visible_at(version).await?.unwrap_or(job.start_ts());
+            let marker = SchemaMarker::UnfinishedJob { job: job.id, tables };
+            markers.push(marker.into_object(version, visible_at));
+        }
+        Ok(markers)
+    }
+
     /// Reads the databases that versions up to `through` created, and whose jobs are still missing.
     async fn read_databases(
         &self,
@@ -384,16 +360,11 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     async fn read_jobs_in_effect(
         &self,
         through: SchemaVersion,
+        running: &[JobStep],
         read_ts: Ts,
     ) -> Result<Vec<SchemaObject>, FollowError> {
-        let steps = self.tracker.steps_of_early_jobs(through);
-        let running = if steps.iter().any(|(_, job)| job.is_none()) {
-            self.reader.running_jobs(read_ts).await?
-        } else {
-            Vec::new()
-        };
         let mut marks = Vec::new();
-        for (diff, ended) in steps {
+        for (diff, ended) in self.tracker.steps_of_early_jobs(through) {
             // The jobs on a table run in the order of their ids.
             let job = ended.or_else(|| running.iter().find(|job| job.table_id == diff.table_id.0));
             let Some(job) = job.filter(|job| job.was_in_effect_at(diff)) else { continue };

@@ -2,6 +2,7 @@
 
 use binlog_storage::{Options, Store};
 
+use super::backdated_renames;
 use crate::data_dir::DataDir;
 use crate::error::Error;
 use crate::membership::cluster_access::ClusterAccess;
@@ -19,6 +20,9 @@ pub(super) async fn open_store_for_source(
     let store = open_store(data_dir, settings, options.clone()).await?;
     capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry)
         .await?;
+    if store.captured_after().is_none() {
+        backdated_renames::correct(&store).map_err(Error::store("correct the schema history"))?;
+    }
     let (Some(capture), Some(pd), None) =
         (settings.capture, &cluster_access.pd, store.captured_after())
     else {

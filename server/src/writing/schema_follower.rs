@@ -83,6 +83,13 @@ impl SchemaStorage for PumpSchemaStorage {
         Ok(!self.0.store.schema_object(entry.kind, entry.id)?.is_empty())
     }
 
+    fn newest_objects(
+        &self,
+        through: SchemaVersion,
+    ) -> Result<Vec<SchemaObject>, SchemaStorageError> {
+        Ok(binlog_capture::newest_objects(&self.0.store, through)?)
+    }
+
     async fn save(
         &self,
         objects: Vec<SchemaObject>,

@@ -52,6 +52,10 @@ pub struct Batch {
     pub fragments: Vec<Fragment>,
     /// All records at or below this commit_ts are in this batch or an earlier one.
     pub complete_through: CommitTs,
+    /// The commit_ts of a schema change that only a reload from TiKV shows completely. A later
+    /// batch, or this one, is complete through exactly this commit_ts, so that a new capture can
+    /// continue there with the reloaded schema.
+    pub reload_at: Option<CommitTs>,
 }
 
 #[derive(Debug)]
@@ -72,6 +76,8 @@ pub(crate) struct Recorder {
     /// The first change after `keys_added_by`. It goes back to the feed, because changes in the new
     /// key ranges may sort before it.
     deferred_change: Option<Change>,
+    /// The pending [`Batch::reload_at`]. No batch goes beyond it.
+    reload_at: Option<CommitTs>,
     complete_through: CommitTs,
     directory: PathBuf,
 }
@@ -105,6 +111,7 @@ impl Recorder {
             last_id: None,
             keys_added_by: None,
             deferred_change: None,
+            reload_at: None,
             complete_through: after,
             directory,
         }
@@ -121,7 +128,7 @@ impl Recorder {
         feed: &mut ChangeFeed,
         resolved: CommitTs,
     ) -> Result<Batch, Error> {
-        let batch = self.convert(|| feed.next_change(resolved), resolved)?;
+        let batch = self.convert(|limit| feed.next_change(limit), resolved)?;
         if let Some(change) = self.deferred_change.take() {
             feed.put_back(change);
         }
@@ -130,18 +137,19 @@ impl Recorder {
 
     fn convert(
         &mut self,
-        mut next_change: impl FnMut() -> Result<Option<Change>, Error>,
+        mut next_change: impl FnMut(CommitTs) -> Result<Option<Change>, Error>,
         resolved: CommitTs,
     ) -> Result<Batch, Error> {
         let mut batch = Batch::default();
         let mut bytes = 0;
         while bytes < BATCH_BYTES && !self.schema.has_new_ids() {
+            let limit = self.reload_at.unwrap_or(resolved);
             if let Some(fragment) =
                 self.next_fragment().map_err(|source| self.file_error(source))?
             {
                 bytes += fragment.size();
                 batch.fragments.push(fragment);
-            } else if let Some(change) = next_change()? {
+            } else if let Some(change) = next_change(limit)? {
                 bytes += change.images.memory(&change.key);
                 if self.open.as_ref().is_some_and(|open| open.id != change.transaction) {
                     self.finish_transaction(&mut batch, Some(change.transaction))?;
@@ -154,7 +162,7 @@ impl Recorder {
             } else if self.open.is_some() {
                 self.finish_transaction(&mut batch, None)?;
             } else {
-                self.complete_through = resolved;
+                self.complete_through = self.reload_at.take().unwrap_or(resolved);
                 break;
             }
         }
@@ -191,7 +199,11 @@ impl Recorder {
                 }
                 open.schema_writes
                     .add_key(&key, images.new)
-                    .map_err(error("a change of the schema"))
+                    .map_err(error("a change of the schema"))?;
+                if open.schema_writes.requires_reload {
+                    self.reload_at = Some(id.commit_ts);
+                }
+                Ok(())
             }
             // Equal timestamps mark an imported row; see `matching`.
             Some((key_id, _)) if id.start_ts.raw() == id.commit_ts.raw() => {
@@ -281,6 +293,7 @@ impl Recorder {
                 schema_writes.ended_jobs.push(job.clone());
             }
         }
+        let requires_reload = schema_writes.requires_reload;
         let update = self.schema.apply(schema_writes, commit_ts);
         let update = update
             .map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
@@ -289,6 +302,14 @@ impl Recorder {
         }
         batch.schema_objects.extend(update.objects);
         self.early_jobs.recorded.extend(update.early_jobs);
+        if requires_reload {
+            batch.reload_at = Some(commit_ts);
+            // Readers apply a reload with the first record of its version, so it needs one.
+            if update.done_jobs.is_empty() {
+                let notice = Notice::default().into_payload(self.schema.version());
+                self.push(&mut id, Payload::from(notice), None);
+            }
+        }
         for job in update.done_jobs {
             // Never send the state 1: readers would take the record for an early binlog of an
             // unfinished job.

@@ -54,7 +54,12 @@ fn put(key: Bytes, value: Option<Vec<u8>>) -> Write {
 /// The writes of a DDL step that leaves `table`.
 fn step(version: i64, table: &Table) -> Vec<Write> {
     let table = put(meta::table_key(2, table.id), Some(meta::table_json(table)));
-    vec![table, put(meta::diff_key(SchemaVersion(version)), Some(b"{}".to_vec()))]
+    vec![table, diff(version, job_type::ADD_COLUMN)]
+}
+
+fn diff(version: i64, job_type: u8) -> Write {
+    let json = format!(r#"{{"version":{version},"type":{job_type}}}"#);
+    put(meta::diff_key(SchemaVersion(version)), Some(json.into()))
 }
 
 fn done_job(job_type: u8, schema_version: i64, table: &Table) -> Write {
@@ -126,7 +131,7 @@ fn events_from(
     let mut payload = Vec::new();
     while recorder.complete_through() < CommitTs::MAX {
         let before = recorder.complete_through();
-        let batch = recorder.convert(|| Ok(changes.next()), CommitTs::MAX).unwrap();
+        let batch = recorder.convert(|_| Ok(changes.next()), CommitTs::MAX).unwrap();
         assert!(batch.fragments.iter().all(|fragment| fragment.commit_ts > before));
         assert!(batch.fragments.iter().map(Fragment::size).sum::<usize>() < 2 * BATCH_BYTES);
         reader.add_schema_objects(batch.schema_objects, batch.schema_version).unwrap();
@@ -400,7 +405,48 @@ fn a_notice_never_takes_the_identity_of_another_record() {
             RecordId { commit_ts: CommitTs::new(20), start_ts: StartTs::new(start_ts) };
         writes.into_iter().map(move |(key, images)| Change { transaction, key, images })
     });
-    let batch = recorder.convert(|| Ok(changes.next()), CommitTs::MAX).unwrap();
+    let batch = recorder.convert(|_| Ok(changes.next()), CommitTs::MAX).unwrap();
     let records: Vec<_> = batch.fragments.iter().map(|f| (f.start_ts.raw(), f.ddl)).collect();
     assert_eq!(records, [(16, false), (17, true), (18, false), (19, false)]);
+}
+
+/// Converts the transactions, which commit at 10, 20 and so on. Returns the batches.
+fn batches(snapshot: &SchemaSnapshot, transactions: Vec<Vec<Write>>) -> Vec<Batch> {
+    let mut recorder = recorder(snapshot);
+    let changes = transactions.into_iter().zip(1..).flat_map(|(writes, number)| {
+        let (start_ts, commit_ts) = (StartTs::new(10 * number - 5), CommitTs::new(10 * number));
+        let transaction = RecordId { commit_ts, start_ts };
+        writes.into_iter().map(move |(key, images)| Change { transaction, key, images })
+    });
+    let mut changes = changes.peekable();
+    let mut batches = Vec::new();
+    while recorder.complete_through() < CommitTs::MAX {
+        let next = |limit| Ok(changes.next_if(|change| change.transaction.commit_ts <= limit));
+        batches.push(recorder.convert(next, CommitTs::MAX).unwrap());
+    }
+    batches
+}
+
+#[test]
+fn a_batch_ends_at_a_diff_that_requires_a_reload_and_has_a_record_for_it() {
+    let insert = |id| vec![code(10, id, None, Some(id))];
+    let batches = batches(&snapshot(), vec![insert(1), vec![diff(2, 200)], insert(2)]);
+    let summary = |batch: &Batch| (batch.fragments.len(), batch.reload_at, batch.complete_through);
+    let reload = CommitTs::new(20);
+    let expected = [(2, Some(reload), reload), (1, None, CommitTs::MAX)];
+    assert_eq!(Vec::from_iter(batches.iter().map(summary)), expected);
+}
+
+#[test]
+fn a_table_that_an_earlier_step_has_written_is_stored_with_the_job() {
+    let running = br#"{"id":90,"type":14,"table_id":10,"state":1}"#;
+    let job_row = Some(stored(&[(5, Datum::Bytes(running[..].into()))]));
+    let mut first = step(2, &table(10));
+    first.push(put(meta::table_key(2, TableId(11)), Some(meta::table_json(&table(11)))));
+    first.push((row_key(JOB_TABLE_ID, 90), Images { old: None, new: job_row }));
+    let last =
+        vec![diff(3, job_type::RENAME_TABLE), done_job(job_type::RENAME_TABLE, 3, &table(10))];
+    let objects = batches(&snapshot(), vec![first, last]).remove(0).schema_objects;
+    let ids = Vec::from_iter(objects.iter().map(|object| (object.id, object.schema_version)));
+    assert_eq!(ids, [(10, 3), (90, 3), (11, 3)]);
 }

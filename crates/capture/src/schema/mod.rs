@@ -19,11 +19,13 @@ mod tables;
 mod tests;
 mod writes;
 
-use binlog_catalog::meta::{self, JobStep};
+use std::collections::{BTreeSet, HashMap};
+
+use binlog_catalog::meta::{self, JobStep, MetaKey};
 use binlog_catalog::{Error as CatalogError, TableFilter};
 use binlog_cluster::SchemaSnapshot;
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_types::{CommitTs, SchemaVersion};
+use binlog_types::{CommitTs, SchemaVersion, TableId};
 use bytes::Bytes;
 
 pub use self::selection::Reach;
@@ -38,6 +40,8 @@ use crate::error::Error;
 pub(crate) struct Schema {
     version: SchemaVersion,
     tables: Tables,
+    /// The tables that the earlier steps of each running job have written, by the job's id.
+    written_by_job: HashMap<i64, BTreeSet<TableId>>,
 }
 
 /// What readers must learn from a transaction.
@@ -105,7 +109,7 @@ impl Schema {
     fn from_snapshot(mut tables: Tables, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
         let filled = tables.apply_step(&[], &snapshot.objects, DdlStep::Last);
         filled.map_err(Error::undecodable(|| "the schema".to_owned(), snapshot.ts.into()))?;
-        Ok(Schema { version: snapshot.version, tables })
+        Ok(Schema { version: snapshot.version, tables, written_by_job: HashMap::new() })
     }
 
     /// The last schema version that has become visible.
@@ -140,7 +144,15 @@ impl Schema {
         writes: SchemaWrites,
         commit_ts: CommitTs,
     ) -> Result<SchemaUpdate, CatalogError> {
-        let SchemaWrites { version, written, removed, ended_jobs, cleaned_up_jobs } = writes;
+        let SchemaWrites {
+            version,
+            written,
+            removed,
+            running_job,
+            ended_jobs,
+            cleaned_up_jobs,
+            ..
+        } = writes;
         self.version = self.version.max(version);
         let mut update = SchemaUpdate::default();
         let step = if ended_jobs.is_empty() { DdlStep::Intermediate } else { DdlStep::Last };
@@ -155,6 +167,11 @@ impl Schema {
                 let table = stamped(table, self.version.0);
                 update.objects.push(meta::enforced_indexes_object(&table)?);
             }
+        }
+        if let Some(job) = running_job {
+            let tables = written.iter().filter(|object| object.kind() == ObjectKind::Table);
+            let ids = tables.map(|table| TableId(table.id));
+            self.written_by_job.entry(job).or_default().extend(ids);
         }
         for job in cleaned_up_jobs {
             self.tables.end_ddl(job.table_id);
@@ -179,6 +196,12 @@ impl Schema {
                 };
                 job = job.completed(self.version, &table.ok_or_else(no_table)?.json)?;
             }
+            // The first step of a RENAME rewrites the foreign keys that refer to its tables.
+            let written_earlier = self.written_by_job.remove(&job.id).unwrap_or_default();
+            let written_earlier = Vec::from_iter(
+                written_earlier.into_iter().filter_map(|id| self.tables.at_rest(id)),
+            );
+            written_earlier.iter().for_each(|table| self.tables.end_ddl(table.id));
             if !job.is_done() {
                 continue;
             }
@@ -193,10 +216,8 @@ impl Schema {
                 self.tables.end_ddl(table.id);
             }
             // Some jobs omit a changed table, or the database to which a table has moved.
-            for table in written
-                .iter()
-                .filter(|object| object.kind() == ObjectKind::Table && job_version > 0)
-            {
+            let all_written = written.iter().chain(&written_earlier);
+            for table in all_written.filter(|o| o.kind() == ObjectKind::Table && job_version > 0) {
                 match objects
                     .iter_mut()
                     .find(|object| (object.kind, object.id) == (table.kind, table.id))
@@ -206,6 +227,17 @@ impl Schema {
                     }
                     Some(_) => {}
                     None => objects.push(stamped(table, job_version)),
+                }
+            }
+            // Some also omit a removed table, such as the view that CREATE OR REPLACE VIEW replaces.
+            for key in removed.iter().filter(|_| job_version > 0) {
+                if let MetaKey::Table { database, id } = *key
+                    && !objects.iter().any(|o| (o.kind(), o.id) == (ObjectKind::Table, id.0))
+                {
+                    let kind = ObjectKind::Table as i32;
+                    let table = SchemaObject { kind, id: id.0, ..SchemaObject::default() };
+                    let marker = SchemaObject { dropped: true, parent_id: database, ..table };
+                    objects.push(stamped(&marker, job_version));
                 }
             }
             self.version = self.version.max(SchemaVersion(job_version));

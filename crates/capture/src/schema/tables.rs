@@ -121,6 +121,19 @@ impl Tables {
         self.by_key_id.get(&key_id).or_else(|| self.by_copy_id.get(&key_id)).map(|id| id.0)
     }
 
+    /// A table's present definition. `None` if it does not exist, or a DDL is changing it.
+    pub(super) fn at_rest(&self, id: TableId) -> Option<SchemaObject> {
+        let entry = self.tables.get(&id)?;
+        let json = entry.table.unpack().json.clone();
+        meta::has_no_running_ddl(&json).then(|| SchemaObject {
+            kind: ObjectKind::Table as i32,
+            id: id.0,
+            parent_id: entry.database,
+            json,
+            ..SchemaObject::default()
+        })
+    }
+
     pub(super) fn imported_table(&self, key_id: i64, handle: &[u8], row: Bytes) -> Option<i64> {
         let Entry { database, table, .. } = self.tables.get(&TableId(key_id))?;
         if &*table.name != IMPORT_JOBS || self.database_names.get(database)? != SYSTEM_DATABASE {

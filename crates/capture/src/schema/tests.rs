@@ -58,7 +58,7 @@ fn a_renamed_table_is_captured_until_readers_learn_its_new_name() {
     let mut schema = Schema::of_tables(&snapshot(), customers()).unwrap();
     let table = r#"{"id": 12, "name": "clients"}"#;
     let first_step = SchemaWrites {
-        removed: vec![meta::MetaKey::Table { database: 1, id: TableId(12) }],
+        removed: vec![MetaKey::Table { database: 1, id: TableId(12) }],
         written: vec![SchemaObject {
             kind: ObjectKind::Table as i32,
             id: 12,

@@ -1,6 +1,7 @@
 //! Collects what one transaction has written to TiDB's schema and to its table of DDL jobs.
 
 use binlog_catalog::Error;
+use binlog_catalog::internals::requires_reload;
 use binlog_catalog::meta::{self, JobStep, MetaKey};
 use binlog_proto::store::SchemaObject;
 use binlog_types::SchemaVersion;
@@ -16,6 +17,10 @@ pub(crate) struct SchemaWrites {
     pub(super) written: Vec<SchemaObject>,
     /// Deleted databases and tables. A table that moves to another database is also in `written`.
     pub(super) removed: Vec<MetaKey>,
+    /// Whether the diff of `version` does not tell what has changed.
+    pub(crate) requires_reload: bool,
+    /// The job that makes a step with this transaction, and continues.
+    pub(super) running_job: Option<i64>,
     /// The jobs that end or take effect with this transaction.
     pub(crate) ended_jobs: Vec<JobStep>,
     /// The jobs that end with this transaction, and have taken effect with an earlier one.
@@ -42,7 +47,10 @@ impl SchemaWrites {
             (MetaKey::Table { database, .. }, Some(json)) => {
                 self.written.extend(meta::table_object(key, database, &json, SchemaVersion(0))?);
             }
-            (MetaKey::Diff(version), Some(_)) => self.version = self.version.max(version),
+            (MetaKey::Diff(version), Some(json)) => {
+                self.version = self.version.max(version);
+                self.requires_reload |= requires_reload(&json);
+            }
             (MetaKey::FinishedJob(_), Some(json)) => {
                 let job = JobStep::parse(json.into())?;
                 if job.local_mode {
@@ -59,7 +67,11 @@ impl SchemaWrites {
         let parse =
             |row: Option<Box<[u8]>>| row.map(|row| JobStep::of_row(&row.into())).transpose();
         let has_ended_or_cleans_up = |job: &JobStep| job.has_ended() || job.is_cleaning_up();
-        let Some(job) = parse(images.new)?.filter(has_ended_or_cleans_up) else { return Ok(()) };
+        let Some(job) = parse(images.new)? else { return Ok(()) };
+        if !has_ended_or_cleans_up(&job) {
+            self.running_job = Some(job.id);
+            return Ok(());
+        }
         match parse(images.old)?.filter(has_ended_or_cleans_up) {
             None => self.ended_jobs.push(job),
             Some(before) if before.is_cleaning_up() && job.has_ended() => {

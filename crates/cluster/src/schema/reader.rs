@@ -1,7 +1,9 @@
 //! Reads TiDB's schema from TiKV, page by page.
 
 use crate::{KeyValue, TikvClient};
+use binlog_catalog::internals::requires_reload;
 use binlog_catalog::meta::{self, JobStep, SchemaDiff};
+use binlog_proto::kvrpcpb::Op;
 use binlog_proto::store::SchemaObject;
 use binlog_types::{JobId, SchemaVersion, TableId, Ts};
 use bytes::Bytes;
@@ -12,7 +14,7 @@ use super::FollowError;
 /// How many entries to read at once. Each contains a database, a table or a job, so a page can have
 /// megabytes.
 const PAGE_SIZE: u32 = 256;
-const MAX_PARALLEL_READS: usize = 16;
+pub(super) const MAX_PARALLEL_READS: usize = 16;
 
 /// Reads databases, tables, DDL jobs and schema diffs, as they were at the timestamp `read_ts`.
 #[derive(Debug)]
@@ -25,6 +27,16 @@ pub(super) struct MetaReader {
 pub(super) struct RawJob {
     pub(super) id: i64,
     pub(super) json: Bytes,
+}
+
+/// What TiKV has about a schema version.
+#[derive(Debug)]
+pub(super) struct VersionDiff {
+    pub(super) version: SchemaVersion,
+    /// `None`: the version has no diff, or one that cannot be parsed.
+    pub(super) diff: Option<SchemaDiff>,
+    /// Whether the diff does not tell what has changed.
+    pub(super) requires_reload: bool,
 }
 
 /// Some tables of a database.
@@ -40,6 +52,10 @@ impl MetaReader {
         MetaReader { tikv }
     }
 
+    pub(super) fn tikv(&self) -> &TikvClient {
+        &self.tikv
+    }
+
     /// Reads the schema version. None: the cluster has none yet.
     pub(super) async fn version(&self, read_ts: Ts) -> Result<Option<SchemaVersion>, FollowError> {
         let Some(value) = self.tikv.get(&meta::schema_version_key(), read_ts).await? else {
@@ -51,20 +67,37 @@ impl MetaReader {
             .ok_or_else(|| malformed("schema version", &value))
     }
 
-    /// Reads the diffs of versions. Some versions have none.
     pub(super) async fn diffs(
         &self,
         versions: Vec<SchemaVersion>,
         read_ts: Ts,
-    ) -> Result<Vec<(SchemaVersion, Option<SchemaDiff>)>, FollowError> {
-        let read_diff = |version: SchemaVersion| async move {
-            let value = self.tikv.get(&meta::diff_key(version), read_ts).await?;
-            let diff = value.map(|value| {
-                meta::parse_diff(&value).map_err(invalid_object(format!("schema diff {version}")))
-            });
-            Ok::<_, FollowError>((version, diff.transpose()?))
-        };
-        stream::iter(versions).map(read_diff).buffered(MAX_PARALLEL_READS).try_collect().await
+    ) -> Result<Vec<VersionDiff>, FollowError> {
+        let diffs = stream::iter(versions).map(|version| self.diff(version, read_ts));
+        diffs.buffered(MAX_PARALLEL_READS).try_collect().await
+    }
+
+    pub(super) async fn diff(
+        &self,
+        version: SchemaVersion,
+        read_ts: Ts,
+    ) -> Result<VersionDiff, FollowError> {
+        let json = self.tikv.get(&meta::diff_key(version), read_ts).await?;
+        Ok(VersionDiff {
+            version,
+            diff: json.as_ref().and_then(|json| meta::parse_diff(json).ok()),
+            requires_reload: json.is_some_and(|json| requires_reload(&json)),
+        })
+    }
+
+    /// The commit_ts of the transaction that wrote a version's diff, together with its tables. TiDB
+    /// writes a diff only once, so TiKV's GC never removes that write. `None`: there is no diff.
+    pub(super) async fn visible_at(
+        &self,
+        version: SchemaVersion,
+    ) -> Result<Option<Ts>, FollowError> {
+        let writes = self.tikv.mvcc_get_by_key(&meta::diff_key(version)).await?.writes;
+        let puts = writes.iter().filter(|write| write.r#type() == Op::Put);
+        Ok(puts.map(|write| Ts::new(write.commit_ts)).max())
     }
 
     /// Reads a page of jobs, starting at `first_id`. Returns an empty page at the end.

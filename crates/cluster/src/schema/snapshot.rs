@@ -71,7 +71,8 @@ async fn visible_version(reader: &MetaReader, ts: Ts) -> Result<SchemaVersion, F
     let Some(highest) = reader.version(ts).await? else { return Ok(SchemaVersion(0)) };
     let lowest = (highest.0 - MAX_VERSIONS_WITHOUT_DIFF).max(0);
     for version in (lowest + 1..=highest.0).rev().map(SchemaVersion) {
-        if reader.diffs(vec![version], ts).await?.iter().any(|(_, diff)| diff.is_some()) {
+        let read = reader.diff(version, ts).await?;
+        if read.diff.is_some() || read.requires_reload {
             return Ok(version);
         }
     }

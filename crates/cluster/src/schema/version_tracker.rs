@@ -1,5 +1,6 @@
 //! Tracks up to which schema version the history is complete. Does no I/O. `diffs` finds the
-//! objects that a schema diff names, and `early_jobs` matches the steps of a DDL with their job.
+//! objects that a schema diff names, `early_jobs` matches the steps of a DDL with their job, and
+//! `tables_without_job` finds the changed tables that have to be read from TiKV.
 //!
 //! A DDL can take several versions: adding a column takes four. Its job names only the last one.
 //! TiDB moves a finished job into the history a little later. So there are three reasons why a
@@ -20,6 +21,7 @@
 
 mod diffs;
 mod early_jobs;
+mod tables_without_job;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
@@ -30,7 +32,8 @@ use binlog_catalog::meta::{
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId, Ts};
 
-use self::diffs::{ChangedTable, created_by, is_intermediate, tables_of};
+pub(super) use self::diffs::database_of;
+use self::diffs::{created_by, is_intermediate, tables_of};
 
 /// How long the tracker waits for the job of a version.
 const JOB_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,6 +50,8 @@ pub(super) struct VersionTracker {
     /// The full history is needed only after this version. Up to it, only jobs and the diffs of
     /// partition exchanges are needed.
     needed_after: SchemaVersion,
+    /// The tables that the first step of a RENAME has changed, by the id of its first table.
+    first_steps_of_renames: HashMap<TableId, Vec<(i64, TableId, i64, TableId)>>,
 }
 
 /// What the tracker knows about a version that is not stored as complete yet.
@@ -81,43 +86,11 @@ struct JobVersion {
     first_step_at: Ts,
 }
 
-/// A table that was changed by a version, but is missing from that version's job.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TableWithoutJob {
-    pub(super) database: i64,
-    pub(super) table: TableId,
-    pub(super) version: SchemaVersion,
-    /// The start of the table's next change. A read at this timestamp returns the table as of
-    /// `version`. `None` if no later version changes the table.
-    pub(super) next_change: Option<Ts>,
-    /// Whether the version removed this table id.
-    pub(super) id_removed: bool,
-}
-
 impl OpenVersion {
     /// Whether a job on the table ended with this version.
     fn ends_job_on(&self, table: i64) -> bool {
         self.rolled_back_table == Some(table)
             || self.job.as_ref().is_some_and(|job| job.tables.contains(&table))
-    }
-}
-
-impl TableWithoutJob {
-    /// Whether this version dropped the table. Call this only if the table is no longer in TiKV.
-    pub(super) fn was_dropped(&self) -> bool {
-        self.id_removed && self.next_change.is_none()
-    }
-
-    /// The object that marks the table as dropped.
-    pub(super) fn drop_marker(&self) -> SchemaObject {
-        SchemaObject {
-            kind: ObjectKind::Table as i32,
-            id: self.table.0,
-            schema_version: self.version.0,
-            dropped: true,
-            parent_id: self.database,
-            ..SchemaObject::default()
-        }
     }
 }
 
@@ -176,6 +149,7 @@ impl VersionTracker {
             last_finished: HashMap::new(),
             all_complete: true,
             needed_after: SchemaVersion(0),
+            first_steps_of_renames: HashMap::new(),
         }
     }
 
@@ -287,9 +261,12 @@ impl VersionTracker {
     pub(super) fn add_diff(
         &mut self,
         version: SchemaVersion,
-        diff: Option<SchemaDiff>,
+        mut diff: Option<SchemaDiff>,
         newer_than: Ts,
     ) {
+        if let Some(diff) = &mut diff {
+            self.join_steps_of_rename(diff);
+        }
         let open = self.versions.entry(version).or_default();
         open.diff = Some(diff);
         open.newer_than = newer_than;
@@ -360,63 +337,6 @@ impl VersionTracker {
             }
         }
         created
-    }
-
-    /// Returns the tables that were changed by a version up to `through`, but are missing from that
-    /// version's job.
-    ///
-    /// A version with no job at all is included only if no later version names the table. Otherwise
-    /// it is an intermediate version, or changed nothing.
-    pub(super) fn tables_without_job(
-        &self,
-        through: SchemaVersion,
-        version: SchemaVersion,
-    ) -> Vec<TableWithoutJob> {
-        let mut without_job = Vec::new();
-        // For each table, the start time of its next change, if known. The loop runs from newest to
-        // oldest.
-        let mut next_changes: HashMap<i64, Option<Ts>> = HashMap::new();
-        for (&open_version, open) in self.versions.range(..=version).rev() {
-            let diff = open.diff.as_ref().and_then(Option::as_ref);
-            let tables = diff.map(tables_of).unwrap_or_default();
-            if let Some(diff) = diff
-                && open_version <= through
-            {
-                for &ChangedTable { database, table, id_removed } in &tables {
-                    let next = next_changes.get(&table);
-                    let is_wanted = match (&open.job, next) {
-                        (Some(job), _) => !job.tables.contains(&table),
-                        (None, None) => {
-                            open.rolled_back_table.is_none()
-                                && !is_intermediate(&self.last_finished, open_version, diff)
-                        }
-                        (None, Some(_)) => false,
-                    };
-                    // Without the start time of the next change, there is no timestamp at which to
-                    // read this version.
-                    if !is_wanted || next == Some(&None) {
-                        continue;
-                    }
-                    let table = TableId(table);
-                    let version = open_version;
-                    let next_change = next.copied().flatten();
-                    without_job.push(TableWithoutJob {
-                        database,
-                        table,
-                        version,
-                        next_change,
-                        id_removed,
-                    });
-                }
-            }
-            let job = open.job.as_ref();
-            let started = job.map(|job| job.first_step_at).filter(|started| *started > Ts::ZERO);
-            let by_job = job.into_iter().flat_map(|job| job.tables.iter().copied());
-            let by_diff = tables.iter().map(|changed| changed.table);
-            next_changes.extend(by_diff.chain(by_job).map(|table| (table, started)));
-        }
-        without_job.reverse();
-        without_job
     }
 
     /// Finds the intermediate versions, up to `through`, of DDLs that may drop unique indexes.

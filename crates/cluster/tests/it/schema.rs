@@ -3,6 +3,8 @@
 
 mod dropped_tables;
 mod jobs;
+mod reloads;
+mod renames;
 mod running_create;
 mod steps;
 mod versions;
@@ -11,6 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::codec::Datum;
+use binlog_catalog::internals::SchemaMarker;
 use binlog_catalog::meta::{self, JobSpec, job_type};
 use binlog_catalog::{
     ColumnType, Event, Interpreted, Interpreter, SchemaChange, Table, TableBuilder,
@@ -18,7 +22,7 @@ use binlog_catalog::{
 use binlog_cluster::{JobRequests, SchemaFollower, SchemaStorage, SchemaStorageError};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{ObjectKind, SchemaObject};
-use binlog_testkit::FakeCluster;
+use binlog_testkit::{FakeCluster, Outcome};
 use binlog_types::{CommitTs, JobId, ManualClock, SchemaVersion, StartTs, TableId};
 use parking_lot::Mutex;
 
@@ -63,6 +67,17 @@ impl Kept {
         self.objects().into_iter().filter(of_table).map(|o| (o.schema_version, names(&o))).collect()
     }
 
+    /// The stored object of a table's version.
+    fn table(&self, id: i64, version: i64) -> SchemaObject {
+        self.0.lock().objects[&(version, ObjectKind::Table as i32, id)].clone()
+    }
+
+    /// The markers, with their versions.
+    fn markers(&self) -> Vec<(i64, SchemaMarker)> {
+        let objects = self.objects().into_iter();
+        objects.filter_map(|o| Some((o.schema_version, SchemaMarker::of(&o)?))).collect()
+    }
+
     fn has_job(&self, id: i64) -> bool {
         self.objects().iter().any(|o| o.kind == ObjectKind::Job as i32 && o.id == id)
     }
@@ -84,6 +99,17 @@ impl SchemaStorage for Kept {
 
     fn has_object(&self, object: &SchemaObject) -> Result<bool, SchemaStorageError> {
         Ok(self.objects().iter().any(|o| (o.kind, o.id) == (object.kind, object.id)))
+    }
+
+    fn newest_objects(
+        &self,
+        through: SchemaVersion,
+    ) -> Result<Vec<SchemaObject>, SchemaStorageError> {
+        let objects = self.objects().into_iter().filter(|o| {
+            o.schema_version <= through.0
+                && matches!(o.kind(), ObjectKind::Database | ObjectKind::Table)
+        });
+        Ok(BTreeMap::from_iter(objects.map(|o| ((o.kind, o.id), o))).into_values().collect())
     }
 
     async fn save(
@@ -139,6 +165,30 @@ impl Site {
         );
         self.put(meta::diff_key(SchemaVersion(version)), diff.as_bytes());
         self.put(meta::schema_version_key(), version.to_string().as_bytes());
+    }
+
+    /// Makes TiKV report the commit of a version's diff, and returns its commit_ts.
+    fn commit_version(&self, version: i64) -> u64 {
+        let [start_ts, commit_ts] = [(); 2].map(|()| self.cluster.now().raw());
+        let outcome = Outcome::Committed(CommitTs::new(commit_ts));
+        self.cluster.set_txn(
+            meta::diff_key(SchemaVersion(version)),
+            StartTs::new(start_ts),
+            outcome,
+        );
+        commit_ts
+    }
+
+    /// Writes or deletes the only row of TiDB's table of running jobs.
+    fn put_running_job(&self, job: Option<serde_json::Value>) {
+        let row = job.map(|job| {
+            let mut row = Vec::new();
+            Datum::Int(5).encode(&mut row);
+            Datum::Bytes(job.to_string().into()).encode(&mut row);
+            row
+        });
+        let key = [meta::running_jobs_range().0.as_ref(), &[0x80, 0, 0, 0, 0, 0, 0, 1]].concat();
+        self.cluster.put(key, self.cluster.now(), row.as_deref());
     }
 
     fn put_table(&self, table: &Table) {

@@ -1,10 +1,11 @@
 //! Reads the schema history from TiKV, for clusters whose pumps are all from the original, the Go
 //! version of TiDB Binlog.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use binlog_catalog::packed::pack;
 use binlog_catalog::precedes_start;
 use binlog_cluster::{
     JobRequests, POLL_INTERVAL, PdClient, SchemaFollower, SchemaStorage, SchemaStorageError,
@@ -57,8 +58,8 @@ struct HistoryState {
 struct NeededObjects {
     /// The objects by (kind, id), and then by schema version.
     objects: BTreeMap<(i32, i64), BTreeMap<i64, SchemaObject>>,
-    /// All databases and tables seen so far, by kind and id.
-    known_objects: HashSet<(i32, i64)>,
+    /// The newest version of each database and table, packed, by kind and id.
+    known_objects: HashMap<(i32, i64), SchemaObject>,
     /// Jobs that the reader asks for by their ids.
     requested_jobs: HashSet<i64>,
     /// The reader has all versions up to this one. −1: none yet.
@@ -78,7 +79,11 @@ impl NeededObjects {
                 return;
             }
         } else {
-            self.known_objects.insert(key);
+            if object.kind != ObjectKind::EnforcedIndexes as i32
+                && self.known_objects.get(&key).is_none_or(|known| known.schema_version < version)
+            {
+                self.known_objects.insert(key, pack(object.clone()));
+            }
             if version <= self.delivered_through.0 {
                 return;
             }
@@ -122,7 +127,18 @@ impl SchemaStorage for CachedHistory {
     }
 
     fn has_object(&self, object: &SchemaObject) -> Result<bool, SchemaStorageError> {
-        Ok(self.0.needed.lock().known_objects.contains(&(object.kind, object.id)))
+        Ok(self.0.needed.lock().known_objects.contains_key(&(object.kind, object.id)))
+    }
+
+    /// Lacks the objects that have a later version. A reload stores these again, and the reader
+    /// finds them unchanged.
+    fn newest_objects(
+        &self,
+        through: SchemaVersion,
+    ) -> Result<Vec<SchemaObject>, SchemaStorageError> {
+        let needed = self.0.needed.lock();
+        let objects = needed.known_objects.values();
+        Ok(objects.filter(|object| object.schema_version <= through.0).cloned().collect())
     }
 
     async fn save(
@@ -155,7 +171,7 @@ impl TikvSchema {
     fn spawn_follower(&self, start: SchemaStart) -> FollowerTask {
         let needed = NeededObjects {
             objects: BTreeMap::new(),
-            known_objects: HashSet::new(),
+            known_objects: HashMap::new(),
             requested_jobs: HashSet::new(),
             delivered_through: SchemaVersion(-1),
         };
@@ -319,7 +335,7 @@ mod tests {
     fn needed(base: SchemaStart, objects: &[SchemaObject]) -> NeededObjects {
         let mut needed = NeededObjects {
             objects: BTreeMap::new(),
-            known_objects: HashSet::new(),
+            known_objects: HashMap::new(),
             requested_jobs: HashSet::from([77]),
             delivered_through: SchemaVersion(-1),
         };
@@ -363,7 +379,7 @@ mod tests {
                 objects.iter().cloned().for_each(|object| needed.insert(object, base));
                 assert_eq!(ids_and_versions(&needed), [(77, 0)], "nothing comes back");
                 assert!(
-                    needed.known_objects.contains(&(table as i32, 10)),
+                    needed.known_objects.contains_key(&(table as i32, 10)),
                     "it is not taken for one that no job made"
                 );
             }

@@ -135,7 +135,9 @@ async fn fill_store(
     let mut reported_at = Instant::now();
     while writer.complete_through() < range.through {
         if let Ok(batch) = timeout(PROGRESS_INTERVAL, capture.next()).await {
-            writer.write(batch?)?;
+            let batch = batch?;
+            writer.reload_for(&batch, pd, binlog_cluster::ROLLBACK_AFTER).await?;
+            writer.write(batch)?;
         }
         if reported_at.elapsed() >= PROGRESS_INTERVAL {
             reported_at = Instant::now();

@@ -67,7 +67,8 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureS
     }
 }
 
-/// Captures from the watermark to the next change of the tables.
+/// Captures from the watermark to the next change of the selection, or the next reload of the
+/// schema.
 async fn capture(
     context: &SharedContext,
     pd: &PdClient,
@@ -79,15 +80,12 @@ async fn capture(
     let rollback_after = context.settings.rollback_after;
     let snapshot = Capture::read_schema(pd, after, rollback_after).await?;
     let list = context.captured_tables.list_after(after);
-    let jobs = if list.tables.is_all() {
-        Vec::new()
-    } else {
-        Capture::read_jobs(pd, after, rollback_after).await?
-    };
+    let jobs = Capture::read_jobs(pd, after, rollback_after).await?;
     if safe_point.renew(store.stored_watermark(), after).await? > after {
         return Err(Failure::PassedByGc);
     }
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;
+    writer.correct_history(&snapshot, &jobs)?;
     context.schema.notify_readers(store);
     let limit = MemoryLimit::new(context.settings.data_dir.clone());
     if list.through == CommitTs::MAX {
@@ -107,7 +105,8 @@ async fn capture(
         "capturing the changes from TiKV"
     );
     let mut advanced_at = Instant::now();
-    while writer.complete_through() < list.through {
+    let mut end = list.through;
+    while writer.complete_through() < end {
         let batch = timeout(STALL_TIME, capture.next()).await.ok().transpose()?;
         let position = writer.complete_through();
         if safe_point.is_renewal_due() || !safe_point.is_in_force() {
@@ -128,6 +127,8 @@ async fn capture(
             // If PD's time jumps, the change feed may show the jump before this pump fetches its
             // next timestamp. Record it before the watermark moves.
             timestamps::record_timestamp(context, batch.complete_through.ts()).await;
+            writer.reload_for(&batch, pd, rollback_after).await?;
+            end = batch.reload_at.unwrap_or(end);
             writer.write(batch)?;
             if changes_schema {
                 context.schema.notify_readers(store);

@@ -129,7 +129,8 @@ impl Tidb {
         });
         let job = row(JOB_COLUMN, &Datum::Bytes(job.into()));
         writes.insert(row_key(JOB_TABLE_ID, version), Some(job));
-        writes.insert(meta::diff_key(SchemaVersion(version)).into(), Some(b"{}"[..].into()));
+        let diff = format!(r#"{{"version":{version},"type":{job_type}}}"#);
+        writes.insert(meta::diff_key(SchemaVersion(version)).into(), Some(diff.as_bytes().into()));
         let start_ts = transactions.begin_with(writes, Mode::TwoPhase);
         self.ddl = Some(RunningDdl { start_ts, result });
     }

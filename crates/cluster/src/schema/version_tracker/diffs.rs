@@ -27,6 +27,12 @@ fn changes_of(diff: &SchemaDiff) -> impl Iterator<Item = (i64, TableId, i64, Tab
     std::iter::once(own_change).chain(diff.affected.iter().copied())
 }
 
+/// The database in which a diff leaves a table. A RENAME may move a table more than once.
+pub(in crate::schema) fn database_of(diff: &SchemaDiff, table: TableId) -> Option<i64> {
+    let changes = changes_of(diff).filter(|(database, id, ..)| *id == table && *database != 0);
+    changes.last().map(|(database, ..)| database)
+}
+
 /// A table that a diff names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ChangedTable {

@@ -1,3 +1,4 @@
+use super::tables_without_job::TableWithoutJob;
 use super::*;
 
 fn v(version: i64) -> SchemaVersion {
@@ -80,7 +81,7 @@ fn intermediate_versions_of_a_finished_job_are_complete() {
     let mut tracker = tracker(&[(1, 10), (2, 10), (3, 10)], &[(3, 10)]);
     assert_eq!(tracker.find_complete_through(v(3), Duration::ZERO), v(3));
     assert!(tracker.all_complete());
-    assert!(tracker.tables_without_job(v(3), v(3)).is_empty());
+    assert!(tracker.tables_without_job(v(3), v(3), &[]).is_empty());
 }
 
 #[test]
@@ -100,13 +101,14 @@ fn a_version_that_never_has_a_job_is_read_from_its_table() {
     assert_eq!(tracker.find_complete_through(v(1), Duration::ZERO), v(0));
     assert_eq!(tracker.find_complete_through(v(1), JOB_TIMEOUT), v(1));
     let expected = TableWithoutJob {
+        newer_than: Ts::ZERO,
         database: 1,
         table: TableId(10),
         version: v(1),
         next_change: None,
         id_removed: false,
     };
-    assert_eq!(tracker.tables_without_job(v(1), v(1)), [expected]);
+    assert_eq!(tracker.tables_without_job(v(1), v(1), &[]), [expected]);
 }
 
 #[test]
@@ -117,19 +119,20 @@ fn the_other_table_of_an_exchange_is_read_before_its_next_change() {
     tracker.add_diff(v(1), Some(exchange), Ts::ZERO);
     assert_eq!(tracker.find_complete_through(v(2), Duration::ZERO), v(2));
     let expected = TableWithoutJob {
+        newer_than: Ts::ZERO,
         database: 1,
         table: TableId(11),
         version: v(1),
         next_change: Some(Ts::new(200)),
         id_removed: false,
     };
-    assert_eq!(tracker.tables_without_job(v(2), v(2)), [expected]);
+    assert_eq!(tracker.tables_without_job(v(2), v(2), &[]), [expected]);
 
     // The next job is a rename, which has taken effect long before its end.
     let json = r#"{"id":1002,"type":14,"schema_id":1,"table_id":11,"schema_name":"d","state":6,"err":null,"query":"",
         "binlog":{"SchemaVersion":2,"FinishedTS":200},"start_ts":1,"real_start_ts":150,"raw_args":null}"#;
     tracker.add_job(&Job::parse(json.as_bytes()).unwrap(), &job(1002, 2, 11).1);
-    assert_eq!(tracker.tables_without_job(v(2), v(2))[0].next_change, Some(Ts::new(150)));
+    assert_eq!(tracker.tables_without_job(v(2), v(2), &[])[0].next_change, Some(Ts::new(150)));
 }
 
 #[test]
@@ -148,7 +151,7 @@ fn versions_of_a_rolled_back_job_are_complete() {
     job.effective = false;
     tracker.add_job(&job, &[]);
     assert_eq!(tracker.find_complete_through(v(3), Duration::ZERO), v(3));
-    assert_eq!(tracker.tables_without_job(v(3), v(3)), [], "the table is as it was before");
+    assert_eq!(tracker.tables_without_job(v(3), v(3), &[]), [], "the table is as it was before");
 }
 
 #[test]
@@ -162,6 +165,7 @@ fn only_a_replaced_table_id_counts_as_dropped() {
         .collect();
     assert_eq!(tables, [(1, 11, false), (1, 10, false), (1, 13, false), (1, 12, true)]);
     let without_job = |id_removed, next_change| TableWithoutJob {
+        newer_than: Ts::ZERO,
         database: 1,
         table: TableId(10),
         version: v(1),
@@ -223,7 +227,7 @@ fn many_versions_are_processed_quickly() {
     let begun = std::time::Instant::now();
     let through = tracker.find_complete_through(v(VERSIONS), JOB_TIMEOUT);
     let IndexDrops { finished_ddls, running_ddls } = tracker.index_drops(through);
-    let without_job = tracker.tables_without_job(through, v(VERSIONS));
+    let without_job = tracker.tables_without_job(through, v(VERSIONS), &[]);
     println!("{VERSIONS} versions: {:?}", begun.elapsed());
     assert_eq!((finished_ddls.len() as i64 + running_ddls.len() as i64, without_job.len()), (0, 0));
     assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
