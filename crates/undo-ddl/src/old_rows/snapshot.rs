@@ -6,15 +6,19 @@ use binlog_accidents::damage::partitions_of;
 use binlog_accidents::narrows;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Column, TableRef};
-use binlog_database::definitions;
+use binlog_database::{Grants, definitions};
+use binlog_range::CheckedRange;
 use binlog_snapshot::{SnapshotReader, read_before_drops, shows_column};
 use binlog_task::Error;
 use binlog_task::error::undo_ddl::DdlUndoError;
-use binlog_types::{CommitTs, JobId, Ts};
+use binlog_types::{CommitTs, JobId, Range, Ts};
 
+use super::job_steps::JobSteps;
+use super::last_writes::settings_of;
 use crate::binlogs::range_of;
 use crate::definition::Definition;
 use crate::run::{Run, TableUndo};
+use crate::server::failed;
 
 /// The search ends a day before the DDL's commit.
 const MAX_JOB_MILLIS: u64 = 24 * 3600 * 1000;
@@ -37,7 +41,10 @@ pub(super) async fn find(
 ) -> Result<Option<CommitTs>, Error> {
     // One job removes all its tables at the same moment.
     let Some(table) = tables.first() else { return Ok(None) };
-    let before_commit = run.ddl.commit_ts.ts().prev().into();
+    let mut before_commit = run.ddl.commit_ts.ts().prev().into();
+    if !table.damage.partitions().is_empty() && reader.running_ddl_jobs().await.is_err() {
+        before_commit = start_of_job(run, table).await?;
+    }
     let names = BTreeSet::from([QualifiedName::of(&table.before)]);
     let filter = range_of(&run.settings.range, &names, before_commit, None)?.tables;
     let Some(latest) = read_before_drops(reader, before_commit, &filter).await? else {
@@ -64,6 +71,22 @@ pub(super) async fn find(
     }
     let is_intact = look(reader, table, earlier).await? == Snapshot::Intact;
     Ok(is_intact.then_some(CommitTs::new(earlier)))
+}
+
+/// The last moment at which the partitions are known to be readable, if TiDB does not show its jobs.
+/// In the first step of DROP PARTITION, a partition keeps its id, but reads as empty: see
+/// `onDropTablePartition` in <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/partition.go>.
+async fn start_of_job(run: &mut Run<'_>, table: &TableUndo) -> Result<CommitTs, Error> {
+    let commit_ts = run.ddl.commit_ts;
+    let range = Range { after: commit_ts.ts().prev().into(), through: commit_ts };
+    let checked = CheckedRange::open(&settings_of(run, &[table], range)?).await?;
+    let steps = JobSteps::read(&run.ddl, &checked).await?;
+    if !steps.has_records {
+        let mut grants = Grants::of(&mut run.server.session).await.map_err(failed)?;
+        grants.require(&["SELECT"], "mysql", Some("tidb_ddl_job"));
+        return Err(DdlUndoError::MissingGrants { grants: grants.missing().join(" ") }.into());
+    }
+    Ok(steps.period.after)
 }
 
 /// Whether the snapshot has the tables as the binlogs describe them before the DDL. TiDB may take
