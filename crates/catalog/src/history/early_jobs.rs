@@ -97,12 +97,9 @@ impl SchemaHistory {
             || self.early_job(table, job.version).is_some_and(|early| early.job.id == job.id)
     }
 
-    /// The job that created this version of the table by reorganizing its partitions.
-    pub(crate) fn reorganization(&self, table: &Table) -> Option<Arc<Job>> {
-        self.job_of_version(table.version).filter(|job| {
-            job_type::reorganizes_partitions(job.job_type)
-                && job.remaining_tables().any(|id| id == table.id)
-        })
+    /// The jobs on the table with this id that [duplicate rows](Job::duplicates_keyless_rows).
+    pub(crate) fn duplicating_jobs(&self, id: TableId) -> impl Iterator<Item = &Job> {
+        self.duplicating_jobs.get(&id).into_iter().flatten().map(Arc::as_ref)
     }
 
     /// The partitions that were dropped, truncated or exchanged by the job that created this

@@ -49,6 +49,10 @@ impl SchemaHistory {
         self.child_versions.retain(|(version, _)| *version > below);
         let is_old = |job: &Job| job.version <= below;
         self.jobs_by_version.retain(|_, job| !is_old(job));
+        self.duplicating_jobs.retain(|_, jobs| {
+            jobs.retain(|job| !is_old(job));
+            !jobs.is_empty()
+        });
         self.recoveries.retain(|job| !is_old(job));
         self.views.retain(|_, ids| {
             ids.retain(|id| tables.contains_key(id));

@@ -54,6 +54,8 @@ pub struct SchemaHistory {
     jobs: HashMap<JobId, Arc<Job>>,
     /// An index of the effective jobs.
     jobs_by_version: BTreeMap<SchemaVersion, Arc<Job>>,
+    /// The jobs that [duplicate rows](Job::duplicates_keyless_rows), by the old id of their table.
+    duplicating_jobs: HashMap<TableId, Vec<Arc<Job>>>,
     /// The ids of the views, by each of their names in lower case.
     views: HashMap<String, BTreeSet<TableId>>,
     /// The jobs that have brought dropped tables back.
@@ -168,6 +170,9 @@ impl SchemaHistory {
         }
         let job = Arc::new(job);
         self.jobs.insert(JobId(job.id), Arc::clone(&job));
+        if job.duplicates_keyless_rows() {
+            self.duplicating_jobs.entry(TableId(job.table_id)).or_default().push(Arc::clone(&job));
+        }
         if job.effective {
             self.jobs_by_version.insert(job.version, Arc::clone(&job));
         }

@@ -64,6 +64,7 @@ impl Interpreter {
             self.add_refresh_doubt(&job, commit_ts);
         }
         if !job.effective {
+            self.check_writes_before_reorganization(&job, commit_ts);
             return Ok(Interpreted::no_effect(format!(
                 "job {id} was rolled back or cancelled, or changed no schema"
             )));

@@ -10,7 +10,7 @@ use binlog_proto::binlog::MutationType;
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 use bytes::Bytes;
 
-use super::mirrored_writes::{LOOKBACK, is_mirror};
+use super::mirrored_writes::{LOOKBACK, MirrorFilter};
 use super::payload::{Content, Cursor, PayloadReader};
 use super::{Interpreter, Start};
 use crate::row::Plan;
@@ -85,6 +85,7 @@ struct OpenTable {
     first_in_chunk: usize,
     /// The table's last changes in the earlier chunks, newest first.
     preceding: Vec<ChangeKind>,
+    mirrors: MirrorFilter,
 }
 
 /// Reads the sequence: the kinds of the changes, in the order in which they were written.
@@ -248,7 +249,8 @@ impl Interpreter {
                     continue;
                 }
             };
-            if !is_mirror(&open.plan, &kind, open.newest_first(&changes)) {
+            let preceding = newest_first(&changes[open.first_in_chunk..], &open.preceding);
+            if let Some(kind) = open.mirrors.apply(&open.plan, kind, Some(&row), preceding) {
                 self.report_lost_values(&open.table, &open.plan, commit_ts, &kind);
                 let kind = self.discard_lost_rows(&open.table, &open.plan, commit_ts, kind);
                 changes.extend(kind.map(|kind| RowChange { table: open.table.clone(), kind }));
@@ -258,7 +260,8 @@ impl Interpreter {
             large.decoded += 1;
         }
         if let Some(open) = &mut large.open {
-            open.preceding = open.newest_first(&changes).take(LOOKBACK).cloned().collect();
+            let preceding = newest_first(&changes[open.first_in_chunk..], &open.preceding);
+            open.preceding = preceding.take(LOOKBACK).cloned().collect();
             open.first_in_chunk = 0;
         }
         let chunk =
@@ -300,17 +303,21 @@ impl Interpreter {
             at: 0,
             first_in_chunk,
             preceding: Vec::new(),
+            mirrors: MirrorFilter::default(),
         });
         Ok(true)
     }
 }
 
-impl OpenTable {
-    /// The table's changes so far, as far as they are kept. `chunk` is the present one.
-    fn newest_first<'a>(&'a self, chunk: &'a [RowChange]) -> impl Iterator<Item = &'a ChangeKind> {
-        chunk[self.first_in_chunk..].iter().rev().map(|change| &change.kind).chain(&self.preceding)
-    }
+/// A table's changes in the present chunk, followed by its last ones in the `earlier` chunks.
+fn newest_first<'a>(
+    chunk: &'a [RowChange],
+    earlier: &'a [ChangeKind],
+) -> impl Iterator<Item = &'a ChangeKind> {
+    chunk.iter().rev().map(|change| &change.kind).chain(earlier)
+}
 
+impl OpenTable {
     /// Reads the next change's kind and row.
     fn next(&mut self) -> Result<(usize, Bytes), Error> {
         let kind = match MutationType::try_from(self.kinds.next()?) {

@@ -14,25 +14,66 @@
 //! | insert b, delete a (a row moves to another partition) | the same |
 //!
 //! A binlog's schema version does not tell whether its writer saw the job, so mirrors are
-//! recognized by their content. In a table with a key, a transaction cannot remove a row that it has
-//! just removed, or insert one that it has just written. In a keyless table it can, so
-//! `partition_writes` flags such a table instead.
+//! recognized by their content: a transaction cannot remove a row that it has just removed. In a
+//! table with a key, it cannot insert a row that it has just written either.
+//!
+//! In a keyless table, the hidden row id identifies a removed row. But a mirrored insert has a new
+//! row id, and TiDB may keep it as a second row. All new images therefore stay, so that later
+//! changes of either copy find a row, and `partition_writes` flags the table.
 
-use crate::row::Plan;
-use crate::{ChangeKind, Row};
+use bytes::Bytes;
 
-/// How many preceding changes [`is_mirror`] needs.
+use crate::ChangeKind::{self, Delete, Insert, Update};
+use crate::Row;
+use crate::row::{Plan, row_id_of};
+
+/// How many preceding changes [`MirrorFilter::apply`] needs.
 pub(super) const LOOKBACK: usize = 2;
 
-/// Whether `change` only mirrors one of the `preceding` changes, which are those of its transaction
-/// and table, newest first and without mirrors.
-pub(super) fn is_mirror<'a>(
+/// Removes the mirrors from the changes that one transaction has made in one table.
+#[derive(Debug, Default)]
+pub(super) struct MirrorFilter {
+    /// The last update or delete in a keyless table, as the binlog has it.
+    last_removal: Bytes,
+}
+
+impl MirrorFilter {
+    /// Returns what is left of `change`. `encoded` is its row in the binlog, and is needed for an
+    /// update or a delete. `preceding` has the earlier results, newest first.
+    pub(super) fn apply<'a>(
+        &mut self,
+        plan: &Plan,
+        change: ChangeKind,
+        encoded: Option<&Bytes>,
+        preceding: impl Iterator<Item = &'a ChangeKind>,
+    ) -> Option<ChangeKind> {
+        if plan.has_row_key {
+            return (!is_mirror(plan, &change, preceding)).then_some(change);
+        }
+        let Some(encoded) = encoded.filter(|_| !matches!(change, Insert(_))) else {
+            return Some(change);
+        };
+        let last_removal = std::mem::replace(&mut self.last_removal, encoded.clone());
+        let removal = preceding.take(LOOKBACK).find(|earlier| !matches!(earlier, Insert(_)));
+        let has_same_row_id =
+            || row_id_of(encoded).is_some_and(|id| row_id_of(&last_removal) == Some(id));
+        if !(removal.is_some_and(|removal| removes_again(removal, &change)) && has_same_row_id()) {
+            return Some(change);
+        }
+        match (removal, change) {
+            (Some(Delete(_)), Update { after, .. }) => Some(Insert(after)),
+            _ => None,
+        }
+    }
+}
+
+/// For a table with a key.
+fn is_mirror<'a>(
     plan: &Plan,
     change: &ChangeKind,
     mut preceding: impl Iterator<Item = &'a ChangeKind>,
 ) -> bool {
-    use ChangeKind::{Delete, Insert, Update};
-    let Some(last) = preceding.next().filter(|_| plan.has_row_key) else { return false };
+    let Some(last) = preceding.next() else { return false };
     match (last, change) {
         (Insert(written) | Update { after: written, .. }, Insert(row)) => is_same_row(written, row),
         // A row moves in this order only if it keeps its hidden row id.
@@ -41,11 +82,18 @@ pub(super) fn is_mirror<'a>(
                 && matches!(preceding.next(), Some(Insert(written)) if is_same_row(written, row))
                 && !is_same_row(removed, row)
         }
+        _ => removes_again(last, change),
+    }
+}
+
+/// Whether `change` updates or deletes the image that `last` has removed.
+fn removes_again(last: &ChangeKind, change: &ChangeKind) -> bool {
+    match (last, change) {
         (Delete(removed), Delete(row) | Update { before: row, .. }) => is_same_row(removed, row),
         (Update { before, after }, Delete(row) | Update { before: row, .. }) => {
             is_same_row(before, row) && !is_same_row(after, row)
         }
-        (Insert(_), _) => false,
+        (Insert(_), _) | (_, Insert(_)) => false,
     }
 }
 

@@ -152,7 +152,7 @@ impl Interpreter {
         // while a binlog comes before the job's end. A moved job may have no end yet.
         let is_binlog =
             ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
-        self.add_duplicate_row_doubt(job, ddl, is_binlog);
+        self.check_writes_before_reorganization(job, ddl.commit_ts);
         for change in &ddl.changes {
             match change {
                 SchemaChange::DropPartitions { before, after } => {
@@ -204,39 +204,38 @@ impl Interpreter {
         })
     }
 
-    /// Adds a doubt for a keyless table that may have been written while `job` reorganised its
-    /// partitions.
-    ///
-    /// During such a job, TiDB writes each row twice, and the binlog has both copies. Without a
-    /// key, the destination keeps both. TiDB 6.7 even duplicates some of these rows in its own
-    /// table, and a capture leaves those copies out.
-    fn add_duplicate_row_doubt(&mut self, job: &Job, ddl: &Ddl, is_binlog: bool) {
-        use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
-        let changes_method = matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING);
-        if job.job_type != REORGANIZE_PARTITION && !(is_binlog && changes_method) {
-            return;
-        }
-        let last_write =
-            self.partition_writes.0.get(&TableId(job.table_id)).map(|writes| writes.last);
-        let is_keyless = |table: &&TableRef| table.table.row_key().is_none();
-        if last_write.max(self.early.after).is_some_and(|at| at.raw() > job.start_ts)
-            && let Some(table) = ddl.changes.iter().flat_map(SchemaChange::tables).rfind(is_keyless)
-            && self.selection.includes(table)
+    /// Flags a keyless table that may have been written while `job` was reorganizing its
+    /// partitions. Call this at the job's record, also if the job was rolled back.
+    pub(super) fn check_writes_before_reorganization(&mut self, job: &Job, commit_ts: CommitTs) {
+        let old = TableId(job.table_id);
+        let last_write = self.partition_writes.0.get(&old).map(|writes| writes.last);
+        if job.duplicates_keyless_rows()
+            && last_write.max(self.early.after).is_some_and(|at| at.raw() > job.start_ts)
+            && let Some(state) = &self.state
+            && let Some(table) = state.table(job.successor_of(old).unwrap_or(old))
+            && self.selection.includes(&table)
         {
-            let cause = DoubtCause::DdlUnderWrites;
-            self.add_doubt(doubt_about(table, ddl.commit_ts, cause, DUPLICATED_ROWS));
+            self.flag_if_keyless(&table, commit_ts);
         }
     }
 
-    /// Adds the same doubt for a write that follows the job's record. Until the job ends, there
-    /// are transactions that still write to both sets of partitions.
-    pub(super) fn check_write_after_reorganization(
+    /// The same for a write under the id `id`, if the history already has the job. A reader may
+    /// start after the job's record or stop before it, and until the job ends, there are
+    /// transactions that write to both sets of partitions.
+    pub(super) fn check_write_during_reorganization(
         &mut self,
+        id: TableId,
         table: &TableRef,
-        plan: &Plan,
         commit_ts: CommitTs,
     ) {
-        if commit_ts.raw() < plan.reorganized_until {
+        let is_running = |job: &Job| (job.run_start_ts..job.finished_ts).contains(&commit_ts.raw());
+        if self.history.duplicating_jobs(id).any(is_running) {
+            self.flag_if_keyless(table, commit_ts);
+        }
+    }
+
+    fn flag_if_keyless(&mut self, table: &TableRef, commit_ts: CommitTs) {
+        if table.table.row_key().is_none() {
             let cause = DoubtCause::DdlUnderWrites;
             self.add_doubt(doubt_about(table, commit_ts, cause, DUPLICATED_ROWS));
         }

@@ -58,10 +58,6 @@ impl Plans {
             plan.precedes_loss =
                 plan.loss.as_ref().is_some_and(|loss| loss.has_partitions_in(&plan.source));
         }
-        if target.row_key().is_none() {
-            plan.reorganized_until =
-                history.reorganization(target).map_or(0, |job| job.finished_ts);
-        }
         let plan =
             Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
         if plans.len() >= PLANS_PER_TABLE {

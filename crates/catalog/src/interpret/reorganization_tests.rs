@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use binlog_types::{DoubtCause, Ts};
 use prost::Message as _;
+use serde_json::Value;
 
 use super::large_tests::InMemory;
-use super::tests::{database, dml, event, interpret, job, row};
+use super::tests::{database, ddl, dml, event, interpret, job, row, spec};
 use super::*;
 use crate::encode::{delete_row, insert_row, update_row};
-use crate::meta::job_type;
 use crate::meta::marker::SchemaMarker;
+use crate::meta::{JobSpec, job_json, job_type, objects_of_job};
 use crate::{ChangeKind, ColumnType, Table, TableBuilder};
 
 /// A table with hidden row ids, and with or without a unique key.
@@ -74,9 +75,35 @@ fn mirrors_are_left_out_and_real_repetitions_stay() {
     for (written, expected) in mirrored.into_iter().chain(real.map(|text| (text, text))) {
         let mut keyed = with_table(true, Start::Version(SchemaVersion(2)));
         assert_eq!(decoded(&mut keyed, 25, &changes(written)), changes(expected), "{written}");
-        let mut keyless = with_table(false, Start::Version(SchemaVersion(2)));
-        assert_eq!(decoded(&mut keyless, 25, &changes(written)), changes(written), "{written}");
     }
+}
+
+#[test]
+fn a_keyless_table_loses_mirrored_removals_and_keeps_all_new_images() {
+    let mut interpreter = with_table(false, Start::Version(SchemaVersion(2)));
+    for (written, expected) in [
+        ("+a +a", "+a +a"),
+        ("-a -a", "-a"),
+        ("ab -a", "ab"),
+        ("ab ab", "ab"),
+        ("ab +b -a", "ab +b"),
+        ("+c -a ac", "+c -a +c"),
+        ("+c -a +c -a", "+c -a +c"),
+        ("ab ba ab -b", "ab ba ab -b"),
+    ] {
+        assert_eq!(
+            decoded(&mut interpreter, 25, &changes(written)),
+            changes(expected),
+            "{written}"
+        );
+    }
+    let equal_rows =
+        [1, 2].map(|row_id| delete_row(&table(10, 2, false), row_id, &row(1, "a")).unwrap());
+    let Event::Transaction(rows) = event(&mut interpreter, 26, &dml(2, 10, equal_rows.into()))
+    else {
+        panic!("no rows")
+    };
+    assert_eq!(rows.changes.len(), 2);
 }
 
 #[test]
@@ -101,14 +128,14 @@ fn a_mirror_is_recognized_across_the_chunks_of_a_large_transaction() {
 }
 
 /// The job gives the table the id 11 with version 6, and ends at 60.
-fn partition_by(has_key: bool) -> Vec<SchemaObject> {
-    job(101, job_type::ALTER_TABLE_PARTITIONING, 10, 6, Some(&table(11, 6, has_key)))
+fn partition_by() -> Vec<SchemaObject> {
+    job(101, job_type::ALTER_TABLE_PARTITIONING, 10, 6, Some(&table(11, 6, true)))
 }
 
 #[test]
 fn a_reader_that_starts_after_partition_by_waits_for_the_job_and_keeps_rows_with_the_old_id() {
     let mut interpreter = with_table(true, Start::Version(SchemaVersion(6)));
-    let mut tables = partition_by(true);
+    let mut tables = partition_by();
     let job = tables.pop().unwrap();
     let marker = SchemaMarker::UnfinishedJob { job: 101, tables: vec![11, 10] };
     tables.push(marker.into_object(SchemaVersion(6), Ts::new(55)));
@@ -121,13 +148,35 @@ fn a_reader_that_starts_after_partition_by_waits_for_the_job_and_keeps_rows_with
     assert_eq!((interpreter.skipped_rows(), interpreter.take_remarks().doubts), (0, vec![]));
 }
 
+/// A REORGANIZE PARTITION that starts at 30, and ends at 60.
+fn reorganization(state: u8, format: u8) -> Vec<SchemaObject> {
+    let table = table(10, 6, false);
+    let spec = spec(101, job_type::REORGANIZE_PARTITION, 10, 6, Some(&table));
+    let mut job: Value =
+        serde_json::from_slice(&job_json(&JobSpec { start_ts: 30, ..spec })).unwrap();
+    job["state"] = state.into();
+    job["version"] = format.into();
+    objects_of_job(job.to_string().as_bytes()).unwrap()
+}
+
 #[test]
-fn a_keyless_table_is_flagged_for_a_write_between_the_record_and_the_end_of_the_job() {
-    for (commit_ts, expected) in [(58, &[DoubtCause::DdlUnderWrites][..]), (61, &[])] {
-        let mut interpreter = with_table(false, Start::Version(SchemaVersion(6)));
-        interpreter.add_schema_objects(partition_by(false), SchemaVersion(6)).unwrap();
-        decoded(&mut interpreter, commit_ts, &changes("+a +a"));
-        let doubts = interpreter.take_remarks().doubts;
-        assert_eq!(Vec::from_iter(doubts.iter().map(|doubt| doubt.cause)), expected);
+fn a_keyless_table_is_flagged_for_a_write_during_the_job_even_if_that_is_rolled_back() {
+    const ROLLED_BACK: u8 = 3;
+    const SYNCED: u8 = 6;
+    for (state, format) in [(SYNCED, 1), (ROLLED_BACK, 1), (SYNCED, 2)] {
+        for (write_ts, is_during_job) in [(25, false), (40, true), (58, true), (61, false)] {
+            let mut interpreter = with_table(false, Start::Version(SchemaVersion(2)));
+            interpreter
+                .add_schema_objects(reorganization(state, format), SchemaVersion(6))
+                .unwrap();
+            let mut records = [(write_ts, binlog(&changes("+a +a"))), (56, ddl(101))];
+            records.sort_by_key(|(commit_ts, _)| *commit_ts);
+            for (commit_ts, record) in records {
+                interpret(&mut interpreter, commit_ts, &record).unwrap();
+            }
+            let doubts = interpreter.take_remarks().doubts;
+            let is_flagged = doubts.iter().any(|doubt| doubt.cause == DoubtCause::DdlUnderWrites);
+            assert_eq!(is_flagged, is_during_job && format == 1, "{state} {format} {write_ts}");
+        }
     }
 }

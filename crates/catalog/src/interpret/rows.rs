@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::Interpreter;
 use super::ahead::DecodedAhead;
-use super::mirrored_writes::is_mirror;
+use super::mirrored_writes::MirrorFilter;
 use super::mutation::{DecodedRows, InvalidRows, decode_rows};
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
@@ -37,11 +37,17 @@ impl Interpreter {
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
             let first = changes.len();
+            let mut mirrors = MirrorFilter::default();
+            let (mut updated, mut deleted) =
+                (mutation.updated_rows.iter(), mutation.deleted_rows.iter());
             let add = |kind: ChangeKind| {
+                let encoded = match kind {
+                    ChangeKind::Insert(_) => None,
+                    ChangeKind::Update { .. } => updated.next(),
+                    ChangeKind::Delete(_) => deleted.next(),
+                };
                 let preceding = changes[first..].iter().rev().map(|change| &change.kind);
-                if is_mirror(&plan, &kind, preceding) {
-                    return;
-                }
+                let Some(kind) = mirrors.apply(&plan, kind, encoded, preceding) else { return };
                 self.report_lost_values(&table, &plan, commit_ts, &kind);
                 if let Some(kind) = self.discard_lost_rows(&table, &plan, commit_ts, kind) {
                     changes.push(RowChange { table: table.clone(), kind });
@@ -100,7 +106,7 @@ impl Interpreter {
             self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
         let plan = self.plans.get_or_build(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;
-        self.check_write_after_reorganization(&table, &plan, commit_ts);
+        self.check_write_during_reorganization(id, &table, commit_ts);
         Ok(Some((table, plan)))
     }
 

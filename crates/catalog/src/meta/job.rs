@@ -55,6 +55,8 @@ pub struct Job {
     pub(crate) start_ts: u64,
     /// When TiDB began to run the job. This is later than `start_ts` if the job was queued.
     pub(crate) run_start_ts: u64,
+    /// The version of the job's own format: 2 since TiDB 8.4, and less before.
+    format: i64,
 }
 
 /// An object that a job created, changed or dropped.
@@ -112,6 +114,20 @@ impl Job {
         self.remaining_tables().next().filter(|_| keeps_rows && self.table_id == old.0)
     }
 
+    /// Whether the job has reorganized partitions in a TiDB that gives the mirror of an inserted row
+    /// a hidden row id of its own. Without a key, the mirror is then a second row in the binlog, and
+    /// may become one in TiDB. TiDB 8.5 keeps the row id: see `partitionedTableAddRecord` in
+    /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/table/tables/partition.go>.
+    pub(crate) fn duplicates_keyless_rows(&self) -> bool {
+        use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
+        let reorganizes = matches!(
+            self.job_type,
+            REORGANIZE_PARTITION | ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING
+        );
+        // A job that was cancelled before its first step has no version.
+        reorganizes && self.format < 2 && self.version > SchemaVersion(0)
+    }
+
     /// Whether the job changed a table that TiDB uses internally.
     pub fn is_internal(&self) -> bool {
         self.table_id > super::MAX_GLOBAL_ID
@@ -167,6 +183,7 @@ impl FullJob {
                 involved_names: involved_names(job.0),
                 table_name: job.text("table_name"),
                 last_change_ts: 0,
+                format: job.int("version")?,
                 start_ts: job.int("start_ts")? as u64,
                 run_start_ts: job.int("real_start_ts")?.max(job.int("start_ts")?) as u64,
                 finished_ts: binlog.int("finishedts")? as u64,

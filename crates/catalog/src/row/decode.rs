@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::format2::{self, value_of_data};
 use super::plan::{Absent, Handle, Plan};
-use super::{NO_COLUMNS, value_of};
+use super::{NO_COLUMNS, ROW_ID, value_of};
 use crate::codec::{CodecError, Datum, Reader};
 use crate::{ChangeKind, Error, Row, Value};
 
@@ -172,6 +172,18 @@ impl Plan {
             self.read_value(reader, offset, &mut row[offset])?;
         }
         Ok(row)
+    }
+}
+
+/// The hidden row id in an updated or deleted row of a binlog, if it has one.
+pub(crate) fn row_id_of(bytes: &Bytes) -> Option<i64> {
+    let mut reader = Reader::new(bytes.clone());
+    while next_id(&mut reader).ok()?? != ROW_ID {
+        Datum::skip(&mut reader).ok()?;
+    }
+    match Datum::decode(&mut reader).ok()? {
+        Datum::Int(id) => Some(id),
+        _ => None,
     }
 }
 

@@ -28,6 +28,7 @@ mod usual_form;
 pub(crate) use convert::{datum_of, value_of};
 pub(crate) use converter::stored_bytes;
 pub use converter::{BufferedRow, ConvertedRow, RowBuffer, RowConverter, RowKind};
+pub(crate) use decode::row_id_of;
 pub(crate) use partition_loss::PartitionLoss;
 pub use partitioning::Partitioning;
 pub(crate) use plan::Plan;

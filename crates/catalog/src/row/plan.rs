@@ -58,8 +58,6 @@ pub(crate) struct Plan {
     pub(crate) precedes_loss: bool,
     /// Whether a key identifies each row, in `source` and in `target`.
     pub(crate) has_row_key: bool,
-    /// The end of the partition reorganization that created `target`, if it is keyless; otherwise 0.
-    pub(crate) reorganized_until: u64,
 }
 
 impl Plan {
@@ -103,7 +101,6 @@ impl Plan {
         let forms = target.columns.iter().map(|column| UsualForm::of(&column.ty)).collect();
         Ok(Plan {
             has_row_key: source.row_key().is_some() && target.row_key().is_some(),
-            reorganized_until: 0,
             source,
             target,
             slots,
