@@ -112,7 +112,7 @@ impl TidbPrograms {
 pub enum TidbPart {
     /// PD, with its etcd.
     Pd,
-    /// The only store.
+    /// The first store.
     Tikv,
     /// The SQL server.
     Tidb,
@@ -193,7 +193,7 @@ pub struct TidbCluster {
     scheme: &'static str,
     pd_port: u16,
     client: SqlClient,
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl TidbCluster {
@@ -264,7 +264,7 @@ impl TidbCluster {
             scheme,
             pd_port,
             client: SqlClient::new(sql_port),
-            _folder: folder,
+            folder,
         };
         cluster.start(TidbPart::Pd)?;
         cluster.start(TidbPart::Tikv)?;
@@ -309,6 +309,25 @@ impl TidbCluster {
         let mut process = Process::start(self.programs.dir.join("tidb-server"), &flags)?;
         process.wait_for_port(port, START_TIMEOUT)?;
         Ok((process, SqlClient::new(port)))
+    }
+
+    /// Starts one more TiKV store, with its data in the directory `name`. The same name starts it
+    /// again on `ports`, which are those for clients and for its status.
+    ///
+    /// # Errors
+    /// When the server does not start.
+    pub fn start_store(&self, name: &str, ports: [u16; 2]) -> anyhow::Result<Process> {
+        let is_shared = |flag: &&String| flag.starts_with("--config") || flag.starts_with("--pd");
+        let mut flags =
+            Vec::from_iter(self.flags[TidbPart::Tikv as usize].iter().filter(is_shared).cloned());
+        flags.extend([
+            format!("--data-dir={}", self.folder.path().join(name).display()),
+            format!("--addr=127.0.0.1:{}", ports[0]),
+            format!("--status-addr=127.0.0.1:{}", ports[1]),
+        ]);
+        let mut process = Process::start(self.programs.dir.join("tikv-server"), &flags)?;
+        process.wait_for_output("TiKV is ready to serve", START_TIMEOUT)?;
+        Ok(process)
     }
 
     /// Kills a server, like a crash.

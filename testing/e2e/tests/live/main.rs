@@ -13,6 +13,7 @@ mod bank;
 mod consistency;
 mod console;
 mod conversions;
+mod ddl_steps;
 mod doubts;
 mod every_type;
 mod finding;
@@ -20,6 +21,7 @@ mod generator;
 mod guides;
 mod imports;
 mod killed_ddl;
+mod main_job;
 mod mysql_binlog;
 mod mysql_clients;
 mod mysql_definitions;
@@ -47,6 +49,7 @@ mod shop;
 mod site;
 mod staged;
 mod table_features;
+mod three_stores;
 mod two_servers;
 mod under_writes;
 mod undo;
@@ -61,7 +64,7 @@ mod whole_accident;
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use binlog_testkit::TidbPrograms;
+use binlog_testkit::{TidbPrograms, TidbVersion};
 use libtest_mimic::{Arguments, Trial};
 
 use crate::runner::{FOREIGN_KEYS, Live, NEEDS_CLUSTER, Needs, failure, short_set};
@@ -122,11 +125,13 @@ fn main() -> anyhow::Result<ExitCode> {
             trials.push(live.trial(mode, "pipelined_dml", pipelined::NEEDS, test));
             let test = shared_capture::hung_pump::holds_up_no_copy;
             trials.push(live.trial(mode, "hung_pump", Needs::default(), test));
-            let needs = Needs { version: binlog_testkit::TidbVersion(8, 5), program: None };
+            let needs = Needs { version: TidbVersion(8, 5), program: None };
             trials.extend([
                 live.trial(mode, "table_features", needs, table_features::through_all_paths),
                 live.alone(mode, "record_table_features", needs, table_features::record),
             ]);
+            let test = three_stores::capture_follows_the_regions;
+            trials.push(live.with_own_cluster(mode, "three_stores", test));
         }
         if mode == Mode::Binlogs {
             trials.extend(
@@ -134,6 +139,8 @@ fn main() -> anyhow::Result<ExitCode> {
                     .map(|(name, test)| live.trial(mode, name, FOREIGN_KEYS, test)),
             );
         }
+        let needs = Needs { version: TidbVersion(7, 5), program: None };
+        trials.push(live.trial(mode, "main_job", needs, main_job::under_sysbench));
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         for (name, test) in console::tests(mode) {
             trials.push(live.trial(mode, name, FOREIGN_KEYS, test));

@@ -4,13 +4,13 @@
 use std::ops::Range;
 
 use anyhow::{Context as _, Result};
-use binlog_testkit::TidbPrograms;
+use binlog_testkit::{TidbPrograms, TidbVersion};
 use libtest_mimic::Trial;
 
 use crate::generator::types::TYPES;
 use crate::runner::{FOREIGN_KEYS, Live, Needs};
 use crate::site::{Mode, Site};
-use crate::{conversions, generator, shop, undo_oracle, upkeep_oracle};
+use crate::{conversions, ddl_steps, generator, shop, undo_oracle, upkeep_oracle};
 
 struct SeededTest {
     name: &'static str,
@@ -91,7 +91,7 @@ fn seeded_tests(mode: Mode) -> Vec<SeededTest> {
     tests
 }
 
-/// The name of a part ends with its seeds, or with the type that it converts.
+/// The name of a part ends with its seeds, its group of DDLs, or the type that it converts.
 pub(crate) fn trials(live: &Live, mode: Mode) -> Result<Vec<Trial>> {
     let mut trials = Vec::new();
     for test in seeded_tests(mode) {
@@ -104,6 +104,12 @@ pub(crate) fn trials(live: &Live, mode: Mode) -> Result<Vec<Trial>> {
                 Judge::WithOwnSite(judge) => judge(programs, mode, seeds),
             }));
         }
+    }
+    for (group, kinds) in ddl_steps::GROUPS {
+        let needs = Needs { version: TidbVersion(7, 5), program: None };
+        trials.push(live.alone(mode, &format!("ddl_steps::{group}"), needs, move |programs| {
+            in_new_site(programs, mode, |site| ddl_steps::judge(site, kinds))
+        }));
     }
     for old in &TYPES {
         let name = format!("conversions_of_all_pairs::{}", old.name);

@@ -119,13 +119,13 @@ pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A table with a key must end equal, and a keyless one in doubt.
+/// A table with a key must end equal. Before TiDB 8.4, a keyless one must be flagged.
 pub(crate) fn reorganize(site: &mut Site) -> anyhow::Result<()> {
-    // After this DDL, TiDB 6.7 refuses any REPLACE of an existing row with the error 8141.
-    let targets =
-        if site.programs.version < TidbVersion(7, 0) { &[Target::Mysql][..] } else { &Target::ALL };
-    expect_equal_after(site, targets, &[(PARTITIONED, SPLIT)])?;
+    expect_equal_after(site, &Target::ALL, &[(PARTITIONED, SPLIT)])?;
     site.clear()?;
+    if site.programs.version >= TidbVersion(8, 4) {
+        return expect_equal_after(site, &Target::ALL, &[(KEYLESS, SPLIT)]);
+    }
     let start = site.source.now()?;
     run_under_writes(site.source.client(), &[(KEYLESS, SPLIT)])?;
     let range = [format!("-after-tso={start}"), format!("-stop={}", site.source.now()?)];
