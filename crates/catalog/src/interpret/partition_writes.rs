@@ -208,8 +208,10 @@ impl Interpreter {
     /// partitions. Call this at the job's record, also if the job was rolled back.
     pub(super) fn check_writes_before_reorganization(&mut self, job: &Job, commit_ts: CommitTs) {
         let old = TableId(job.table_id);
-        let last_write = self.partition_writes.0.get(&old).map(|writes| writes.last);
+        let writes = self.partition_writes.0.get(&old);
+        let last_write = writes.map(|writes| writes.last);
         if job.duplicates_keyless_rows()
+            && !writes.is_some_and(|writes| writes.is_last_checked)
             && last_write.max(self.early.after).is_some_and(|at| at.raw() > job.start_ts)
             && let Some(state) = &self.state
             && let Some(table) = state.table(job.successor_of(old).unwrap_or(old))
@@ -229,7 +231,9 @@ impl Interpreter {
         commit_ts: CommitTs,
     ) {
         let is_running = |job: &Job| (job.run_start_ts..job.finished_ts).contains(&commit_ts.raw());
-        if self.history.duplicating_jobs(id).any(is_running) {
+        let is_during_job = self.history.duplicating_jobs(id).any(is_running);
+        self.partition_writes.0.entry(id).or_default().is_last_checked = is_during_job;
+        if is_during_job {
             self.flag_if_keyless(table, commit_ts);
         }
     }

@@ -11,6 +11,8 @@ pub(super) struct PartitionWrites(pub(super) HashMap<TableId, TableWrites>);
 pub(super) struct TableWrites {
     /// When the table last got changes.
     pub(super) last: CommitTs,
+    /// Whether that write was known to fall into a reorganization, so that its table is flagged.
+    pub(super) is_last_checked: bool,
     /// When each partition last got a new or changed row, by its id.
     pub(super) last_by_partition: HashMap<i64, CommitTs>,
     /// The partitioning values of the rows that went into the replacements of lost partitions
