@@ -70,6 +70,7 @@ pub use ddl::recycle_bin::RecycleBin;
 pub use ddl::scope::DdlScope;
 pub use ddl::statement_text::with_ttl_off;
 pub use ddl::tidb_column_definition;
+pub use ddl::views_and_sequences::{Definer, create_view_or_sequence};
 pub use doubts::Doubts;
 pub use error::{Error, ErrorLocation};
 pub use files::FileDestination;

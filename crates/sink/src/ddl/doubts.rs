@@ -22,7 +22,7 @@ pub(crate) fn unknown_rows(ddl: &Ddl, dialect: &Dialect) -> Vec<Doubt> {
     let mut doubts = Vec::new();
     for change in &ddl.changes {
         let (cause, reason) = match change {
-            SchemaChange::RecoverTable(_) => RECOVERED,
+            SchemaChange::RecoverTable(table) if table.table.kind == TableKind::Table => RECOVERED,
             _ if dialect.is_tidb() => continue,
             SchemaChange::DropPartitions { before, after }
                 if delete_dropped_rows(before, after, dialect).is_none() =>

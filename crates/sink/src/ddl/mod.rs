@@ -42,6 +42,7 @@ pub(crate) mod table_diff;
 #[cfg(test)]
 mod tests;
 mod unsupported_features;
+pub(crate) mod views_and_sequences;
 mod zone_shift;
 pub(crate) mod zoned_columns;
 

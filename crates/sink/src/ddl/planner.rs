@@ -78,6 +78,7 @@ fn plan_one(
         planner.plan_change(change)?;
     }
     planner.rename_tables(renames);
+    planner.recover_views_and_sequences()?;
     Ok(planner.statements)
 }
 
@@ -189,16 +190,17 @@ impl Planner<'_> {
         self.dialect.kind == DbKind::Sqlite
     }
 
-    /// Plans a FLASHBACK without its rows. Views and sequences have no text in it, and are left out.
+    /// Plans a FLASHBACK without its rows.
     fn plan_empty_tables(&mut self) -> Result<(), Error> {
         for change in &self.ddl.changes {
             match change {
-                SchemaChange::RecoverTable(table) if table.table.kind != TableKind::Table => {}
-                SchemaChange::RecoverTable(table) => self.create_table(table),
+                SchemaChange::RecoverTable(table) if table.table.kind == TableKind::Table => {
+                    self.create_table(table)
+                }
                 change => self.plan_change(change)?,
             }
         }
-        Ok(())
+        self.recover_views_and_sequences()
     }
 
     fn plan_change(&mut self, change: &SchemaChange) -> Result<(), Error> {
@@ -256,6 +258,7 @@ impl Planner<'_> {
                 let sql = format!("{verb} {}", TableName::of(before).quoted(self.syntax()));
                 self.push(&before.schema, &before.table.name, sql);
             }
+            SchemaChange::RecoverTable(table) if table.table.kind != TableKind::Table => {}
             SchemaChange::RecoverTable(table) => match self.bin.recovery_rename(table) {
                 Some(rename) => self.rename_table(&rename),
                 None if self.dialect.expects_repairs => self.create_table(table),
@@ -306,7 +309,7 @@ impl Planner<'_> {
 
     /// Returns the error for an unsupported DDL. With `expects_repairs`, returns `Ok`, because
     /// [`super::doubts::unknown_rows`] has put the table in doubt.
-    fn unsupported(
+    pub(super) fn unsupported(
         &self,
         table: &TableRef,
         feature: &'static str,
@@ -337,35 +340,6 @@ impl Planner<'_> {
             }
             TableKind::View | TableKind::Sequence => self.use_original_text(table),
         }
-    }
-
-    /// Uses the original DDL text for a view or sequence, because the sink does not know its
-    /// definition.
-    fn use_original_text(&mut self, table: &TableRef) {
-        let is_supported = match self.dialect.kind {
-            DbKind::TiDb | DbKind::MariaDb => true,
-            DbKind::MySql => table.table.kind == TableKind::View,
-            DbKind::Sqlite => false,
-        };
-        if !is_supported {
-            let object = if table.table.kind == TableKind::View { "view" } else { "sequence" };
-            let schema = &table.schema;
-            let name = &table.table.name;
-            let destination = self.dialect.name();
-            let warning = format!(
-                "{object} `{schema}`.`{name}` is not created: {destination} does not support it"
-            );
-            return self.warnings.report_omission(warning);
-        }
-        let statement =
-            self.new_statement(&table.schema, &table.table.name, self.ddl.query.clone());
-        self.statements.push(DdlStatement {
-            // Take the database from the table, because the DDL job has its name in lower case.
-            default_schema: Some(table.schema.to_string()),
-            skip_if_refused: true,
-            creates_view: table.table.kind == TableKind::View,
-            ..statement
-        });
     }
 
     fn alter_table(&mut self, before: &TableRef, after: &TableRef) -> Result<(), Error> {

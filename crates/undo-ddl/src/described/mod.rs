@@ -10,7 +10,9 @@ use binlog_catalog::internals::TtlRule;
 use binlog_catalog::{Column, Table, TableKind, TableRef};
 use binlog_database::literal;
 use binlog_database::names::backtick;
-use binlog_sink::{partition_clause_with, tidb_column_definition};
+use binlog_sink::{
+    Definer, create_view_or_sequence, partition_clause_with, tidb_column_definition,
+};
 use serde_json::Value as Json;
 
 #[derive(Default)]
@@ -48,8 +50,9 @@ pub(crate) fn describe(table: &TableRef, next_id: u64) -> Described {
     let json = json_of(&table.table);
     let statement = match table.table.kind {
         TableKind::Table => return create_table(table, &json, next_id),
-        TableKind::View => create_view(&table.table, &json["view"]),
-        TableKind::Sequence => create_sequence(&table.table, &json["sequence"]),
+        TableKind::View | TableKind::Sequence => {
+            create_view_or_sequence(&table.table, Definer::Upstream)
+        }
     };
     Described { statement: statement.unwrap_or_default(), ..Described::default() }
 }
@@ -148,44 +151,6 @@ fn comment_and_placement(json: &Json) -> String {
     let policy = text(&json["policy_ref_info"]["name"]["O"]).map(backtick);
     let policy = policy.map(|name| format!(" /*T![placement] PLACEMENT POLICY={name} */"));
     comment.into_iter().chain(policy).collect()
-}
-
-fn create_view(view: &Table, json: &Json) -> Option<String> {
-    let algorithm =
-        ["UNDEFINED", "MERGE", "TEMPTABLE"].get(json["view_algorithm"].as_u64()? as usize)?;
-    let security = ["DEFINER", "INVOKER"].get(json["view_security"].as_u64()? as usize)?;
-    let definer = &json["view_definer"];
-    let user = backtick(text(&definer["AuthUsername"]).or(definer["Username"].as_str())?);
-    let host = backtick(text(&definer["AuthHostname"]).or(definer["Hostname"].as_str())?);
-    let columns = Vec::from_iter(view.columns.iter().map(|column| backtick(&column.name)));
-    Some(format!(
-        "CREATE ALGORITHM={algorithm} DEFINER={user}@{host} SQL SECURITY {security} VIEW {} ({}) \
-         AS {}",
-        backtick(&view.name),
-        columns.join(", "),
-        text(&json["view_select"])?
-    ))
-}
-
-fn create_sequence(sequence: &Table, json: &Json) -> Option<String> {
-    let mut sql = format!("CREATE SEQUENCE {}", backtick(&sequence.name));
-    for (option, field) in [
-        ("START WITH", "start"),
-        ("MINVALUE", "min_value"),
-        ("MAXVALUE", "max_value"),
-        ("INCREMENT BY", "increment"),
-    ] {
-        sql += &format!(" {option} {}", json[format!("sequence_{field}")].as_i64()?);
-    }
-    match positive(&json["sequence_cache_value"]).filter(|_| json["sequence_cache"] == true) {
-        Some(size) => sql += &format!(" CACHE {size}"),
-        None => sql += " NOCACHE",
-    }
-    sql += if json["sequence_cycle"] == true { " CYCLE" } else { " NOCYCLE" };
-    sql.extend(
-        text(&json["sequence_comment"]).map(|text| format!(" COMMENT={}", literal::text(text))),
-    );
-    Some(sql)
 }
 
 /// Whether [`describe`] gives a column, an index or a constraint of `table` these words.
