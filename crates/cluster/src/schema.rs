@@ -35,7 +35,7 @@ use std::time::Duration;
 use binlog_catalog::internals::SchemaMarker;
 use binlog_catalog::meta::{self, JobStep};
 use binlog_proto::store::SchemaObject;
-use binlog_types::{ClockHandle, SchemaVersion, Ts};
+use binlog_types::{ClockHandle, JobId, SchemaVersion, Ts};
 
 pub use self::collations::compares_bytes;
 pub use self::error::{FollowError, SchemaStorageError};
@@ -332,6 +332,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                 continue;
             };
             let visible_at = self.reader.visible_at(version).await?.unwrap_or(job.start_ts());
+            // A long job can end with an id below the ones that polls read.
+            self.requests.add(JobId(job.id));
             let marker = SchemaMarker::UnfinishedJob { job: job.id, tables };
             markers.push(marker.into_object(version, visible_at));
         }

@@ -422,3 +422,15 @@ fn a_keyless_table_is_in_doubt_after_writes_during_a_reorganisation() {
         assert_eq!(doubts(&mut interpreter).len(), expected);
     }
 }
+
+#[test]
+fn a_reader_that_starts_during_a_partition_drop_flags_an_update_that_may_be_of_a_new_row() {
+    let before = ranges(2, "`id`", &[(11, "100"), (12, "MAXVALUE")]);
+    let update = update_row(&before, 0, &row(5, "a"), &row(5, "b")).unwrap();
+    let mut interpreter = during_drop_partition("`id`");
+    interpreter.move_ddls_early(CommitTs::new(BEGAN + 10));
+    event(&mut interpreter, 48, &ddl(JOB));
+    interpreter.take_remarks();
+    assert_eq!(changes(&mut interpreter, 49, &dml(4, 10, vec![update])), []);
+    assert_eq!(interpreter.take_remarks().doubts[0].cause, DoubtCause::DdlUnderWrites);
+}

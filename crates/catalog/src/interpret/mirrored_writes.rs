@@ -54,7 +54,13 @@ impl MirrorFilter {
             return Some(change);
         };
         let last_removal = std::mem::replace(&mut self.last_removal, encoded.clone());
-        let removal = preceding.take(LOOKBACK).find(|earlier| !matches!(earlier, Insert(_)));
+        // With `tidb_opt_write_row_id`, an insert can bring a row back under its old row id.
+        let (Insert(image) | Update { before: image, .. } | Delete(image)) = &change;
+        let is_decisive = |earlier: &&ChangeKind| match earlier {
+            Insert(row) => is_same_row(row, image),
+            _ => true,
+        };
+        let removal = preceding.take(LOOKBACK).find(is_decisive);
         let has_same_row_id =
             || row_id_of(encoded).is_some_and(|id| row_id_of(&last_removal) == Some(id));
         if !(removal.is_some_and(|removal| removes_again(removal, &change)) && has_same_row_id()) {

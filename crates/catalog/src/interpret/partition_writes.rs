@@ -99,16 +99,23 @@ impl Interpreter {
         change: ChangeKind,
     ) -> Option<ChangeKind> {
         let value_of = |row: &Row| loss.before.as_ref().and_then(|before| before.value_of(row));
+        let has_new_partition = |row: &Row| {
+            plan.partitioning.as_ref().is_some_and(|now| now.partition_of(row).is_some())
+        };
         let new_rows = &mut self.partition_writes.0.entry(table.table.id).or_default().new_rows;
         // If the old image was not written since the job took effect, it exists only in a lost
         // partition. So the writer saw the old partitions.
         let changes_lost_row = old_image(&change)
             .is_some_and(|row| loss.covers(row) && !new_rows.contains(&value_of(row)));
+        // A reader that has started during the job does not know all rows written since then.
+        let has_missed_writes =
+            self.early.after.is_some_and(|after| after.raw() > loss.job.run_start_ts);
+        let may_be_new_row = has_missed_writes
+            && changes_lost_row
+            && old_image(&change).is_some_and(has_new_partition);
         let mut writes_lost_row = false;
         if let Some(row) = new_image(&change).filter(|row| loss.covers(row)) {
-            let has_new_partition =
-                plan.partitioning.as_ref().is_some_and(|now| now.partition_of(row).is_some());
-            writes_lost_row = changes_lost_row || !has_new_partition;
+            writes_lost_row = changes_lost_row || !has_new_partition(row);
             if !writes_lost_row {
                 // The row may be in an old or a new partition. Guess by the binlog's schema
                 // version, which is right for most writers.
@@ -118,6 +125,9 @@ impl Interpreter {
                 }
                 self.add_partition_doubts(table, &loss.job, commit_ts);
             }
+        }
+        if may_be_new_row {
+            self.add_partition_doubts(table, &loss.job, commit_ts);
         }
         match (change, changes_lost_row, writes_lost_row) {
             (change, false, false) => Some(change),

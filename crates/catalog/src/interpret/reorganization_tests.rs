@@ -90,6 +90,7 @@ fn a_keyless_table_loses_mirrored_removals_and_keeps_all_new_images() {
         ("+c -a ac", "+c -a +c"),
         ("+c -a +c -a", "+c -a +c"),
         ("ab ba ab -b", "ab ba ab -b"),
+        ("-a +a -a", "-a +a -a"),
     ] {
         assert_eq!(
             decoded(&mut interpreter, 25, &changes(written)),

@@ -212,6 +212,8 @@ impl JobStep {
             collect_integers(&job["raw_args"], &mut ids);
             collect_integers(&job["binlog"]["TableInfo"]["id"], &mut ids);
         }
+        // 0 stands for no object, such as the parent of a database.
+        ids.retain(|id| *id > 0);
         ids
     }
 

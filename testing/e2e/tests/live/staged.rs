@@ -96,6 +96,8 @@ struct Stage<'a> {
     routes: HashMap<String, String>,
     changed_globals: Vec<ChangedGlobal>,
     source: Sessions,
+    /// The file's last USE statement, which also applies to `-- check`.
+    last_use: String,
     background: Vec<JoinHandle<Result<String>>>,
     /// The times of `-- mistake` and `-- end`.
     mistake: (Ts, Ts),
@@ -117,6 +119,7 @@ impl<'a> Stage<'a> {
             routes: HashMap::new(),
             changed_globals: Vec::new(),
             source: Sessions::new(source),
+            last_use: String::new(),
             background: Vec::new(),
             mistake: (Ts::ZERO, Ts::ZERO),
             runtime: Runtime::new()?,
@@ -135,6 +138,9 @@ impl<'a> Stage<'a> {
     fn step(&mut self, line: &str) -> Result<()> {
         let Some(comment) = line.strip_prefix("-- ") else {
             self.remember_global(self.site.source.client(), line)?;
+            if line.starts_with("USE ") {
+                line.clone_into(&mut self.last_use);
+            }
             return self.runtime.block_on(self.source.run(0, line))?.map_err(|why| anyhow!(why));
         };
         let (head, value) = comment.split_once(": ").unwrap_or((comment, ""));
@@ -189,7 +195,9 @@ impl<'a> Stage<'a> {
                 self.remember_global(self.destination, value)?;
                 self.destination.sql(value).map(drop)
             }
-            "check" => expect_answer(self.site.source.client(), value),
+            "check" => {
+                expect_answer(self.site.source.client(), &format!("{} {value}", self.last_use))
+            }
             "check-down" => expect_answer(self.destination, value),
             "route" => self.add_route(value),
             "differs" => self.expect_difference(value),

@@ -53,10 +53,14 @@ impl VersionTracker {
         if !matches!(diff.action, job_type::RENAME_TABLE | job_type::RENAME_TABLES) {
             return;
         }
-        match self.first_steps_of_renames.remove(&diff.table_id) {
-            Some(first_step) => diff.affected.extend(first_step),
-            None => _ = self.first_steps_of_renames.insert(diff.table_id, diff.affected.clone()),
-        }
+        // The job may not be known yet, so any step may be a first one. That is harmless: the next
+        // RENAME of the table then only reads more tables.
+        let first_step =
+            match self.versions.get(&diff.version).is_some_and(|open| open.job.is_some()) {
+                true => self.first_steps_of_renames.remove(&diff.table_id),
+                false => self.first_steps_of_renames.insert(diff.table_id, diff.affected.clone()),
+            };
+        diff.affected.extend(first_step.into_iter().flatten());
     }
 
     /// Whether a version up to `through` has a diff, but no finished job.

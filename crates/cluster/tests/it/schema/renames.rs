@@ -17,6 +17,12 @@ fn child_of(parent: &str) -> Vec<u8> {
     json.to_string().into()
 }
 
+fn affected_child() -> String {
+    format!(
+        r#","affected_options":[{{"schema_id":{DB},"table_id":{CHILD},"old_table_id":{CHILD}}}]"#
+    )
+}
+
 fn running_rename(state: u8, version: i64) -> Option<Value> {
     let result = json!({"SchemaVersion": version});
     Some(json!({"id": 101, "type": 14, "table_id": PARENT, "state": state, "binlog": result}))
@@ -28,10 +34,7 @@ async fn after_first_step() -> Site {
     site.create(99, &table(PARENT, "old", 1));
     site.create(100, &table(CHILD, "c", 2));
     site.settle().await;
-    let child = format!(
-        r#","affected_options":[{{"schema_id":{DB},"table_id":{CHILD},"old_table_id":{CHILD}}}]"#
-    );
-    site.put_version(3, job_type::RENAME_TABLE, PARENT, &child);
+    site.put_version(3, job_type::RENAME_TABLE, PARENT, &affected_child());
     site.put_table(&table(PARENT, "new", 3));
     site.put(meta::table_key(DB, TableId(CHILD)), &child_of("new"));
     site.put_running_job(running_rename(1, 0));
@@ -66,6 +69,23 @@ async fn a_last_step_that_waits_is_stored_with_a_marker_for_its_job() {
     assert_eq!(site.kept.table(PARENT, 4).finished_ts, committed);
     let marker = SchemaMarker::UnfinishedJob { job: 101, tables: vec![PARENT, CHILD] };
     assert_eq!(site.kept.markers(), [(4, marker)]);
+}
+
+#[tokio::test]
+async fn a_restart_between_the_steps_does_not_affect_later_renames() {
+    let site = after_first_step().await;
+    let mut site = Site::on(site.cluster, site.kept).await;
+    site.put_version(4, job_type::RENAME_TABLE, PARENT, "");
+    site.put_running_job(running_rename(4, 4));
+    site.settle().await;
+    site.put_running_job(None);
+    site.put_job(101, job_type::RENAME_TABLE, PARENT, &table(PARENT, "new", 4));
+
+    site.put_version(5, job_type::RENAME_TABLE, PARENT, &affected_child());
+    site.put_version(6, job_type::RENAME_TABLE, PARENT, "");
+    site.put_job(102, job_type::RENAME_TABLE, PARENT, &table(PARENT, "newer", 6));
+    site.settle().await;
+    assert_eq!(site.kept.versions(CHILD).last(), Some(&(6, false)));
 }
 
 /// A reader that starts an hour later gets the tables without the job.

@@ -42,7 +42,9 @@ pub(super) fn initial_rows() -> String {
 
 /// Writes of each kind, for the old and the new definition. TiDB refuses some in each state.
 fn writes(table: &str, block: u32) -> Vec<String> {
-    let [a, b, c] = RANGES.map(|range| range + block * BLOCK);
+    // The rows of `other` must fit into the first partition, so that it can be exchanged.
+    let ranges = if table == "other" { [0, 240, 750] } else { RANGES };
+    let [a, b, c] = ranges.map(|range| range + block * BLOCK);
     let update = |set: &str, ids: &[u32]| {
         let ids = Vec::from_iter(ids.iter().map(u32::to_string)).join(", ");
         format!("UPDATE {table} SET {set} WHERE id IN ({ids})")
