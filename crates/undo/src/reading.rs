@@ -5,11 +5,11 @@ use binlog_index::Lookup;
 use binlog_range::{CheckedRange, RangeSettings, ReadBytes, RowKey, Selection};
 use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::error::undo::UndoError;
-use binlog_task::reading::read_events::read_events;
+use binlog_task::reading::read_events::read_batches;
 use binlog_task::request::undo_options::UndoOptions;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, Error};
-use binlog_types::{ClusterId, CommitTs, Range, SourceGap, StartTs};
+use binlog_types::{ClusterId, CommitTs, Doubt, Range, SourceGap, StartTs};
 
 use super::database::EarlierRun;
 use super::planning::builder::UndoBuilder;
@@ -121,13 +121,17 @@ impl Stream<'_> {
     async fn collect(&self) -> Result<UndoBuilder, Error> {
         let mut lookups = self.selected_transactions();
         let mut builder = self.builder().await?;
-        let mut pass = self.read("reading", &lookups, |event| builder.add_event(event)).await?;
+        let mut pass = self
+            .read("reading", &lookups, |events, doubts| builder.add_batch(events, doubts))
+            .await?;
         let rows = std::mem::take(&mut builder.wanted_rows).lookups();
         if !lookups.is_empty() && pass.bytes.skipped > 0 && !rows.is_empty() {
             lookups.extend(rows);
             builder = self.builder().await?;
             pass = self
-                .read("reading later changes", &lookups, |event| builder.add_event(event))
+                .read("reading later changes", &lookups, |events, doubts| {
+                    builder.add_batch(events, doubts)
+                })
                 .await?;
         }
         builder.report.gaps = pass.gaps;
@@ -210,7 +214,10 @@ impl Stream<'_> {
             if self.compares_bytes {
                 search.ignore_collations();
             }
-            self.read("looking for dependents", &[], |event| search.add_event(event)).await?;
+            let each = |events: &[Event], _: &[Doubt]| {
+                events.iter().try_for_each(|event| search.add_event(event))
+            };
+            self.read("looking for dependents", &[], each).await?;
             builder.selector.dependents = search.finish();
         }
         Ok(builder)
@@ -222,15 +229,17 @@ impl Stream<'_> {
         &self,
         verb: &'static str,
         lookups: &[Lookup],
-        mut each: impl FnMut(&Event) -> Result<(), Error>,
+        mut each: impl FnMut(&[Event], &[Doubt]) -> Result<(), Error>,
     ) -> Result<Pass, Error> {
         let keys = lookups.iter().cloned().map(RowKey::from).collect();
         let selection = Selection { tables: self.tables.clone(), keys, counting: None };
         let filter = TableFilter::default().with_undo_marks();
         let mut reader =
             self.source.feed.open_selective_reader(self.range, filter, selection).await?;
-        let each = |event: &Event| each(event).map(|()| true);
-        match read_events(self.range, &mut reader, verb, self.context, each).await {
+        let reading = read_batches(self.range, &mut reader, verb, self.context, |batch| {
+            each(&batch.events, &batch.remarks.doubts).map(|()| true)
+        });
+        match reading.await {
             Err(Error::Interrupted { .. }) => return Err(UndoError::Signal.into()),
             result => result?,
         };

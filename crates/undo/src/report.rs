@@ -12,7 +12,7 @@ use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 use binlog_task::reading::counts::RowCounts;
 use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
+use binlog_types::{CommitTs, Doubt, Range, RecordId, SourceGap, local_time};
 
 use crate::cascades::LeftCascades;
 use crate::sql::guarded_change::{GuardedChange, Phase};
@@ -108,6 +108,8 @@ pub struct UndoReport {
     pub(super) cascades: LeftCascades,
     /// Says how to undo these rows, too.
     pub(super) cascade_advice: Option<String>,
+    /// The tables whose selected changes were written during a DDL and are not known exactly.
+    pub(super) uncertain_tables: BTreeMap<String, Doubt>,
     /// The conflicts that are further copies of a keyless row, and have no line of their own.
     further_copies: u64,
     /// The conflicts that this run has seen, by `db.table`.
@@ -228,6 +230,9 @@ impl UndoReport {
         }
         if !self.cascades.is_empty() {
             rest.push(format!("what cascades changed in {}", self.cascades.names().join(", ")));
+        }
+        for table in self.uncertain_tables.keys() {
+            rest.push(format!("possibly some writes to {table} during a DDL"));
         }
         if !self.gaps.is_empty() {
             rest.push("what the missing binlogs had".to_owned());
@@ -350,6 +355,7 @@ impl UndoReport {
             && !self.leaves_named_ddl
             && self.losses.is_empty()
             && self.cascades.is_empty()
+            && self.uncertain_tables.is_empty()
     }
 }
 

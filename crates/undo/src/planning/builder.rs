@@ -5,7 +5,7 @@ use binlog_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
 use binlog_task::Error;
 use binlog_task::advice::loss::Loss;
 use binlog_task::output::masks::Masks;
-use binlog_types::{CommitTs, RecordId};
+use binlog_types::{CommitTs, Doubt, RecordId};
 
 use super::changed_rows::{ChangedRows, SortedRows, StreamContext};
 use super::history::Role;
@@ -16,6 +16,7 @@ use super::selector::{Selector, UndoScope, record_of};
 use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
 use super::taken_values::{may_need_value, may_take_value};
+use super::uncertain_tables::UncertainTables;
 use super::wanted_rows::WantedRows;
 use crate::cascades::CascadeCheck;
 use crate::report::UndoReport;
@@ -38,6 +39,7 @@ pub struct UndoBuilder {
     pub(crate) tables: FollowedTables,
     pub(crate) wanted_rows: WantedRows,
     pub(crate) cascades: CascadeCheck,
+    uncertain_tables: UncertainTables,
     pub(crate) report: UndoReport,
 }
 
@@ -78,6 +80,7 @@ impl UndoBuilder {
             limits,
             wanted_rows: WantedRows::default(),
             cascades: CascadeCheck::default(),
+            uncertain_tables: UncertainTables::default(),
             tables: if rules.has_units() {
                 FollowedTables::for_undo()
             } else {
@@ -114,11 +117,23 @@ impl UndoBuilder {
         }
     }
 
+    /// Adds the events of a batch, and reports the tables whose selected changes are in doubt.
+    pub(crate) fn add_batch(&mut self, events: &[Event], doubts: &[Doubt]) -> Result<(), Error> {
+        events.iter().try_for_each(|event| self.add_event(event))?;
+        for doubt in doubts {
+            if self.uncertain_tables.is_affected_by(doubt, &self.selector) {
+                self.report.uncertain_tables.entry(doubt.name()).or_insert_with(|| doubt.clone());
+            }
+        }
+        Ok(())
+    }
+
     fn add_change(&mut self, txn: &Transaction, change: &RowChange) -> Result<(), Error> {
         let role = self.selector.role(txn, change)?;
         let is_selected = role == Role::Selected;
         if is_selected {
             self.report.add_selected(txn.commit_ts);
+            self.uncertain_tables.add_selected(&change.table, txn.commit_ts);
             self.wanted_rows.add_selected(change);
             if self.rules.checks_unique_values
                 && may_need_value(change, self.rules.overwrite_conflicts)

@@ -31,6 +31,7 @@ pub(super) mod selector;
 pub(super) mod split_updates;
 pub(super) mod tables;
 mod taken_values;
+mod uncertain_tables;
 pub(super) mod unique_values;
 mod units;
 mod wanted_rows;

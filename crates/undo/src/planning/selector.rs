@@ -8,7 +8,7 @@ use binlog_task::Error;
 use binlog_task::selection::change_filter::ChangeFilter;
 use binlog_task::selection::condition::Condition;
 use binlog_task::selection::transaction_id::TransactionId;
-use binlog_types::{Range, RecordId};
+use binlog_types::{CommitTs, Range, RecordId, StartTs};
 
 use super::history::Role;
 
@@ -63,10 +63,14 @@ impl Selector {
 
     /// An undo never executes DDL, so none is selected when an undo is taken back.
     pub(crate) fn selects_ddl(&self, ddl: &Ddl) -> bool {
+        !self.change_filter.has_changed() && self.selects_record(ddl.start_ts, ddl.commit_ts)
+    }
+
+    /// Whether the range and `-txn` select a record, whatever it contains.
+    pub(crate) fn selects_record(&self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
         self.undo_id.is_none()
-            && !self.change_filter.has_changed()
-            && self.range.contains(ddl.commit_ts)
-            && self.change_filter.selects_transaction(ddl.start_ts, ddl.commit_ts)
+            && self.range.contains(commit_ts)
+            && self.change_filter.selects_transaction(start_ts, commit_ts)
     }
 
     /// Call this for each chunk of a transaction, before [`Selector::role`].

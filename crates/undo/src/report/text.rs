@@ -106,6 +106,13 @@ impl fmt::Display for UndoReport {
         for loss in &self.losses {
             self.write_loss(f, loss)?;
         }
+        for doubt in self.uncertain_tables.values() {
+            writeln!(
+                f,
+                "CANNOT UNDO: the changes are not known exactly for {doubt}. Check the rows that \
+                 were written during the DDL"
+            )?;
+        }
         for line in self.cascades.lines() {
             writeln!(f, "CASCADE: {line}")?;
         }
