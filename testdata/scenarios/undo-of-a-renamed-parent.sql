@@ -12,5 +12,5 @@ RENAME TABLE client TO customer;
 DELETE FROM customer WHERE id = 1;
 -- end
 -- undo-flags: -table billing.customer
--- undo-leaves: 2
+-- undo-omits: what cascades changed in billing.invoice
 -- check: SELECT COUNT(*) = 2 FROM billing.customer

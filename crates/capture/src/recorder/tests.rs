@@ -443,7 +443,7 @@ fn a_table_that_an_earlier_step_has_written_is_stored_with_the_job() {
     let job_row = Some(stored(&[(5, Datum::Bytes(running[..].into()))]));
     let mut first = step(2, &table(10));
     first.push(put(meta::table_key(2, TableId(11)), Some(meta::table_json(&table(11)))));
-    first.push((row_key(JOB_TABLE_ID, 90), Images { old: None, new: job_row }));
+    first.push((row_key(JOB_TABLE_ID, 90), Images { old: None, new: job_row, generation: 0 }));
     let last =
         vec![diff(3, job_type::RENAME_TABLE), done_job(job_type::RENAME_TABLE, 3, &table(10))];
     let objects = batches(&snapshot(), vec![first, last]).remove(0).schema_objects;

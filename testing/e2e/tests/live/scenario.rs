@@ -73,6 +73,8 @@ pub(crate) struct Scenario {
     undo_flags: Vec<String>,
     /// How many rows the undo must leave.
     undo_leaves: u64,
+    /// What the undo's last line must name after `not undone:`.
+    undo_omits: Option<String>,
     /// Queries that must give 1.
     checks: Vec<String>,
     steps: Vec<Step>,
@@ -114,6 +116,7 @@ impl Scenario {
             targets: Target::ALL.into(),
             undo_flags: Vec::new(),
             undo_leaves: 0,
+            undo_omits: None,
             checks: Vec::new(),
             steps: Vec::new(),
             may_doubt: Vec::new(),
@@ -157,6 +160,7 @@ impl Scenario {
                 self.undo_flags = flags.split_whitespace().map(str::to_owned).collect()
             }
             ("undo-leaves", rows) => self.undo_leaves = rows.parse()?,
+            ("undo-omits", text) => self.undo_omits = Some(text.to_owned()),
             ("check", sql) => self.checks.push(sql.to_owned()),
             ("fails", sql) => self.steps.push(statement(sql, Expected::Failure)),
             ("try", sql) => self.steps.push(statement(sql, Expected::Either)),
@@ -283,8 +287,12 @@ impl Scenario {
         let output = reparo(&[&range[..], &self.undo_flags].concat())?;
         let script = String::from_utf8(output.stdout)?;
         let report = String::from_utf8(output.stderr)?;
-        let has_outcome = report.ends_with(&format!(" back, {} are left\n", self.undo_leaves));
-        ensure!(has_outcome && output.status.success() == (self.undo_leaves == 0), "{report}");
+        let outcome = match &self.undo_omits {
+            Some(text) => format!("; not undone: {text}\n"),
+            None => format!(" back, {} are left\n", self.undo_leaves),
+        };
+        let is_complete = self.undo_leaves == 0 && self.undo_omits.is_none();
+        ensure!(report.ends_with(&outcome) && output.status.success() == is_complete, "{report}");
         client.run_script(&script).and_then(|()| self.run_checks(client)).context(script)
     }
 
