@@ -10,9 +10,7 @@ use binlog_testkit::Row;
 use bytes::Bytes;
 
 use super::connection::Connection;
-
-/// Readers of binlogs do not use TiDB's hidden key.
-const ROW_ID: i64 = 1;
+use crate::new_row_id;
 
 /// Returns the query for the exact values of the table `name`.
 pub(super) fn query(name: &str, table: &Table) -> String {
@@ -52,13 +50,13 @@ pub(super) fn mutations(table: &Table, before: &[Row], after: &[Row]) -> Result<
     for row in added {
         let new = typed(table, row)?;
         writes.push(match unpaired.get_mut(&identity(row)).and_then(Vec::pop) {
-            Some(old) => update_row(table, ROW_ID, &typed(table, old)?, &new)?,
-            None => insert_row(table, ROW_ID, &new)?,
+            Some(old) => update_row(table, new_row_id(), &typed(table, old)?, &new)?,
+            None => insert_row(table, new_row_id(), &new)?,
         });
     }
     let mut mutations = Vec::new();
     for row in unpaired.into_values().flatten() {
-        mutations.push(delete_row(table, ROW_ID, &typed(table, row)?)?);
+        mutations.push(delete_row(table, new_row_id(), &typed(table, row)?)?);
     }
     mutations.append(&mut writes);
     Ok(mutations)
@@ -73,7 +71,9 @@ pub(super) fn stored(table: &Table, row: &Row) -> Result<(Bytes, Bytes)> {
     let Some(Value::Int(handle)) = handle else { bail!("{} has no integer key", table.name) };
     let comparable = |number: i64| (number ^ i64::MIN).to_be_bytes();
     let key = [&b"t"[..], &comparable(table.id.0), b"_r", &comparable(handle)].concat();
-    let Mutation::Delete(value) = delete_row(table, ROW_ID, &values)? else { bail!("no delete") };
+    let Mutation::Delete(value) = delete_row(table, new_row_id(), &values)? else {
+        bail!("no delete")
+    };
     Ok((key.into(), value))
 }
 

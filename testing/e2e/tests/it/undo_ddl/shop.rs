@@ -206,10 +206,11 @@ impl Shop {
             if !new.is_empty() {
                 self.sql(&format!("INSERT INTO `{name}` VALUES ({new})"));
             }
+            let row_id = binlog_e2e::new_row_id();
             let mutation = match (old, new) {
-                ("", new) => insert_row(&table, 1, &row(new)),
-                (old, "") => delete_row(&table, 1, &row(old)),
-                (old, new) => update_row(&table, 1, &row(old), &row(new)),
+                ("", new) => insert_row(&table, row_id, &row(new)),
+                (old, "") => delete_row(&table, row_id, &row(old)),
+                (old, new) => update_row(&table, row_id, &row(old), &row(new)),
             };
             mutations.push(mutation.unwrap());
         }

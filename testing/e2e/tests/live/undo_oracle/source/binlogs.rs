@@ -155,8 +155,7 @@ impl Binlogs {
 }
 
 fn encode(table: &Table, change: &Change) -> Result<Mutation> {
-    // Readers do not use TiDB's hidden key.
-    const ROW_ID: i64 = 1;
+    let row_id = binlog_e2e::new_row_id();
     let values = |row: &Row| -> Result<binlog_catalog::Row> {
         let value = |(text, column): (&Option<String>, _)| match text {
             Some(text) => Ok(Some(Value::from_text(text.as_bytes(), column)?)),
@@ -166,10 +165,10 @@ fn encode(table: &Table, change: &Change) -> Result<Mutation> {
     };
     Ok(match (&change.before, &change.after) {
         (Some(before), Some(after)) => {
-            update_row(table, ROW_ID, &values(before)?, &values(after)?)?
+            update_row(table, row_id, &values(before)?, &values(after)?)?
         }
-        (Some(before), None) => delete_row(table, ROW_ID, &values(before)?)?,
-        (None, Some(after)) => insert_row(table, ROW_ID, &values(after)?)?,
+        (Some(before), None) => delete_row(table, row_id, &values(before)?)?,
+        (None, Some(after)) => insert_row(table, row_id, &values(after)?)?,
         (None, None) => bail!("a change has no row"),
     })
 }
