@@ -1,4 +1,4 @@
-//! Looks up the changes that no job describes: the pumps' [markers](SchemaMarker), retired table
+//! Looks up the changes that no job describes: the pumps' [markers](DatedMarker), retired table
 //! ids, and rewritten foreign keys.
 
 use std::ops::Bound::{Excluded, Included};
@@ -6,15 +6,7 @@ use std::ops::Bound::{Excluded, Included};
 use binlog_types::{JobId, SchemaVersion, TableId};
 
 use super::SchemaHistory;
-use crate::meta::marker::SchemaMarker;
-
-/// A marker, and when its version became visible.
-#[derive(Clone, Debug)]
-pub(crate) struct DatedMarker {
-    pub(crate) marker: SchemaMarker,
-    pub(crate) version: SchemaVersion,
-    pub(crate) visible_at: u64,
-}
+use crate::meta::marker::DatedMarker;
 
 impl SchemaHistory {
     /// The markers of the versions above `after`, up to `through`, in order.

@@ -25,8 +25,7 @@ use binlog_types::{JobId, SchemaVersion, TableId};
 
 use self::compare::{SameContent, may_name_another_database};
 pub use self::compare::{object_key, precedes_start, same_object};
-use self::markers::DatedMarker;
-use crate::meta::marker::SchemaMarker;
+use crate::meta::marker::{DatedMarker, SchemaMarker};
 use crate::meta::{Job, job_type, parse_database, partition_ids};
 use crate::packed::{PackedTable, unpack_json};
 use crate::sql_name::SqlName as _;

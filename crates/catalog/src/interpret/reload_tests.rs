@@ -114,3 +114,22 @@ fn a_rename_also_updates_the_foreign_keys_of_the_children() {
     assert_eq!(rename.changes.len(), 1);
     assert_eq!(interpreter.tables()[0].table.json, child_of("y", 5).json);
 }
+
+#[test]
+fn system_tables_keep_their_database_before_the_reload_that_stores_it() {
+    let mysql = crate::Database { id: 1, name: "mysql".into(), ..crate::Database::default() };
+    let json = crate::meta::database_json(&mysql);
+    let mysql = crate::meta::database_object(&json, SchemaVersion(0)).unwrap();
+    let mut stored =
+        vec![database(), SchemaObject { parent_id: 1, ..object(&table(10, "user", 2)) }];
+    let objects = [&stored[..], &[mysql]].concat();
+    let reload = Reload { objects: &objects, version: SchemaVersion(5), visible_at: Ts::new(50) };
+    stored.extend(reload.corrections(&stored, &[], ReloadCause::Start));
+    let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(3)));
+    interpreter.add_schema_objects(stored, SchemaVersion(5)).unwrap();
+    let insert = insert_row(&table(10, "user", 2), 0, &row(1, "a")).unwrap();
+    let Event::Transaction(txn) = event(&mut interpreter, 48, &dml(3, 10, vec![insert])) else {
+        panic!("not a transaction")
+    };
+    assert_eq!(&*txn.changes[0].table.schema, "mysql");
+}

@@ -57,8 +57,11 @@ impl State {
                 state.put_database(Arc::clone(database));
             }
         }
-        // TiDB creates the database `mysql` without a DDL job.
-        if !history.has_database(1) {
+        // TiDB creates the database `mysql` without a DDL job. So a history that was built from jobs
+        // lacks it, or has it only from the version of a reload.
+        let stored = history.database_before(1, SchemaVersion(i64::MAX));
+        let is_system = stored.map_or(!history.has_database(1), |found| found.name == "mysql");
+        if is_system && !state.databases.contains_key(&1) {
             state.put_database(Arc::new(Database {
                 id: 1,
                 name: "mysql".into(),

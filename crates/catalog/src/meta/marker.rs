@@ -38,6 +38,14 @@ struct StoredMarker {
     marker_1: SchemaMarker,
 }
 
+/// A marker, and when its version became visible.
+#[derive(Clone, Debug)]
+pub(crate) struct DatedMarker {
+    pub(crate) marker: SchemaMarker,
+    pub(crate) version: SchemaVersion,
+    pub(crate) visible_at: u64,
+}
+
 impl SchemaMarker {
     /// Encodes the marker of a version that became visible at `visible_at`.
     pub fn into_object(self, version: SchemaVersion, visible_at: Ts) -> SchemaObject {

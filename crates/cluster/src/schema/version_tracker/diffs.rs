@@ -28,7 +28,7 @@ fn changes_of(diff: &SchemaDiff) -> impl Iterator<Item = (i64, TableId, i64, Tab
 }
 
 /// The database in which a diff leaves a table. A RENAME may move a table more than once.
-pub(in crate::schema) fn database_of(diff: &SchemaDiff, table: TableId) -> Option<i64> {
+pub(crate) fn database_of(diff: &SchemaDiff, table: TableId) -> Option<i64> {
     let changes = changes_of(diff).filter(|(database, id, ..)| *id == table && *database != 0);
     changes.last().map(|(database, ..)| database)
 }
