@@ -25,7 +25,7 @@ mod text_row;
 pub use backup::{BackupReport, BackupSettings, backup};
 pub use check::{ProveReport, ProveSettings, TableComparison, TableDigest, prove};
 pub use drill::{DrillReport, DrillSettings, drill};
-pub use restore::load::{plan_with_backup, restore_with_backup};
+pub use restore::load::{plan_with_backup, restore_with_backup, restore_with_original_definitions};
 pub use restore::plan::{Plan, TableChanges, plan};
 pub use restore::run::restore;
 pub use restore::settings::{DestinationSettings, RestoreSettings};

@@ -116,7 +116,7 @@ async fn restore(backup: &Arc<SelectedBackup>, server: &SqlServer) {
         new_name: &|_| None,
         workers: 1,
         compares_bytes: false,
-        replays_ddl_text: false,
+        keeps_definitions: false,
         omissions: Doubts::default(),
     };
     load.run(&mut load_table).await.unwrap();

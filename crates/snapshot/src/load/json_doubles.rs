@@ -62,7 +62,7 @@ mod tests {
             new_name: &|_| None,
             workers: 1,
             compares_bytes: false,
-            replays_ddl_text: false,
+            keeps_definitions: false,
             omissions: Doubts::default(),
         };
         load.run(&mut load_table).await.unwrap();

@@ -59,9 +59,10 @@ pub struct Load<'a> {
     pub workers: usize,
     /// The source compares texts by their bytes, whatever the collation.
     pub compares_bytes: bool,
-    /// Whether the DDL after the backup may exist only as text, as in the Go implementation's files.
+    /// Whether to translate a table only if the destination refuses its definition. That is needed
+    /// if the DDL after the backup may exist only as text, as in the Go implementation's files.
     /// See [`binlog_sink::TableMapper::translating_tables`].
-    pub replays_ddl_text: bool,
+    pub keeps_definitions: bool,
     /// Collects the views, sequences and defaults that the destination does not get.
     pub omissions: Doubts,
 }
@@ -106,7 +107,7 @@ impl Load<'_> {
 
     async fn schema_writer(&self) -> Result<SchemaWriter<'_>, Error> {
         let mut mapper = TableMapper::open(self.destination, self.compares_bytes).await?;
-        if !self.replays_ddl_text {
+        if !self.keeps_definitions {
             // The schema writer removes the defaults of missing sequences.
             mapper = mapper.translating_tables(true);
         }

@@ -10,7 +10,8 @@ use binlog_database::names::backtick;
 use binlog_database::{Destination, definitions};
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_restore::{
-    DestinationSettings, RestoreSettings, RestoreTable, Stage as RestoreStage, restore_with_backup,
+    DestinationSettings, RestoreSettings, RestoreTable, Stage as RestoreStage,
+    restore_with_original_definitions,
 };
 use binlog_snapshot::{LoadTable, SelectedBackup, SnapshotReader};
 use binlog_task::Error;
@@ -205,7 +206,8 @@ impl BackupSource {
             }
         }
         let mut no_log = ActionLog::new(None);
-        let summary = restore_with_backup(&self.restore, run.context, &mut no_log).await?;
+        let summary =
+            restore_with_original_definitions(&self.restore, run.context, &mut no_log).await?;
         match summary.tables_in_doubt().next() {
             Some(doubt) if self.defaults.is_some() => {
                 let why =

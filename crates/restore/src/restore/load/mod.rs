@@ -41,11 +41,26 @@ pub async fn restore_with_backup(
     log: &mut ActionLog,
 ) -> Result<Summary, Error> {
     // Boxed, because drills and undos of DDLs would hold the state of a whole restore.
-    Box::pin(load_and_restore(settings, context, log)).await
+    let keeps_definitions = settings.range.source.may_lack_definitions();
+    Box::pin(load_and_restore(settings, keeps_definitions, context, log)).await
+}
+
+/// Like [`restore_with_backup`], but the backup's tables keep their partitions and constraints in
+/// any destination that accepts them. The undo of a DDL reads its definitions from such tables.
+///
+/// # Errors
+/// As [`restore_with_backup`].
+pub async fn restore_with_original_definitions(
+    settings: &RestoreSettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<Summary, Error> {
+    Box::pin(load_and_restore(settings, true, context, log)).await
 }
 
 async fn load_and_restore(
     settings: &RestoreSettings,
+    keeps_definitions: bool,
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<Summary, Error> {
@@ -63,7 +78,8 @@ async fn load_and_restore(
         // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
         let form = context.dump_form.clone();
-        let loading = load(&settings, &plan, destination, form, omissions.clone());
+        let loading =
+            load(&settings, &plan, destination, form, keeps_definitions, omissions.clone());
         tokio::select! {
             loaded = loading => loaded?,
             () = context.stopped() => return Err(Error::LoadInterrupted),
@@ -131,6 +147,7 @@ async fn load(
     plan: &LoadPlan,
     destination: &Destination,
     form: DumpForm,
+    keeps_definitions: bool,
     omissions: Doubts,
 ) -> Result<(), Error> {
     let Some(backup) = &plan.backup else { return Ok(()) };
@@ -154,7 +171,7 @@ async fn load(
             new_name: &new_name,
             workers,
             compares_bytes,
-            replays_ddl_text: settings.range.source.may_lack_definitions(),
+            keeps_definitions,
             omissions,
         };
         lock.keep_lock_during(load.run(&mut table)).await?;
