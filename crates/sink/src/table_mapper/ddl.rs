@@ -111,7 +111,7 @@ impl TableMapper {
                 );
                 Ok(())
             }
-            StatementOutcome::Unsupported(why) if self.can_skip(&statement) => {
+            StatementOutcome::Unsupported(why) if self.can_skip(statement) => {
                 tracing::warn!(
                     commit_ts,
                     statement = statement.text,

@@ -255,7 +255,9 @@ async fn names_in_another_case_mean_the_same_table() {
 #[ignore = "needs a server: ./dev test --all"]
 async fn a_text_is_done_only_if_an_earlier_run_may_have_run_it() {
     let server = binlog_testkit::Mariadb::start().unwrap();
-    server.sql("CREATE DATABASE d; CREATE TABLE d.e (a INT); CREATE TABLE d.f SELECT 1 a").unwrap();
+    server
+        .sql("CREATE DATABASE d; CREATE TABLE d.e (a INT); CREATE TABLE d.f (a INT) SELECT 1 a")
+        .unwrap();
     for (text, unsure, doubts) in [
         ("RENAME TABLE e TO f", false, 2),
         ("ALTER TABLE f ADD a INT", false, 1),
