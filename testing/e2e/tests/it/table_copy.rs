@@ -173,6 +173,16 @@ async fn tables_are_copied_as_they_were() {
     before.tables.retain(|(schema, _), _| schema != "tidb_binlog_reparo");
     assert_same(&before, &after, &Comparison::exact());
 
+    // The copy has the rows of a later import.
+    let tls = binlog_types::TlsConfig::default();
+    let registry = binlog_cluster::Registry::etcd(&[system.cluster.url()], &tls).await.unwrap();
+    let task = Vec::from_iter(binlog_cluster::ImportTask::registered("lightning/a"));
+    let imported_at = point("txn", "t012").next().into();
+    registry.note_imports(task, imported_at, imported_at).await.unwrap();
+    let flags = ["-table=bank.accounts", "-rename=bank:again", "-dry-run"];
+    let flagged = same.run(point("txn", "t012"), &flags).unwrap_err();
+    assert!(flagged.contains("the rows of a later import"), "{flagged}");
+
     // Somebody changes a row without a binlog.
     live.sql("UPDATE bank.accounts SET owner = 'import' WHERE id = 1").unwrap();
     let file = folder.path().join("changed.db");
@@ -183,16 +193,6 @@ async fn tables_are_copied_as_they_were() {
         refused.contains("bank.accounts (id = 1)") && refused.contains("without binlogs"),
         "{refused}"
     );
-
-    // The copy has the rows of a later import.
-    let tls = binlog_types::TlsConfig::default();
-    let registry = binlog_cluster::Registry::etcd(&[system.cluster.url()], &tls).await.unwrap();
-    let task = Vec::from_iter(binlog_cluster::ImportTask::registered("lightning/a"));
-    let imported_at = point("txn", "t012").next().into();
-    registry.note_imports(task, imported_at, imported_at).await.unwrap();
-    let flags = ["-table=bank.accounts", "-rename=bank:again", "-dry-run"];
-    let flagged = same.run(point("txn", "t012"), &flags).unwrap_err();
-    assert!(flagged.contains("the rows of a later import"), "{flagged}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,19 +11,20 @@ use binlog_testkit::{Process, Replica, SqlClient, wait_until};
 use crate::schema_oracle::expect_history;
 use crate::site::{PATIENCE, Site, Target, drop_databases, expect_contents, reparo};
 
-const ROWS: u32 = 5000;
+/// Few enough for a TiKV that was built without optimisation.
+const ROWS: u32 = 500;
 const REORGANIZATIONS: [&str; 2] = [
     "ALTER TABLE sbtest.sbtest1 PARTITION BY RANGE (id) \
-     (PARTITION low VALUES LESS THAN (4000), PARTITION high VALUES LESS THAN MAXVALUE)",
+     (PARTITION low VALUES LESS THAN (400), PARTITION high VALUES LESS THAN MAXVALUE)",
     "ALTER TABLE sbtest.sbtest1 REORGANIZE PARTITION low INTO \
-     (PARTITION a VALUES LESS THAN (2500), PARTITION b VALUES LESS THAN (4000))",
+     (PARTITION a VALUES LESS THAN (250), PARTITION b VALUES LESS THAN (400))",
 ];
 
 fn sysbench(source: SqlClient, command: &str) -> Result<Process> {
     let flags = format!(
         "oltp_write_only --mysql-host=127.0.0.1 --mysql-port={} --mysql-user=root --tables=2 \
-         --table-size={ROWS} --auto_inc=off --threads=4 --rate=20 --time=3600 --report-interval=1 \
-         --mysql-ignore-errors=all {command}",
+         --table-size={ROWS} --auto_inc=off --threads=4 --rate=10 --time=3600 --report-interval=1 \
+         --rand-type=uniform --mysql-ignore-errors=all {command}",
         source.port()
     );
     Process::start("sysbench", flags.split_whitespace())
@@ -38,7 +39,21 @@ fn work(load: &Process) -> Result<()> {
     Ok(())
 }
 
+/// Runs the job without async commit and one-phase commit. With them, a rollback of the DDL's
+/// backfill can make a captured TiKV 8.5.0 panic: <https://github.com/tikv/tikv/issues/18498>.
 pub(crate) fn under_sysbench(site: &mut Site) -> Result<()> {
+    let source = site.source.client();
+    let before = source.sql(
+        "SELECT CONCAT('SET GLOBAL tidb_enable_async_commit = ', @@global.tidb_enable_async_commit, \
+         ', GLOBAL tidb_enable_1pc = ', @@global.tidb_enable_1pc)",
+    )?;
+    source.sql("SET GLOBAL tidb_enable_async_commit = 0, GLOBAL tidb_enable_1pc = 0")?;
+    let result = run(site);
+    let restored = source.sql(&before);
+    result.and(restored.map(drop))
+}
+
+fn run(site: &mut Site) -> Result<()> {
     let (source, mysql) = (site.source.client(), site.client(Target::Mysql));
     let start = site.source.now()?;
     source.sql("CREATE DATABASE sbtest")?;
@@ -53,9 +68,13 @@ pub(crate) fn under_sysbench(site: &mut Site) -> Result<()> {
     source.sql(REORGANIZATIONS[0])?;
     work(&load)?;
     let second = std::thread::spawn(move || source.sql(REORGANIZATIONS[1]));
-    // TiDB exits if it finds no pump for its binlogs, so they are killed in turn.
     replica.kill9();
-    site.pumps.iter_mut().try_for_each(|pump| pump.restart())?;
+    // TiDB exits if it finds no pump for its binlogs, so it needs time to reconnect to each one.
+    for pump in &mut site.pumps {
+        pump.restart()?;
+        work(&load)?;
+        work(&load)?;
+    }
     replica.start(&["-copy"])?;
     ensure!(second.join().is_ok_and(|answer| answer.is_ok()), "the reorganization has failed");
     work(&load)?;
