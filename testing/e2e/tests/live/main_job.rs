@@ -45,9 +45,12 @@ pub(crate) fn under_sysbench(site: &mut Site) -> Result<()> {
     let source = site.source.client();
     let before = source.sql(
         "SELECT CONCAT('SET GLOBAL tidb_enable_async_commit = ', @@global.tidb_enable_async_commit, \
-         ', GLOBAL tidb_enable_1pc = ', @@global.tidb_enable_1pc)",
+         ', GLOBAL tidb_enable_1pc = ', @@global.tidb_enable_1pc, \
+         ', GLOBAL tidb_ddl_reorg_batch_size = ', @@global.tidb_ddl_reorg_batch_size)",
     )?;
     source.sql("SET GLOBAL tidb_enable_async_commit = 0, GLOBAL tidb_enable_1pc = 0")?;
+    // A larger batch of the backfill conflicts with sysbench's writes again and again.
+    source.sql("SET GLOBAL tidb_ddl_reorg_batch_size = 32")?;
     let result = run(site);
     let restored = source.sql(&before);
     result.and(restored.map(drop))
@@ -101,7 +104,8 @@ fn run(site: &mut Site) -> Result<()> {
     eprintln!("{}", reparo(&["--from-pump", &pumps, &after, &stop, "-into", &mysql.url()])?);
     expect_contents(&mysql, &expected)?;
 
-    let words = ["dump-range", "-from", &pumps, &after, &stop, "-table=sbtest.sbtest1", "-json"];
+    let start = format!("-start={start}");
+    let words = ["dump-range", "-from", &pumps, &start, &stop, "-table=sbtest.sbtest1", "-json"];
     let dump = Command::new(program("tools")).args(words).output()?;
     ensure!(dump.status.success(), "{}", String::from_utf8_lossy(&dump.stderr));
     let mut rows = 0;
