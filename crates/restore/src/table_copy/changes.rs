@@ -40,7 +40,7 @@ pub(super) struct LaterChanges {
     pub(super) gaps: Vec<SourceGap>,
     /// See [`TableCopy::narrowed_columns`](super::TableCopy::narrowed_columns).
     pub(super) narrowed: BTreeSet<String>,
-    /// The doubts of the imports since the moment. Their rows are not taken back.
+    /// The tables flagged by imports after the snapshot timestamp. Those rows are not reverted.
     pub(super) imports: Vec<Doubt>,
     /// The end of the binlogs that were read.
     through: CommitTs,

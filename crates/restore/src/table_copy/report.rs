@@ -24,7 +24,7 @@ pub struct TableCopy {
     /// The columns whose values an ALTER may have rounded or cut since the moment, as
     /// `db.table.column`.
     pub narrowed_columns: Vec<String>,
-    /// The doubts of the imports since the moment. The copies have their rows.
+    /// The tables flagged by imports after the snapshot timestamp. The copies have those rows.
     pub imports: Vec<Doubt>,
 }
 
