@@ -9,7 +9,7 @@ use binlog_catalog::internals::QualifiedName;
 use binlog_range::{CheckedRange, Error as RangeError, Selection};
 use binlog_targets::{Facts, History, Plan, Targets};
 use binlog_task::Context;
-use binlog_task::reading::read_events::read_events;
+use binlog_task::reading::read_events::read_batches;
 use binlog_types::{CommitTs, Range};
 use binlog_undo_ddl::{CopiedTable, parts};
 
@@ -143,8 +143,12 @@ async fn read_history(
     let selection = Selection { tables, ..Selection::default() };
     let all = TableFilter::default().with_undo_marks();
     let mut reader = source.feed.open_selective_reader(source.range, all, selection).await?;
-    let add = |event: &_| history.add_event(event).map(|()| true);
-    read_events(source.range, &mut reader, "reading the history", context, add).await?;
+    read_batches(source.range, &mut reader, "reading the history", context, |batch| {
+        batch.events.iter().try_for_each(|event| history.add_event(event))?;
+        batch.remarks.doubts.iter().for_each(|doubt| history.add_doubt(doubt));
+        Ok(true)
+    })
+    .await?;
     if let Some(gap) = reader.gaps().first() {
         bail!("binlogs are missing: {gap}");
     }

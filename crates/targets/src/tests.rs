@@ -7,7 +7,7 @@ use binlog_catalog::{
     ChangeKind, Chunk, Column, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, Table,
     TableRef, Transaction, Value,
 };
-use binlog_types::{CommitTs, JobId, RecordId, StartTs, TableId};
+use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, RecordId, StartTs, TableId};
 
 use crate::{Facts, History, Plan, Targets};
 
@@ -44,6 +44,11 @@ fn delete() -> ChangeKind {
 
 /// A mistake changes a row of `d.t (a, b)`, and these DDLs follow.
 fn targets_after(kind: ChangeKind, ddls: Vec<SchemaChange>) -> Targets {
+    Targets::of(history_of(kind, ddls), &Default::default()).unwrap()
+}
+
+/// The mistake commits at 10, and the DDLs at 20, 30 and so on.
+fn history_of(kind: ChangeKind, ddls: Vec<SchemaChange>) -> History {
     let record = |ts| RecordId { commit_ts: CommitTs::new(ts), start_ts: StartTs::new(ts - 1) };
     let RecordId { commit_ts, start_ts } = record(10);
     let mut plan = Plan::new("mistake", commit_ts, None);
@@ -76,7 +81,22 @@ fn targets_after(kind: ChangeKind, ddls: Vec<SchemaChange>) -> Targets {
         };
         history.add_event(&Event::Ddl(ddl)).unwrap();
     }
-    Targets::of(history, &Default::default()).unwrap()
+    history
+}
+
+#[test]
+fn a_mistake_whose_effect_during_a_ddl_is_unknown_is_reported() {
+    let is_reported = |table, since| {
+        let mut history = history_of(delete(), Vec::new());
+        let cause = DoubtCause::DdlUnderWrites;
+        history.add_doubt(&Doubt::new(("d", table), CommitTs::new(since), cause, "no partition"));
+        let doubts = Targets::of(history, &Default::default()).unwrap().remarks.doubts;
+        doubts.iter().any(|text| text.contains(&format!("not known exactly for d.{table}")))
+    };
+    assert!(is_reported("t", 5) && is_reported("t", 10));
+    // The interpreter has discarded all rows that the mistake wrote to this table.
+    assert!(is_reported("other", 10));
+    assert!(!is_reported("t", 15) && !is_reported("other", 5));
 }
 
 #[test]

@@ -10,7 +10,7 @@ pub(crate) mod old_rows;
 mod sieve;
 pub(crate) mod spool;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use binlog_catalog::internals::{
@@ -18,7 +18,8 @@ use binlog_catalog::internals::{
 };
 use binlog_catalog::{Event, RowChange, SYSTEM_SCHEMAS, TableRef, Transaction};
 use binlog_task::Error;
-use binlog_types::{CommitTs, RecordId};
+use binlog_task::reading::uncertain_tables::UncertainTables;
+use binlog_types::{CommitTs, Doubt, RecordId};
 use binlog_undo_ddl::DDL_UNDO_COPYING;
 
 use self::lineage::Lineages;
@@ -43,6 +44,9 @@ pub struct History {
     ddl_undos: HashMap<String, u64>,
     /// The layouts of each lineage.
     layouts_of: HashMap<usize, Vec<usize>>,
+    /// By table: the first flag on a write of an own plan.
+    pub(crate) uncertain_writes: BTreeMap<String, Doubt>,
+    own_writes: UncertainTables,
     sieve: Sieve,
     missing: BTreeSet<RecordId>,
     /// These three describe the transaction whose chunks are arriving.
@@ -84,6 +88,8 @@ impl History {
             last_ddl_undo: 0,
             ddl_undos: HashMap::new(),
             layouts_of: HashMap::new(),
+            uncertain_writes: BTreeMap::new(),
+            own_writes: UncertainTables::default(),
             sieve: Sieve::default(),
             missing: own.flat_map(|plan| &plan.transactions).copied().collect(),
             origin: Origin::default(),
@@ -109,6 +115,16 @@ impl History {
                 self.begin(txn);
                 txn.changes.iter().try_for_each(|change| self.add_change(change))
             }
+        }
+    }
+
+    /// Adds a flag of the stream, after the events of its batch.
+    pub fn add_doubt(&mut self, doubt: &Doubt) {
+        let own = self.facts.own.iter().map(|plan| &self.facts.plans[*plan]);
+        let mut mistakes = own.flat_map(|plan| &plan.transactions);
+        let is_own = mistakes.any(|record| record.commit_ts == doubt.since);
+        if self.own_writes.is_affected_by(doubt, is_own) {
+            self.uncertain_writes.entry(doubt.name()).or_insert_with(|| doubt.clone());
         }
     }
 
@@ -168,6 +184,9 @@ impl History {
         let table = &change.table;
         if OldRows::is_side_table(table) {
             return self.old_rows.add(change, self.side_writer);
+        }
+        if self.facts.has_own(&self.plans) {
+            self.own_writes.add_selected(table, self.origin.record.commit_ts);
         }
         let has_label = !self.plans.is_empty() && is_users(table);
         let Some(at) = self.lineages.find(table, has_label, &self.facts) else { return Ok(()) };

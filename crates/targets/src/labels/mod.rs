@@ -89,6 +89,12 @@ struct Labeller<'a> {
 pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), Error> {
     let facts = Arc::clone(&history.facts);
     let mut remarks = Remarks::default();
+    remarks.doubts.extend(history.uncertain_writes.values().map(|doubt| {
+        format!(
+            "the changes are not known exactly for {doubt}. Check the rows that were written \
+             during the DDL"
+        )
+    }));
     let choices = choose_parts(&mut history, &mut remarks)?;
     let (readers, unjudged) = loss_readers(&history);
     let conversions = history.layouts.iter().map(|one| conversion_of(&history, one)).collect();

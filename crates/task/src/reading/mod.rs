@@ -2,10 +2,11 @@
 //!
 //! `read_events` passes each event to the command, keeps the `counts`, and moves the
 //! `progress_bar`. `summary` describes the range at the end. `producer` moves blocking work to a
-//! separate thread.
+//! separate thread. `uncertain_tables` matches the stream's flags with the selected changes.
 
 pub mod counts;
 pub mod producer;
 pub mod progress_bar;
 pub mod read_events;
 pub mod summary;
+pub mod uncertain_tables;

@@ -5,7 +5,8 @@ use binlog_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
 use binlog_task::Error;
 use binlog_task::advice::loss::Loss;
 use binlog_task::output::masks::Masks;
-use binlog_types::{CommitTs, Doubt, RecordId};
+use binlog_task::reading::uncertain_tables::UncertainTables;
+use binlog_types::{CommitTs, Doubt, RecordId, StartTs};
 
 use super::changed_rows::{ChangedRows, SortedRows, StreamContext};
 use super::history::Role;
@@ -16,7 +17,6 @@ use super::selector::{Selector, UndoScope, record_of};
 use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
 use super::taken_values::{may_need_value, may_take_value};
-use super::uncertain_tables::UncertainTables;
 use super::wanted_rows::WantedRows;
 use crate::cascades::CascadeCheck;
 use crate::report::UndoReport;
@@ -121,7 +121,15 @@ impl UndoBuilder {
     pub(crate) fn add_batch(&mut self, events: &[Event], doubts: &[Doubt]) -> Result<(), Error> {
         events.iter().try_for_each(|event| self.add_event(event))?;
         for doubt in doubts {
-            if self.uncertain_tables.is_affected_by(doubt, &self.selector) {
+            let first_write = events.iter().find_map(|event| match event {
+                Event::Transaction(txn) if txn.commit_ts == doubt.since => Some(txn.start_ts),
+                _ => None,
+            });
+            let start_ts = first_write.unwrap_or(StartTs::new(0));
+            let is_selected = self.selector.selects_record(start_ts, doubt.since);
+            if self.selector.filter.allows(&doubt.database, &doubt.table)
+                && self.uncertain_tables.is_affected_by(doubt, is_selected)
+            {
                 self.report.uncertain_tables.entry(doubt.name()).or_insert_with(|| doubt.clone());
             }
         }

@@ -31,7 +31,8 @@ pub(super) mod selector;
 pub(super) mod split_updates;
 pub(super) mod tables;
 mod taken_values;
-mod uncertain_tables;
+#[cfg(test)]
+mod uncertain_tables_tests;
 pub(super) mod unique_values;
 mod units;
 mod wanted_rows;
