@@ -4,6 +4,7 @@
 //! rows by their keys, with a `JSON_TYPE` for each path at which one of them is ambiguous.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 
 use binlog_catalog::internals::PrintedJson;
 use binlog_catalog::{Column, Table, tp};
@@ -16,9 +17,11 @@ use super::scan::Scan;
 use super::side::{Queries, RawRow, fetch};
 use crate::error::Error;
 
-/// Each row of a query is asked about all its paths, so this bounds the wasted work if rows have
-/// different shapes.
-const PATHS_PER_QUERY: usize = 128;
+/// Each row of a query is asked about all its paths, so few paths waste less work if rows have
+/// different shapes. But each query reads its rows again, so a large document needs many paths.
+const PATHS_PER_QUERY: RangeInclusive<usize> = 128..=16_384;
+/// How often a document is read again, within the bounds of [`PATHS_PER_QUERY`].
+const READS_PER_DOCUMENT: usize = 32;
 /// In vectorized mode, TiDB would copy the whole document for each path.
 const ROW_MODE_HINT: &str = "/*+ SET_VAR(tidb_enable_vectorized_expression=0) */ ";
 
@@ -49,7 +52,7 @@ pub(crate) async fn comparable_json_columns(
 /// An ambiguous scalar.
 struct Question {
     row: usize,
-    /// The index of its path among all paths of the column.
+    /// The index of its path among all paths of the column, and later among those of its query.
     path: usize,
     /// One of [`PrintedJson::HIDDEN_TYPES`], or empty.
     answer: &'static str,
@@ -69,11 +72,14 @@ pub(super) async fn add_json_types(
         let parse =
             |row: &RawRow| PrintedJson::parse(&row.text(place, column)?, kind == DbKind::TiDb);
         let (paths, mut questions) = list_questions(rows.iter().map(parse));
+        let per_query = paths_per_query(&questions);
         let mut by_query = BTreeMap::<usize, Vec<&mut Question>>::new();
         for question in &mut questions {
-            by_query.entry(question.path / PATHS_PER_QUERY).or_default().push(question);
+            let query = question.path / per_query;
+            question.path %= per_query;
+            by_query.entry(query).or_default().push(question);
         }
-        for (paths, questions) in paths.chunks(PATHS_PER_QUERY).zip(by_query.into_values()) {
+        for (paths, questions) in paths.chunks(per_query).zip(by_query.into_values()) {
             ask(side, scan, column, rows, paths, questions).await?;
         }
         for of_row in questions.chunk_by(|one, other| one.row == other.row) {
@@ -89,6 +95,12 @@ pub(super) async fn add_json_types(
         }
     }
     Ok(())
+}
+
+fn paths_per_query(questions: &[Question]) -> usize {
+    let of_rows = questions.chunk_by(|one, other| one.row == other.row);
+    let largest = of_rows.map(<[_]>::len).max().unwrap_or(0);
+    largest.div_ceil(READS_PER_DOCUMENT).clamp(*PATHS_PER_QUERY.start(), *PATHS_PER_QUERY.end())
 }
 
 /// Returns the distinct paths, and the questions in the order of the rows.
@@ -142,11 +154,27 @@ async fn ask(
         let digits = answers.get(key).and_then(|answer| answer.text(0, column));
         let digits = digits.ok_or_else(|| scan.error("a row is not found again by its key"))?;
         for question in of_row.iter_mut() {
-            let digit = digits.get(question.path % PATHS_PER_QUERY);
+            let digit = digits.get(question.path);
             let position = digit.and_then(|digit| digit.checked_sub(b'1'));
             let found = position.and_then(|at| PrintedJson::HIDDEN_TYPES.get(usize::from(at)));
             question.answer = found.copied().unwrap_or_default();
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_document_is_read_a_bounded_number_of_times() {
+        let reads = |integers: usize| {
+            let text = format!("[{}]", vec!["1"; integers].join(", "));
+            let document = PrintedJson::parse(text.as_bytes(), true);
+            let (paths, questions) = list_questions([document].into_iter());
+            paths.len().div_ceil(paths_per_query(&questions))
+        };
+        assert_eq!([128, 129, 4097, 400_000].map(reads), [1, 2, 32, 32]);
+    }
 }
