@@ -65,8 +65,12 @@ impl BackupWindow {
 
 impl Window {
     /// Whether a restore up to the present is possible from one of the named backups. If none was
-    /// named, assumes that a suitable backup exists.
+    /// named, assumes that a suitable backup exists. False if the search for imports has failed.
     pub fn reaches_present(&self) -> bool {
+        self.has_recent_range() && !self.notes.iter().any(|note| note.starts_with(NOT_CHECKED))
+    }
+
+    fn has_recent_range(&self) -> bool {
         let is_recent = |range: &Range| {
             let lag_millis =
                 self.newest.ts().physical().saturating_sub(range.through.ts().physical());
@@ -83,7 +87,7 @@ impl Window {
     /// The result in a sentence.
     pub fn verdict(&self) -> &'static str {
         let has_note = |start| self.notes.iter().any(|note| note.starts_with(start));
-        match (self.reaches_present(), self.names_backups) {
+        match (self.has_recent_range(), self.names_backups) {
             (true, false) if has_note(IN_DOUBT) => {
                 "the tables IN DOUBT can be restored only from a full backup that is newer than \
                  their import or gap"
@@ -206,5 +210,27 @@ impl fmt::Display for Window {
             writeln!(f, "to restore:\n  {command}")?;
         }
         f.write_str(self.verdict())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_search_for_imports_promises_no_restore() {
+        let newest = CommitTs::new(9);
+        let mut window = Window {
+            source: String::new(),
+            holdings: Vec::new(),
+            complete_ranges: vec![Range { after: CommitTs::ZERO, through: newest }],
+            newest,
+            notes: Vec::new(),
+            backups: Vec::new(),
+            names_backups: false,
+        };
+        assert!(window.reaches_present());
+        window.notes.push(format!("{NOT_CHECKED}the pump has stopped"));
+        assert!(!window.reaches_present() && window.verdict().contains("it is not known"));
     }
 }
