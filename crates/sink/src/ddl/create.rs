@@ -27,7 +27,7 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     let label = describe_table(table);
     let partitions = if dialect.is_tidb() { partition_clause(&table.table) } else { None };
     if table.table.partitioned && partitions.is_none() {
-        warnings.report(format!("{label}: it is created without partitions"));
+        warnings.report_omission(format!("{label}: it is created without partitions"));
     }
     report_relaxed_keys(dialect, table, warnings);
     let name = mysql_table(&table.schema, &table.table.name);

@@ -21,7 +21,7 @@ pub(super) fn supported_indexes<'a>(
         if is_over_columns(table, index) {
             supported.push(index);
         } else {
-            warnings.report(format!(
+            warnings.report_omission(format!(
                 "{label}: index `{}` is not created, because it is over an expression or a vector",
                 index.name
             ));
