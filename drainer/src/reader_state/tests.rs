@@ -187,3 +187,13 @@ fn a_new_filter_counts_until_its_transaction_is_applied() {
         );
     }
 }
+
+#[test]
+fn the_frozen_lost_stores_are_read() {
+    let frozen = include_str!("../../../testdata/formats/pumps-lost-stores.json");
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("pumps.json"), frozen).unwrap();
+    let file = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
+    let lost = Range { after: CommitTs::new(9), through: CommitTs::new(50) };
+    assert_eq!(file.lost_stores(CommitTs::new(49)), [("pump".to_owned(), lost)]);
+}
