@@ -109,6 +109,7 @@ pub(crate) struct SchemaNotifier {
     /// Notified when a DDL is committed or a reader waits for a version.
     poll_request: Notify,
     job_requests: Arc<JobRequests>,
+    followed_through: Mutex<Ts>,
 }
 
 impl SchemaNotifier {
@@ -116,7 +117,23 @@ impl SchemaNotifier {
     pub(crate) fn new(store: &Store, clock: ClockHandle) -> Self {
         let complete_version = watch::Sender::new(store.schema_version());
         let job_requests = Arc::new(JobRequests::new(clock));
-        SchemaNotifier { complete_version, poll_request: Notify::new(), job_requests }
+        let followed_through = Mutex::new(Ts::MAX);
+        SchemaNotifier {
+            complete_version,
+            poll_request: Notify::new(),
+            job_requests,
+            followed_through,
+        }
+    }
+
+    /// The follower has stored all schema versions up to this timestamp. Without a follower, the
+    /// history is as recent as the watermark, and this is the maximum.
+    pub(crate) fn followed_through(&self) -> Ts {
+        *self.followed_through.lock()
+    }
+
+    pub(crate) fn set_followed_through(&self, ts: Ts) {
+        *self.followed_through.lock() = ts;
     }
 
     /// Publishes the store's current schema version to readers.

@@ -19,8 +19,9 @@ use crate::schema_outline::{ReaderStart, Wanted};
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How often to look again while readers wait for the tables of an import.
 const PENDING_INTERVAL: Duration = Duration::from_millis(500);
-/// How far the schema history may lag behind the watermark in binlog mode, and how long a pump may
-/// take to notice an import.
+/// If no pump has noted a running import for this long, its ingestions may have been missed.
+const UNOBSERVED_MILLIS: u64 = 3 * INTERVAL.as_millis() as u64;
+/// How long a pump may take to notice an import.
 const SLACK_MILLIS: u64 = 1000;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -34,6 +35,7 @@ pub(crate) async fn run(context: SharedContext, now: Ts) {
         unnoted: Vec::new(),
         noted_at: now.into(),
         history: None,
+        has_watched: false,
     };
     let track = async {
         let mut patience = Duration::ZERO;
@@ -62,6 +64,7 @@ struct Tracker {
     noted_at: CommitTs,
     /// Kept only while an import is open.
     history: Option<SchemaHistory>,
+    has_watched: bool,
 }
 
 impl Tracker {
@@ -73,9 +76,18 @@ impl Tracker {
         let now = self.context.time.now().await?;
         let running = self.watch.running().await?;
         self.unnoted.extend_from_slice(&running);
+        let registry = &self.context.registry;
+        // A capture finds the table of an `IMPORT INTO` in TiDB's list of imports.
+        if !self.has_watched
+            && !running.is_empty()
+            && self.context.settings.capture.is_none()
+            && registry.import_last_seen().await? < Some(now.minus_millis(UNOBSERVED_MILLIS).into())
+        {
+            self.unnoted.extend(running.iter().filter_map(ImportTask::unobserved));
+        }
+        self.has_watched = true;
         self.unnoted.sort();
         self.unnoted.dedup();
-        let registry = &self.context.registry;
         if !self.unnoted.is_empty() {
             let first_seen = if is_late { self.noted_at } else { now.into() };
             registry.note_imports(self.unnoted.clone(), first_seen, now.into()).await?;
@@ -98,7 +110,9 @@ impl Tracker {
         let Some(start) = open().map(|(_, import)| period_of(import).after).min() else {
             return Ok(());
         };
-        let known_through = self.context.store.watermark().ts().minus_millis(SLACK_MILLIS).into();
+        self.context.schema.request_poll();
+        let watermark = self.context.store.watermark().ts().minus_millis(SLACK_MILLIS);
+        let known_through = watermark.min(self.context.schema.followed_through()).into();
         let context = self.context.clone();
         let update = move || updated(history.unwrap_or_default(), &context, start);
         let history = self.history.insert(tokio::task::spawn_blocking(update).await??);

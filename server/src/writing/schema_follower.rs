@@ -26,6 +26,7 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient) {
         SchemaFollower::new(pd, storage, context.schema.job_requests(), context.clock.clone());
     let mut eager_until = Duration::ZERO;
     let mut last_failure = String::new();
+    context.schema.set_followed_through(follower.complete_at());
     loop {
         let is_complete = tokio::select! {
             () = context.stop.cancelled() => return,
@@ -46,6 +47,7 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient) {
                 }
             },
         };
+        context.schema.set_followed_through(follower.complete_at());
         let is_eager = !is_complete || context.clock.monotonic() < eager_until;
         let pause = if is_eager { POLL_INTERVAL.busy } else { POLL_INTERVAL.idle };
         tokio::select! {

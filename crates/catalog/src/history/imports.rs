@@ -7,11 +7,12 @@
 //! <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/task/restore.go>, and
 //! <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/checkpoint/storage.go#L51>.
 
-use binlog_types::{CommitTs, Range, TableId};
+use binlog_types::{CommitTs, Range, TableId, Ts};
 use serde::{Deserialize, Serialize};
 
 use super::{SchemaHistory, newest};
 use crate::TableKind;
+use crate::ddl::split_statements;
 use crate::meta::{Job, job_type, partition_ids};
 
 const BR_DATABASES: &str = "__TiDB_BR_Temporary_";
@@ -78,8 +79,12 @@ impl SchemaHistory {
             return ImportScope::NoEvidence;
         }
         let jobs = self.jobs.values().filter(|job| is_in_period(job.finished_ts));
+        let jobs =
+            jobs.filter(|job| self.is_created_by_restore(job, &job.query, period.after.ts()));
+        if jobs.clone().any(|job| skips_existing_tables(job)) {
+            return ImportScope::AnyTable;
+        }
         let tables: Vec<ImportedTable> = jobs
-            .filter(|job| self.is_created_by_restore(job, &job.query))
             .flat_map(|job| job.remaining_tables().map(|id| (id, CommitTs::new(job.finished_ts))))
             .filter_map(|(id, since)| self.imported_table(id, since))
             .filter(|table| !table.database.starts_with(BR_DATABASES))
@@ -90,9 +95,13 @@ impl SchemaHistory {
     /// Whether a restore has created the job's tables. BR marks its statements with a comment.
     /// `RESTORE` does not, but sends the output of SHOW CREATE TABLE: see `BRIECreateTable` in
     /// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/executor/brie_utils.go>.
-    pub(crate) fn is_created_by_restore(&self, job: &Job, query: &str) -> bool {
+    ///
+    /// A failed restore leaves its checkpoint database behind, so only one that was created after
+    /// `started_after` counts.
+    pub(crate) fn is_created_by_restore(&self, job: &Job, query: &str, started_after: Ts) -> bool {
         let is_restoring = || {
-            let mut databases = self.databases.values().filter_map(|all| newest(all, job.version));
+            let databases = self.databases.values().filter_map(|all| newest(all, job.version));
+            let mut databases = databases.filter(|at| at.finished_ts >= started_after.raw());
             databases.any(|at| at.value.as_ref().is_some_and(|db| db.name == SNAPSHOT_CHECKPOINT))
         };
         matches!(job.job_type, job_type::CREATE_TABLE | job_type::CREATE_TABLES)
@@ -112,4 +121,11 @@ impl SchemaHistory {
             since,
         })
     }
+}
+
+/// With `--check-requirements=false`, BR also restores into existing tables. Its batch then has a
+/// statement for each table, but creates only the missing ones: see `BRIECreateTables` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/executor/brie_utils.go>.
+fn skips_existing_tables(job: &Job) -> bool {
+    split_statements(&job.query).len() > job.remaining_tables().count()
 }

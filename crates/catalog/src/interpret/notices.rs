@@ -148,8 +148,12 @@ impl Interpreter {
 
     /// Adds doubts for the tables that a job prepares for an import, whose rows bypass the binlog.
     pub(super) fn add_import_doubts(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
-        let is_restored =
-            [query, &job.query].iter().any(|text| self.history.is_created_by_restore(job, text));
+        // A restore creates its tables first. The pumps' list of imports covers a slower one.
+        const CREATION_MILLIS: u64 = 3_600_000;
+        let started_after = commit_ts.ts().minus_millis(CREATION_MILLIS);
+        let is_restored = [query, &job.query]
+            .iter()
+            .any(|text| self.history.is_created_by_restore(job, text, started_after));
         let is_importing =
             |id| self.history.table_at(id, job.version).is_some_and(|t| is_being_imported(&t.json));
         let reason = match job.job_type {

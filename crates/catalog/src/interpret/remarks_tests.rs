@@ -111,6 +111,13 @@ fn a_restore_touches_only_the_tables_that_it_creates() {
         (vec![snapshot()], SHOWN, true, ImportScope::Tables(only_u)),
         (vec![snapshot()], "CREATE TABLE u (id INT)", false, ImportScope::NoEvidence),
         (vec![snapshot(), checkpoint(51, "Log")], SHOWN, true, ImportScope::AnyTable),
+        // The batch also names a table that exists already.
+        (
+            vec![snapshot()],
+            &format!("{SHOWN};{};", SHOWN.replace("`u`", "`t`")),
+            true,
+            ImportScope::AnyTable,
+        ),
         // A dump is loaded.
         (vec![], SHOWN, false, ImportScope::NoEvidence),
         // An incremental restore also writes into existing tables.
@@ -125,6 +132,16 @@ fn a_restore_touches_only_the_tables_that_it_creates() {
         assert_eq!(interpreter.history.scope_of_restore(period), scope, "{query}");
         assert_eq!(remarks(&mut interpreter, &ddl(102)).0 == ["d.u"], is_flagged, "{query}");
     }
+
+    // A failed restore has left its checkpoint database behind, and a dump is loaded a day later.
+    let new = table(12, "u", 4);
+    let job = JobSpec { query: SHOWN, ..spec(102, job_type::CREATE_TABLE, 12, 4, Some(&new)) };
+    let mut interpreter = interpreter();
+    let objects = [vec![snapshot()], job_with_json(&job)].concat();
+    interpreter.add_schema_objects(objects, SchemaVersion(4)).unwrap();
+    let next_day = binlog_types::Ts::compose(86_400_000, 0).raw();
+    super::tests::event(&mut interpreter, next_day, &ddl(102));
+    assert_eq!(interpreter.take_remarks().doubts, []);
 }
 
 #[test]

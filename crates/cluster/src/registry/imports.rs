@@ -20,7 +20,8 @@ const IMPORT_INTO: &str = "import-into/";
 /// BR, and the SQL statement RESTORE.
 const RESTORE: &str = "restore/";
 const INGESTION: &str = "ingestion/";
-/// Beyond this number, the oldest imports are merged into one entry.
+const UNOBSERVED: &str = "unobserved/";
+/// Beyond this number, the oldest imports are merged.
 const MAX_IMPORTS: usize = 200;
 /// Beyond this number, an import names databases instead of tables. This keeps the entry below
 /// etcd's limit of 1.5 MiB.
@@ -48,6 +49,11 @@ impl ImportTask {
     /// The id of the table or partition into which the task ingests rows, if it says so.
     pub fn ingested_id(&self) -> Option<i64> {
         self.0.strip_prefix(INGESTION)?.split_once('/')?.0.parse().ok()
+    }
+
+    /// For an `IMPORT INTO` whose ingestions no pump may have seen: a task that flags all tables.
+    pub fn unobserved(&self) -> Option<Self> {
+        self.0.strip_prefix(IMPORT_INTO).map(|id| ImportTask(format!("{UNOBSERVED}{id}")))
     }
 
     /// Whether the task is a restore by BR or `RESTORE`.
@@ -181,18 +187,23 @@ impl Imports {
             }
             // Lightning can be configured to pause PD's schedulers for the whole cluster. Its
             // ingestions then leave no trace, so its task stays a doubt about all tables.
-            let is_open = !task.0.starts_with(LIGHTNING);
+            let is_open = ![LIGHTNING, UNOBSERVED].iter().any(|kind| task.0.starts_with(kind));
             let new = Import { first_seen, last_seen, tables: Vec::new(), is_open };
             let import = self.tasks.entry(task.clone()).or_insert(new);
             import.last_seen = import.last_seen.max(last_seen);
         }
         let mut tasks: Vec<_> = self.tasks.into_iter().collect();
         tasks.sort_by_key(|(_, import)| import.last_seen);
-        let mut kept = tasks.split_off(tasks.len().saturating_sub(MAX_IMPORTS));
-        if let Some((_, oldest)) = kept.first_mut() {
-            tasks.into_iter().for_each(|(_, older)| oldest.absorb(older));
+        while tasks.len() > MAX_IMPORTS {
+            // Of any three entries, two either both name tables or both do not. Merging only those
+            // keeps an old flag on all tables from spreading over later imports.
+            let names_tables = |at: usize| !tasks[at].1.tables.is_empty();
+            let is_alike = |(a, b): &(usize, usize)| names_tables(*a) == names_tables(*b);
+            let (older, newer) = [(0, 1), (1, 2)].into_iter().find(is_alike).unwrap_or((0, 2));
+            let (_, older) = tasks.remove(older);
+            tasks[newer - 1].1.absorb(older);
         }
-        Imports { version: 1, tasks: kept.into_iter().collect(), ..self }
+        Imports { version: 1, tasks: tasks.into_iter().collect(), ..self }
     }
 
     /// See [`Registry::narrow_import`].
@@ -320,6 +331,19 @@ mod tests {
         let read: Imports = serde_json::from_str(frozen).unwrap();
         assert_eq!(suspects(&read, 17, 30), ["d.t"], "a range that begins during the restore");
         assert!(suspects(&read, 0, 14).is_empty() && suspects(&read, 20, 30).is_empty());
+    }
+
+    #[test]
+    fn an_old_flag_on_all_tables_does_not_spread_in_a_full_list() {
+        let add = |imports: Imports, at: u64| {
+            let name = format!("ingestion/{at}/a");
+            narrowed(seen(imports, &name, at), &name, &[("d", "t")], at)
+        };
+        let last = 2 * MAX_IMPORTS as u64;
+        let imports = (10..=last).fold(seen(Imports::default(), "lightning/a", 5), add);
+        assert_eq!(imports.tasks.len(), MAX_IMPORTS);
+        assert_eq!(suspects(&imports, 0, 5), ["*.*"]);
+        assert!(!suspects(&imports, 5, last).contains(&"*.*".to_owned()));
     }
 
     #[test]

@@ -63,6 +63,29 @@ async fn readers_learn_of_an_import_by_lightning_after_its_end() {
     system.drainer().wait_for(Duration::from_secs(60), "the doubt", |_| has_doubt()).unwrap();
 }
 
+/// The rule that names the table is gone by then.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test --all"]
+async fn an_import_into_that_began_while_no_pump_ran_flags_all_tables() -> Result<()> {
+    let mut system = replayed().await;
+    system.kill_pump(0);
+    let mut etcd = etcd_client::Client::connect([system.cluster.url()], None).await?;
+    etcd.put("/tidb/brie/import/import-into/1", "", None).await?;
+    system.start_pump(0)?;
+    let registry = Registry::etcd(&[system.cluster.url()], &TlsConfig::default()).await?;
+    let noted = async {
+        while registry.import_last_seen().await?.is_none() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        registry.imports().await
+    };
+    let imports = tokio::time::timeout(Duration::from_secs(60), noted).await??;
+    let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
+    let doubts = imports.values().flat_map(|import| import.doubts_in(all, &Default::default()));
+    assert_eq!(Vec::from_iter(doubts.map(|doubt| doubt.name())), ["*.*"]);
+    Ok(())
+}
+
 /// Runs reparo, expects its exit code, and returns its output.
 fn reparo(tidb: &StandIn, words: &str, code: i32) -> Result<String> {
     let from = format!("-from={}", tidb.pd_url().replace("http://", "pd://"));

@@ -47,7 +47,20 @@ const fn br(name: &'static str) -> Import {
     }
 }
 
-pub(crate) const ALL: [Import; 9] = [
+pub(crate) const ALL: [Import; 10] = [
+    Import {
+        prepare: &[
+            FILLED,
+            "CREATE TABLE hit.u LIKE hit.t",
+            BACK_UP,
+            "TRUNCATE hit.t; DROP TABLE hit.u",
+        ],
+        run: &[
+            "br restore db --db=hit --check-requirements=false --checksum=false --storage=local://$dir/full",
+        ],
+        is_opaque: true,
+        ..br("import_into_existing_tables_by_br")
+    },
     Import {
         prepare: &[FILLED, BACK_UP, "DROP DATABASE hit"],
         run: &["br restore db --db=hit --storage=local://$dir/full"],
