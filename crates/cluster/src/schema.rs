@@ -104,6 +104,7 @@ pub struct SchemaFollower<K> {
     /// The timestamp of the last poll; zero before the first. Versions that this poll did not see
     /// are newer than it.
     last_poll_ts: Ts,
+    complete_at: Ts,
     /// The history is needed only after this version and `start_ts`. See `starting_after`.
     start_version: SchemaVersion,
     start_ts: Ts,
@@ -133,6 +134,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             overlap_version: SchemaVersion(-1),
             overlap_read_at: Duration::ZERO,
             last_poll_ts: Ts::ZERO,
+            complete_at: Ts::ZERO,
             start_version: SchemaVersion(0),
             start_ts: Ts::ZERO,
             has_snapshot: has_history,
@@ -159,6 +161,23 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         // Take the requests before fetching `read_ts`, so that the read sees their jobs.
         let requested_jobs = self.requests.take_due();
         let read_ts = self.pd.ts().await?;
+        let is_complete = self.read_versions(requested_jobs, read_ts).await?;
+        if is_complete {
+            self.complete_at = read_ts;
+        }
+        Ok(is_complete)
+    }
+
+    /// The timestamp of the last poll after which the history had all versions; zero before that.
+    pub fn complete_at(&self) -> Ts {
+        self.complete_at
+    }
+
+    async fn read_versions(
+        &mut self,
+        requested_jobs: Vec<JobId>,
+        read_ts: Ts,
+    ) -> Result<bool, FollowError> {
         let Some(version) = self.reader.version(read_ts).await? else { return Ok(true) };
         self.read_jobs(version, read_ts).await?;
         self.read_requested_jobs(requested_jobs, read_ts).await?;
@@ -317,7 +336,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(objects)
     }
 
-    /// Returns a marker for each job whose last version is stored before the job itself.
+    /// Returns a marker for each job whose last version is stored before the job itself, and for
+    /// each partition reorganization that has made a step.
     async fn mark_unfinished_jobs(
         &self,
         through: SchemaVersion,
@@ -325,6 +345,13 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     ) -> Result<Vec<SchemaObject>, FollowError> {
         let mut markers = Vec::new();
         for job in running {
+            if job.is_reorganizing()
+                && let Some(version) = self.tracker.first_step_of(job, through)
+            {
+                let visible_at = self.reader.visible_at(version).await?.unwrap_or(job.start_ts());
+                let marker = SchemaMarker::Reorganization { job: job.id, table: job.table_id };
+                markers.push(marker.into_object(version, visible_at));
+            }
             let Some(version) = job.last_version().filter(|last| *last <= through) else {
                 continue;
             };

@@ -3,10 +3,10 @@
 
 use std::ops::Bound::{Excluded, Included};
 
-use binlog_types::{JobId, SchemaVersion, TableId};
+use binlog_types::{CommitTs, JobId, SchemaVersion, TableId};
 
 use super::SchemaHistory;
-use crate::meta::marker::DatedMarker;
+use crate::meta::marker::{DatedMarker, SchemaMarker};
 
 impl SchemaHistory {
     /// The markers of the versions above `after`, up to `through`, in order.
@@ -23,6 +23,22 @@ impl SchemaHistory {
     pub(crate) fn missing_job(&self, table: TableId, version: SchemaVersion) -> Option<JobId> {
         let markers = self.markers(SchemaVersion(0), version);
         markers.filter_map(|dated| dated.marker.job_of(table)).find(|id| self.job(*id).is_none())
+    }
+
+    /// Whether a reorganization of `table` had begun at `commit_ts`, and is not in the history yet.
+    pub(crate) fn has_unfinished_reorganization(
+        &self,
+        table: TableId,
+        commit_ts: CommitTs,
+    ) -> bool {
+        self.markers.values().any(|dated| match dated.marker {
+            SchemaMarker::Reorganization { job, table: id } => {
+                id == table.0
+                    && dated.visible_at <= commit_ts.raw()
+                    && self.job(JobId(job)).is_none()
+            }
+            _ => false,
+        })
     }
 
     /// The table that gets the rows of the id `old`, if a job at or below `version` has replaced

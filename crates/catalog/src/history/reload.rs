@@ -73,10 +73,14 @@ impl Reload<'_> {
         cause: ReloadCause,
     ) -> Vec<SchemaObject> {
         let involved: HashSet<i64> = running_jobs.iter().flat_map(JobStep::involved_ids).collect();
+        // The arguments of a job on a table may name its database, whose other tables are at rest.
+        let on_databases = running_jobs.iter().filter(|job| job.table_id == 0);
+        let databases: HashSet<i64> = on_databases.flat_map(JobStep::involved_ids).collect();
         let is_in_ddl = |object: &SchemaObject| {
             let is_table = object.kind() == ObjectKind::Table && !object.dropped;
-            involved.contains(&object.id)
-                || involved.contains(&object.parent_id)
+            let ids = if object.kind() == ObjectKind::Table { &involved } else { &databases };
+            ids.contains(&object.id)
+                || databases.contains(&object.parent_id)
                 || (is_table && !has_no_running_ddl(&unpack_json(&object.json)))
         };
         // A stored version never changes.
@@ -93,8 +97,8 @@ impl Reload<'_> {
         let (databases, tables) = (ids(ObjectKind::Database), ids(ObjectKind::Table));
         if !databases.is_empty() || !tables.is_empty() {
             tracing::warn!(version = %self.version, ?databases, ?tables, "reloaded the schema from \
-                TiKV, and found changes that no known DDL explains; readers flag the tables whose \
-                rows may be affected");
+                TiKV, and found changes that no known DDL explains; readers that have not passed this \
+                version yet flag the tables whose rows may be affected");
             let marker = SchemaMarker::Reload { databases, tables };
             objects.push(marker.into_object(self.version, self.visible_at));
         }

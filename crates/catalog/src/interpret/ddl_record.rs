@@ -64,6 +64,10 @@ impl Interpreter {
             self.add_refresh_doubt(&job, commit_ts);
         }
         if !job.effective {
+            if job.duplicates_keyless_rows() {
+                // Fetching the job may have discarded the state.
+                self.prepare_state(SchemaVersion(0));
+            }
             self.check_writes_before_reorganization(&job, commit_ts);
             return Ok(Interpreted::no_effect(format!(
                 "job {id} was rolled back or cancelled, or changed no schema"

@@ -295,6 +295,7 @@ impl Interpreter {
             Cursor::new(Arc::clone(&large.payload), start, rows.end)
         };
         large.open = Some(OpenTable {
+            mirrors: self.mirror_filter(&table.table, &plan, large.commit_ts),
             table,
             plan,
             rows: [cursor(INSERTED), cursor(UPDATED), cursor(DELETED)],
@@ -303,7 +304,6 @@ impl Interpreter {
             at: 0,
             first_in_chunk,
             preceding: Vec::new(),
-            mirrors: MirrorFilter::default(),
         });
         Ok(true)
     }

@@ -21,20 +21,44 @@
 //! row id, and TiDB may keep it as a second row. All new images therefore stay, so that later
 //! changes of either copy find a row, and `partition_writes` flags the table.
 
+use binlog_types::CommitTs;
 use bytes::Bytes;
 
+use super::Interpreter;
 use crate::ChangeKind::{self, Delete, Insert, Update};
-use crate::Row;
 use crate::row::{Plan, row_id_of};
+use crate::{Row, Table};
 
 /// How many preceding changes [`MirrorFilter::apply`] needs.
 pub(super) const LOOKBACK: usize = 2;
 
 /// Removes the mirrors from the changes that one transaction has made in one table.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct MirrorFilter {
+    has_row_key: bool,
     /// The last update or delete in a keyless table, as the binlog has it.
     last_removal: Bytes,
+}
+
+impl Interpreter {
+    /// A transaction can carry an old schema version, and still write to a table whose key is
+    /// being dropped. Its equal rows are then real.
+    pub(super) fn mirror_filter(
+        &self,
+        table: &Table,
+        plan: &Plan,
+        commit_ts: CommitTs,
+    ) -> MirrorFilter {
+        let has_lost_key = || {
+            let unenforced = self.history.unenforced(table, |_, at| at <= commit_ts.raw());
+            unenforced
+                .is_some_and(|(_, ids)| table.row_key().is_some_and(|key| ids.contains(&key.id)))
+        };
+        MirrorFilter {
+            has_row_key: plan.has_row_key && !has_lost_key(),
+            last_removal: Bytes::new(),
+        }
+    }
 }
 
 impl MirrorFilter {
@@ -47,7 +71,7 @@ impl MirrorFilter {
         encoded: Option<&Bytes>,
         preceding: impl Iterator<Item = &'a ChangeKind>,
     ) -> Option<ChangeKind> {
-        if plan.has_row_key {
+        if self.has_row_key {
             return (!is_mirror(plan, &change, preceding)).then_some(change);
         }
         let Some(encoded) = encoded.filter(|_| !matches!(change, Insert(_))) else {

@@ -231,8 +231,8 @@ impl Interpreter {
         }
     }
 
-    /// The same for a write under the id `id`, if the history already has the job. A reader may
-    /// start after the job's record or stop before it, and until the job ends, there are
+    /// The same for a write under the id `id`, if the history has the job or its marker. A reader
+    /// may start after the job's record or stop before it, and until the job ends, there are
     /// transactions that write to both sets of partitions.
     pub(super) fn check_write_during_reorganization(
         &mut self,
@@ -241,7 +241,8 @@ impl Interpreter {
         commit_ts: CommitTs,
     ) {
         let is_running = |job: &Job| (job.run_start_ts..job.finished_ts).contains(&commit_ts.raw());
-        let is_during_job = self.history.duplicating_jobs(id).any(is_running);
+        let is_during_job = self.history.duplicating_jobs(id).any(is_running)
+            || self.history.has_unfinished_reorganization(id, commit_ts);
         self.partition_writes.0.entry(id).or_default().is_last_checked = is_during_job;
         if is_during_job {
             self.flag_if_keyless(table, commit_ts);

@@ -133,3 +133,37 @@ fn system_tables_keep_their_database_before_the_reload_that_stores_it() {
     };
     assert_eq!(&*txn.changes[0].table.schema, "mysql");
 }
+
+#[test]
+fn a_reload_during_a_rename_corrects_the_other_tables_of_its_database() {
+    let stored = [database(), object(&table(10, "x", 2)), object(&child_of("x", 4))];
+    let objects = [database(), object(&table(10, "y", 0)), object(&child_of("y", 0))];
+    let rename =
+        serde_json::json!({"id": 7, "type": 14, "table_id": 10, "state": 1, "raw_args": [DB]});
+    let running = [crate::meta::JobStep::parse(rename.to_string().into()).unwrap()];
+    let reload = Reload { objects: &objects, version: SchemaVersion(5), visible_at: Ts::new(50) };
+    let corrections = reload.corrections(&stored, &running, ReloadCause::Start);
+    let tables = corrections.iter().filter(|object| object.kind() == ObjectKind::Table);
+    assert_eq!(Vec::from_iter(tables.map(|table| table.id)), [12]);
+}
+
+#[test]
+fn a_reload_flags_a_column_whose_values_have_another_meaning() {
+    let with = |ty, version| {
+        let table = TableBuilder::new(TableId(10), "a", SchemaVersion(version));
+        object(&table.column("id", ty).build())
+    };
+    let int = ColumnType::int;
+    let binary = ColumnType { collate: "binary".into(), ..ColumnType::varchar(9) };
+    for (old, new) in [(int(), int().not_null()), (ColumnType::varchar(9), binary)] {
+        let mut stored = vec![database(), with(old, 2), object(&child_of("x", 4))];
+        let objects = [database(), with(new, 0), object(&child_of("x", 0))];
+        let reload =
+            Reload { objects: &objects, version: SchemaVersion(5), visible_at: Ts::new(50) };
+        stored.extend(reload.corrections(&stored, &[], ReloadCause::UnknownChange));
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(4)));
+        interpreter.add_schema_objects(stored, SchemaVersion(5)).unwrap();
+        event(&mut interpreter, 55, &insert(5));
+        assert_eq!(flagged(&mut interpreter), [("a".to_owned(), DoubtCause::Definition)]);
+    }
+}

@@ -13,7 +13,7 @@ use super::{Interpreter, Start};
 use crate::filter::SYSTEM_SCHEMAS;
 use crate::meta::marker::SchemaMarker;
 use crate::meta::partition_ids;
-use crate::{Column, TableKind, TableRef};
+use crate::{Column, ColumnType, TableKind, TableRef, flag};
 
 const UNEXPLAINED_CHANGE: &str = "its upstream definition has changed without a DDL that this \
     version can replicate";
@@ -114,7 +114,10 @@ impl Interpreter {
 
 /// Whether a downstream copy of one table is also a valid copy of the other.
 fn has_same_rows(a: &TableRef, b: &TableRef) -> bool {
-    let column = |c: &Column| (c.id, c.name.clone(), c.ty.tp, c.ty.flen, c.ty.decimal);
+    let column = |c: &Column| {
+        let ty = ColumnType { flag: c.ty.flag & (flag::UNSIGNED | flag::NOT_NULL), ..c.ty.clone() };
+        (c.id, c.name.clone(), ty, c.generated_expr.clone())
+    };
     let shape = |TableRef { schema, table }: &TableRef| {
         let columns = Vec::from_iter(table.columns.iter().filter(|c| c.is_visible()).map(column));
         let unique = table.indexes.iter().filter(|index| index.unique && index.public);

@@ -181,3 +181,35 @@ fn a_keyless_table_is_flagged_for_a_write_during_the_job_even_if_that_is_rolled_
         }
     }
 }
+
+#[test]
+fn a_rollback_flags_a_keyless_table_for_a_reader_that_has_applied_no_ddl() {
+    let mut interpreter = with_table(false, Start::At(CommitTs::new(25)));
+    event(&mut interpreter, 40, &binlog(&changes("+a +a")));
+    assert_eq!(interpreter.take_remarks().doubts, []);
+    interpreter.add_schema_objects(reorganization(3, 1), SchemaVersion(6)).unwrap();
+    interpret(&mut interpreter, 56, &ddl(101)).unwrap();
+    assert_eq!(interpreter.take_remarks().doubts.len(), 1);
+}
+
+#[test]
+fn a_keyless_table_is_flagged_while_the_job_still_runs() {
+    for (has_key, write_ts, flags) in [(false, 40, 1), (false, 25, 0), (true, 40, 0)] {
+        let mut interpreter = with_table(has_key, Start::Version(SchemaVersion(2)));
+        let marker = SchemaMarker::Reorganization { job: 101, table: 10 };
+        let marker = marker.into_object(SchemaVersion(3), Ts::new(30));
+        interpreter.add_schema_objects(vec![marker], SchemaVersion(3)).unwrap();
+        event(&mut interpreter, write_ts, &binlog(&changes("+a +a")));
+        assert_eq!(interpreter.take_remarks().doubts.len(), flags, "{has_key} {write_ts}");
+    }
+}
+
+#[test]
+fn equal_rows_are_real_once_the_key_is_no_longer_enforced() {
+    let mut interpreter = with_table(true, Start::Version(SchemaVersion(2)));
+    let keyless = job(101, job_type::DROP_INDEX, 10, 4, Some(&table(10, 4, false))).remove(0);
+    let step = crate::meta::enforced_indexes_object(&SchemaObject { finished_ts: 40, ..keyless });
+    interpreter.add_schema_objects(vec![step.unwrap()], SchemaVersion(4)).unwrap();
+    assert_eq!(decoded(&mut interpreter, 35, &changes("+a +a")), changes("+a"));
+    assert_eq!(decoded(&mut interpreter, 45, &changes("+a +a")), changes("+a +a"));
+}

@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use super::Interpreter;
 use super::ahead::DecodedAhead;
-use super::mirrored_writes::MirrorFilter;
 use super::mutation::{DecodedRows, InvalidRows, decode_rows};
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
@@ -37,7 +36,7 @@ impl Interpreter {
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
             let first = changes.len();
-            let mut mirrors = MirrorFilter::default();
+            let mut mirrors = self.mirror_filter(&table.table, &plan, commit_ts);
             let (mut updated, mut deleted) =
                 (mutation.updated_rows.iter(), mutation.deleted_rows.iter());
             let add = |kind: ChangeKind| {

@@ -119,11 +119,7 @@ impl Job {
     /// may become one in TiDB. TiDB 8.5 keeps the row id: see `partitionedTableAddRecord` in
     /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/table/tables/partition.go>.
     pub(crate) fn duplicates_keyless_rows(&self) -> bool {
-        use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
-        let reorganizes = matches!(
-            self.job_type,
-            REORGANIZE_PARTITION | ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING
-        );
+        let reorganizes = job_type::reorganizes_partitions(self.job_type);
         // A job that was cancelled before its first step has no version.
         reorganizes && self.format < 2 && self.version > SchemaVersion(0)
     }

@@ -192,9 +192,22 @@ impl JobStep {
     /// Whether `diff` can be a step of this job.
     #[doc(hidden)]
     pub fn has_step(&self, diff: &SchemaDiff) -> bool {
+        // The job of a multi-table RENAME has the id of its last table, and the diff that of its
+        // first one. See `onRenameTables` in
+        // <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/ddl/table.go#L1058>.
+        let is_renamed_with_it = self.job_type == job_type::RENAME_TABLES
+            && diff.action == self.job_type
+            && diff.affected.iter().any(|(_, table, ..)| table.0 == self.table_id);
         self.has_started()
             && self.table_id != 0
-            && [diff.table_id.0, diff.old_table_id.0].contains(&self.table_id)
+            && (is_renamed_with_it
+                || [diff.table_id.0, diff.old_table_id.0].contains(&self.table_id))
+    }
+
+    /// Whether the job is moving rows between partitions, so that TiDB writes each change twice.
+    #[doc(hidden)]
+    pub fn is_reorganizing(&self) -> bool {
+        job_type::reorganizes_partitions(self.job_type) && self.has_started() && !self.has_ended()
     }
 
     /// The ids of the databases and tables that this job may have written so far, and other

@@ -98,6 +98,11 @@ pub(crate) fn has_two_positions(kind: u8) -> bool {
     matches!(kind, DROP_TABLE_PARTITION | MULTI_SCHEMA_CHANGE | MODIFY_COLUMN)
 }
 
+/// Whether jobs of this kind copy rows into a new set of partitions.
+pub(crate) fn reorganizes_partitions(kind: u8) -> bool {
+    matches!(kind, REORGANIZE_PARTITION | ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING)
+}
+
 /// Whether this program knows what jobs of this kind do.
 pub fn is_known(kind: u8) -> bool {
     matches!(kind, CREATE_SCHEMA..=ALTER_TTL_INFO | ALTER_TTL_REMOVE..=ALTER_TABLE_AFFINITY)

@@ -30,6 +30,13 @@ pub enum SchemaMarker {
         /// The old and new ids of the job's tables.
         tables: Vec<i64>,
     },
+    /// The version is a step of a partition reorganization that is still running.
+    Reorganization {
+        /// The job's id.
+        job: i64,
+        /// The id of the table before the job.
+        table: i64,
+    },
 }
 
 #[derive(Deserialize)]
@@ -51,7 +58,9 @@ impl SchemaMarker {
     pub fn into_object(self, version: SchemaVersion, visible_at: Ts) -> SchemaObject {
         let id = match self {
             SchemaMarker::Reload { .. } => i64::MIN + version.0,
-            SchemaMarker::UnfinishedJob { job, .. } => -job,
+            SchemaMarker::UnfinishedJob { job, .. } | SchemaMarker::Reorganization { job, .. } => {
+                -job
+            }
         };
         let json =
             json!({"id": id, "type": 0, "binlog": {"SchemaVersion": version.0}, "marker_1": self});
@@ -92,10 +101,14 @@ mod tests {
 
     #[test]
     fn frozen_markers_are_decoded_and_pass_for_jobs_without_effect() {
-        let frozen = include_str!("../../../../testdata/formats/schema-markers-1.jsonl");
+        let frozen = concat!(
+            include_str!("../../../../testdata/formats/schema-markers-1.jsonl"),
+            include_str!("../../../../testdata/formats/schema-markers-1-reorganization.jsonl"),
+        );
         let markers = [
             SchemaMarker::Reload { databases: vec![2], tables: vec![10, 11] },
             SchemaMarker::UnfinishedJob { job: 120, tables: vec![10, 12] },
+            SchemaMarker::Reorganization { job: 120, table: 10 },
         ];
         assert_eq!(frozen.lines().count(), markers.len());
         for (line, marker) in frozen.lines().zip(markers) {

@@ -122,9 +122,16 @@ impl MetaReader {
     /// Reads the first page of the jobs that are not in the history yet. One page is enough,
     /// because the running jobs are the oldest.
     pub(super) async fn running_jobs(&self, read_ts: Ts) -> Result<Vec<JobStep>, FollowError> {
-        let (start, end) = meta::running_jobs_range();
-        let pairs = self.tikv.scan(&start, &end, PAGE_SIZE, read_ts).await?;
-        Ok(pairs.iter().filter_map(|pair| JobStep::of_row(&pair.value).ok()).collect())
+        let (mut start, end) = meta::running_jobs_range();
+        let mut jobs = Vec::new();
+        loop {
+            let pairs = self.tikv.scan(&start, &end, PAGE_SIZE, read_ts).await?;
+            jobs.extend(pairs.iter().filter_map(|pair| JobStep::of_row(&pair.value).ok()));
+            match next_page_start(&pairs) {
+                Some(next) => start = next,
+                None => return Ok(jobs),
+            }
+        }
     }
 
     /// Reads all databases, with the version 0.

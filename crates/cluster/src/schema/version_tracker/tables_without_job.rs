@@ -69,6 +69,20 @@ impl VersionTracker {
         versions.any(|(_, open)| open.job.is_none() && matches!(open.diff, Some(Some(_))))
     }
 
+    /// The first version up to `through` that is a step of the running `job`, and is not stored yet.
+    pub(in crate::schema) fn first_step_of(
+        &self,
+        job: &JobStep,
+        through: SchemaVersion,
+    ) -> Option<SchemaVersion> {
+        let is_step = |diff: &SchemaDiff| {
+            job.has_step(diff) && !is_intermediate(&self.last_finished, diff.version, diff)
+        };
+        let open = self.versions.range(..=through).filter(|(_, open)| open.job.is_none());
+        let mut diffs = open.filter_map(|(_, open)| open.diff.as_ref()?.as_ref());
+        diffs.find(|diff| is_step(diff)).map(|diff| diff.version)
+    }
+
     /// The old and new table ids in a version's diff. `None` if the version is already stored.
     pub(in crate::schema) fn table_ids(&self, version: SchemaVersion) -> Option<Vec<i64>> {
         let diff = self.versions.get(&version)?.diff.as_ref()?.as_ref()?;

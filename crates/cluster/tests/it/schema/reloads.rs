@@ -77,3 +77,16 @@ async fn a_restart_corrects_the_history_except_for_the_tables_of_running_jobs() 
     assert_eq!(site.kept.markers(), [(3, reload_of(&[13, 11]))]);
     assert_eq!(site.kept.versions(10), [(1, false)]);
 }
+
+#[tokio::test]
+async fn a_running_reorganization_is_marked_at_its_first_step() {
+    let mut site = Site::start().await;
+    site.create(99, &table(10, "t", 1));
+    site.settle().await;
+    site.put_version(2, job_type::REORGANIZE_PARTITION, 10, "");
+    site.put_version(3, job_type::REORGANIZE_PARTITION, 10, "");
+    let kind = job_type::REORGANIZE_PARTITION;
+    site.put_running_job(Some(json!({"id": 101, "type": kind, "table_id": 10, "state": 1})));
+    site.settle().await;
+    assert_eq!(site.kept.markers(), [(2, SchemaMarker::Reorganization { job: 101, table: 10 })]);
+}

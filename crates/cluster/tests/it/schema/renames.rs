@@ -104,3 +104,18 @@ async fn tables_that_are_renamed_together_are_stored_with_their_databases() {
     site.settle().await;
     assert_eq!([10, 11].map(|id| site.kept.table(id, 3).parent_id), [DB, 7]);
 }
+
+/// TiDB gives the job the id of the last table, and the diff that of the first.
+#[tokio::test]
+async fn a_waiting_rename_of_two_tables_keeps_both_old_names() {
+    let mut site = Site::start().await;
+    site.create(99, &table(10, "t", 1));
+    site.create(100, &table(11, "t_new", 2));
+    site.settle().await;
+    site.put_version(3, job_type::RENAME_TABLES, 10, &affected_child());
+    site.put_table(&table(10, "t_old", 3));
+    site.put_table(&table(11, "t", 3));
+    site.put_running_job(Some(json!({"id": 101, "type": 47, "table_id": 11, "state": 1})));
+    site.settle().await;
+    assert_eq!([10, 11].map(|id| site.kept.versions(id)), [[(1, false)], [(2, false)]]);
+}
