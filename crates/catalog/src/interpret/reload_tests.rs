@@ -167,3 +167,21 @@ fn a_reload_flags_a_column_whose_values_have_another_meaning() {
         assert_eq!(flagged(&mut interpreter), [("a".to_owned(), DoubtCause::Definition)]);
     }
 }
+
+#[test]
+fn a_reader_that_starts_between_the_steps_of_a_rename_has_the_old_name() {
+    let renamed = table(10, "y", 5);
+    let rename = crate::meta::job_json(&spec(100, job_type::RENAME_TABLE, 10, 5, Some(&renamed)));
+    let mut rename: serde_json::Value = serde_json::from_slice(&rename).unwrap();
+    rename["start_ts"] = 40.into();
+    rename["binlog"]["TableInfo"]["update_timestamp"] = 41.into();
+    let mut objects = vec![database(), object(&table(10, "x", 2))];
+    objects.extend(crate::meta::objects_of_job(rename.to_string().as_bytes()).unwrap());
+    let mut interpreter = Interpreter::new(Start::At(CommitTs::new(45)));
+    interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
+    let insert = insert_row(&renamed, 0, &row(1, "a")).unwrap();
+    let Event::Transaction(txn) = event(&mut interpreter, 46, &dml(4, 10, vec![insert])) else {
+        panic!("not a transaction")
+    };
+    assert_eq!(txn.changes[0].table.table.name, "x");
+}

@@ -310,7 +310,11 @@ impl FullJob {
         let stamp = table.as_object().and_then(|table| field(table, "update_timestamp"));
         let stamp = stamp.and_then(Value::as_u64).unwrap_or(0);
         let stamped = stamp != 0 && (self.start_ts..=self.result.finished_ts).contains(&stamp);
-        if stamped { stamp } else { self.result.finished_ts }
+        // A RENAME of a foreign key's parent sets it in the first step, but readers keep the old
+        // name until the last one.
+        let is_rename =
+            matches!(self.job.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES);
+        if stamped && !is_rename { stamp } else { self.result.finished_ts }
     }
 }
 
