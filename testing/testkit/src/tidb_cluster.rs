@@ -17,7 +17,10 @@ use crate::{Process, SqlClient, free_port};
 /// takes minutes.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// By default, PD checks its regions every 10 ms, which is most of the load of an idle cluster.
 const PD_CONFIG: &str = "
+[schedule]
+patrol-region-interval = '1s'
 [replication]
 max-replicas = 1
 [dashboard]
@@ -26,11 +29,15 @@ enable-telemetry = false
 
 /// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000
 /// open files. Some versions compress their answers although the client does not ask for it.
+/// Fewer threads make an idle store cheaper.
 const TIKV_CONFIG: &str = r#"
 [server]
 grpc-compression-type = "gzip"
+grpc-concurrency = 1
+stats-concurrency = 0
 [storage]
 reserve-space = "0"
+reserve-raft-space = "0"
 [storage.block-cache]
 capacity = "256MB"
 [rocksdb]
@@ -39,6 +46,9 @@ max-open-files = 256
 max-open-files = 256
 [raftstore]
 capacity = "20GB"
+store-pool-size = 1
+apply-pool-size = 1
+store-io-pool-size = 0
 "#;
 
 const TIDB_CONFIG: &str = r#"
