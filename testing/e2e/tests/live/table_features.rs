@@ -155,12 +155,14 @@ fn enable_checks(tidb: SqlClient) -> Result<()> {
     tidb.sql("SET GLOBAL tidb_enable_check_constraint = ON").map(drop)
 }
 
-/// Compares all values in `database`, with one script for all tables.
+/// Compares all values in `database`, with one script for all tables. MySQL pads a ZEROFILL column,
+/// and TiDB does not, so integers are read as expressions.
 fn expect_equal(source: SqlClient, server: SqlClient, database: &str) -> Result<()> {
     let script = source.sql(&format!(
         "SELECT CONCAT('SELECT \"', table_name, '\", ', GROUP_CONCAT(IF(data_type REGEXP \
-         'binary|blob|bit', CONCAT('HEX(', column_name, ')'), column_name) ORDER BY \
-         ordinal_position), ' FROM {database}.', table_name, ';') FROM information_schema.columns \
+         'binary|blob|bit', CONCAT('HEX(', column_name, ')'), IF(data_type = 'int', \
+         CONCAT(column_name, ' + 0'), column_name)) ORDER BY ordinal_position), \
+         ' FROM {database}.', table_name, ';') FROM information_schema.columns \
          WHERE table_schema = '{database}' AND table_name <> 'numbers' GROUP BY table_name"
     ))?;
     let (expected, found) = (source.sql(&script)?, server.sql(&script)?);

@@ -53,6 +53,10 @@ const RANGE: &str = "PARTITION BY RANGE (id) (PARTITION p0 VALUES LESS THAN (100
 const HASH: &str = "PARTITION BY HASH (id) PARTITIONS 3";
 const CHILD: &str = "CREATE INDEX i ON t (u); CREATE TABLE child (id INT PRIMARY KEY, u INT, \
     FOREIGN KEY (u) REFERENCES t (u) ON DELETE CASCADE)";
+/// While the child itself is renamed, a cascade into it fails. TiDB then reverts the statement, but
+/// leaves it in the binlog: see "What nobody notices" in `docs/reference/replicas.md`.
+const CHILD_WITHOUT_CASCADE: &str = "CREATE INDEX i ON t (u); \
+    CREATE TABLE child (id INT PRIMARY KEY, u INT, FOREIGN KEY (u) REFERENCES t (u))";
 
 const fn ddl(ddl: &'static str) -> Kind {
     Kind { ddl, partitions: "", before: "", effect: Effect::Plain }
@@ -113,7 +117,7 @@ const CONSTRAINTS: &[Kind] = &[
 const TABLES: &[Kind] = &[
     ddl("RENAME TABLE t TO other").after(CHILD),
     ddl("RENAME TABLE t TO spare, other TO t, spare TO other").after("CREATE TABLE other LIKE t"),
-    ddl("RENAME TABLE t TO other, child TO renamed").after(CHILD),
+    ddl("RENAME TABLE t TO other, child TO renamed").after(CHILD_WITHOUT_CASCADE),
     ddl("TRUNCATE TABLE t"),
     ddl("TRUNCATE TABLE t").on(RANGE),
     ddl("DROP TABLE t").on(HASH),

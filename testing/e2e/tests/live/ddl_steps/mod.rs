@@ -260,6 +260,12 @@ impl Case {
                 Some(line) if !output.status.success() => flag = Some(line.to_owned()),
                 _ if output.status.success() => {}
                 _ if flag.is_some() => {}
+                // The second run cannot tell whether the DDL's binlog precedes its start, and
+                // refuses before it writes.
+                _ if split == Some(range[0]) && text.contains("Unknown column") => {
+                    ensure!(text.contains("the destination is in use"), "{self}: {text}");
+                    flag = Some(last_error(&text).to_owned());
+                }
                 _ => {
                     verdict
                         .faults
