@@ -2,9 +2,9 @@
 -- symptom: a new drainer skips a RENAME of two tables that has waited more than five seconds
 -- needs: 7.1
 -- expect: later rows reach the table that now has the name. Binlog mode
-DROP DATABASE IF EXISTS cut_over;
-CREATE DATABASE cut_over;
-USE cut_over;
+DROP DATABASE IF EXISTS case_cut_over;
+CREATE DATABASE case_cut_over;
+USE case_cut_over;
 CREATE TABLE t (id INT PRIMARY KEY, amount INT);
 CREATE TABLE t_new (id INT PRIMARY KEY, amount INT);
 INSERT INTO t VALUES (1,10),(2,20);
@@ -12,8 +12,8 @@ INSERT INTO t_new VALUES (1,70),(2,80);
 -- copy
 -- wait
 -- other: BEGIN
--- other: SELECT * FROM cut_over.t
--- background: RENAME TABLE cut_over.t TO cut_over.t_old, cut_over.t_new TO cut_over.t
+-- other: SELECT * FROM case_cut_over.t
+-- background: RENAME TABLE case_cut_over.t TO case_cut_over.t_old, case_cut_over.t_new TO case_cut_over.t
 DO SLEEP(9);
 -- other: COMMIT
 -- join

@@ -212,11 +212,14 @@ fn as_number(text: &[u8], show: impl Fn(f64) -> String) -> Vec<u8> {
 fn as_json(text: &[u8]) -> Vec<u8> {
     fn plain(value: &mut serde_json::Value) {
         match value {
-            // Servers print a whole double as 1 or as 1.0.
-            serde_json::Value::Number(number) => {
-                if let Some(whole) = number.as_f64().filter(|n| n.fract() == 0.0 && n.abs() < 1e15)
-                {
-                    *number = (whole as i64).into();
+            // Servers print a whole double as 1 or as 1.0. TiDB pads its shortest digits with zeros,
+            // as Rust does.
+            serde_json::Value::Number(number) if number.is_f64() => {
+                // Adding zero turns -0 into 0.
+                let digits = number.as_f64().map(|double| (double + 0.0).to_string());
+                let whole = digits.and_then(|digits| digits.parse().ok());
+                if let Some(whole) = whole.and_then(serde_json::Number::from_i128) {
+                    *number = whole;
                 }
             }
             serde_json::Value::Array(values) => values.iter_mut().for_each(plain),

@@ -122,7 +122,10 @@ fn has_same_rows(a: &TableRef, b: &TableRef) -> bool {
         let columns = Vec::from_iter(table.columns.iter().filter(|c| c.is_visible()).map(column));
         let unique = table.indexes.iter().filter(|index| index.unique && index.public);
         let unique = Vec::from_iter(unique.map(|index| index.id));
-        (Arc::clone(schema), table.name.clone(), columns, unique, partition_ids(&table.json))
+        // A rolled-back PARTITION BY leaves a placeholder in TiDB 7.5.0, whose id is the table's.
+        let mut partitions = partition_ids(&table.json);
+        partitions.retain(|id| *id != table.id.0);
+        (Arc::clone(schema), table.name.clone(), columns, unique, partitions)
     };
     shape(a) == shape(b)
 }

@@ -72,7 +72,11 @@ fn user_tables(objects: &[SchemaObject]) -> Result<BTreeSet<String>> {
         if database == "mysql" || database == "sys" {
             continue;
         }
-        let table = json_of(table)?;
+        let mut table = json_of(table)?;
+        // A rolled-back PARTITION BY leaves a placeholder in TiDB 7.5.0, whose id is the table's.
+        if table["partition"]["definitions"][0]["id"] == id {
+            table["partition"].take();
+        }
         let parts = |list: &Value, fields: &[&str]| {
             let parts = list.as_array().into_iter().flatten();
             Vec::from_iter(parts.map(|part| {

@@ -25,7 +25,8 @@ pub(crate) fn capture_follows_the_regions(programs: &TidbPrograms, mode: Mode) -
 
     eprintln!("splitting the accounts");
     set_pd(source, "schedule.split-merge-interval", "'1h'")?;
-    source.sql("SPLIT TABLE bank.accounts BETWEEN (0) AND (100) REGIONS 10")?;
+    source
+        .sql("SPLIT TABLE bank.accounts BY (10), (20), (30), (40), (50), (60), (70), (80), (90)")?;
     let split = leaders(source)?.len();
     ensure!(split >= 10, "the accounts have {split} regions");
     let has_three_leaders = || Ok(BTreeSet::from_iter(leaders(source)?).len() == 3);
