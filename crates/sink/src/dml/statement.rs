@@ -342,6 +342,9 @@ mod tests {
         let in_script =
             equal_row_condition(&Layout::for_server(&table, None), &vec![None, Some(double)]);
         assert!(in_script.starts_with("(`j` <=> /*!50700 ANY_VALUE( */"), "{in_script}");
+        let tiny = Value::from_text(b"[1e-30]", &table.table.columns[1]).unwrap();
+        let parsed_by_tidb = equal_row_condition(&layout, &vec![None, Some(tiny)]);
+        assert!(parsed_by_tidb.starts_with("`j` <=> ANY_VALUE(CAST("), "{parsed_by_tidb}");
         let rows = [1, 2, 3, 4].map(row);
         let fingerprints = crate::Fingerprints::new(&layout, &rows.each_ref()).unwrap();
         assert!(fingerprints.hash_sql().contains("SHA2(CAST(`v` AS CHAR), 256)"));

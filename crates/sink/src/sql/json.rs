@@ -174,10 +174,11 @@ fn replaced(layout: &Layout, text: &str, replacements: &str) -> String {
 
 /// Like [`replaced`], as the operand of a comparison. TiDB does not fold a `JSON_REPLACE` of
 /// constants, and would push it down to TiKV, which rejects some paths: see [`type_position`].
+/// TiDB 7.5 also lets TiKV parse the text, which then misreads the same doubles as MySQL.
 /// `ANY_VALUE` returns its argument, and is not pushed down.
 fn operand(layout: &Layout, text: &str, replacements: &str) -> String {
     let json = parsed(layout, &replaced(layout, text, replacements));
-    if replacements.is_empty() || !may_be_tidb(layout) {
+    if !may_be_tidb(layout) || replacements.is_empty() && exact_parts(text).is_empty() {
         return json;
     }
     format!("{}{json}{}", if_has_types(layout, "ANY_VALUE("), if_has_types(layout, ")"))
