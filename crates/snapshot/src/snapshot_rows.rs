@@ -5,7 +5,7 @@ use binlog_catalog::{Column, Row, TableRef, Value};
 use crate::error::Error;
 use crate::ranges::{AllRows, RawRow, Selection, json_columns};
 use crate::reader::SnapshotReader;
-use crate::text_rows::{parse_row, parse_value, print_expression, read_expression};
+use crate::text_rows::{parse_row, parse_value, print_expression, select_item};
 
 impl SnapshotReader {
     /// Starts to read all rows of a table. Leaves out generated columns.
@@ -16,7 +16,7 @@ impl SnapshotReader {
     /// Like [`SnapshotReader::rows`], but only in `partitions`, unless that list is empty.
     pub fn rows_in(&mut self, table: &TableRef, partitions: &[String]) -> SnapshotRows<'_> {
         let kind = self.kind();
-        self.select_all(table, partitions, |column| read_expression(column, kind))
+        self.select_all(table, partitions, |column| select_item(column, kind))
     }
 
     /// Like [`SnapshotReader::rows`], for [`SnapshotRows::next_raw`]: an ENUM or SET comes as its

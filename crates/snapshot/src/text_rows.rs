@@ -92,7 +92,14 @@ impl<'a> TextRows<'a> {
 /// The expressions that read these columns without loss.
 pub(crate) fn select_list(table: &Table, columns: &[usize], kind: DbKind) -> Vec<String> {
     let columns = columns.iter().filter_map(|offset| table.columns.get(*offset));
-    columns.map(|column| read_expression(column, kind)).collect()
+    columns.map(|column| select_item(column, kind)).collect()
+}
+
+/// A long expression needs an alias. TiDB would use it as the name of the result column, and may
+/// cut that inside a character.
+pub(crate) fn select_item(column: &Column, kind: DbKind) -> String {
+    let alias = if kind == DbKind::TiDb && is_wide_set(column) { " AS set_bits" } else { "" };
+    read_expression(column, kind) + alias
 }
 
 /// The expression that reads a column without loss. A server gives an ENUM or SET as its number,

@@ -186,7 +186,7 @@ async fn lists_of_values(
     let mut ranges = 1;
     for pair in key {
         let Some(literal) = literal_expression(pair) else { break };
-        let sql = format!("SELECT {literal} FROM {side} s WHERE {}", among(rows));
+        let sql = format!("SELECT {literal} AS literal FROM {side} s WHERE {}", among(rows));
         let mut values: Vec<String> = server.values(&sql).await?;
         values.sort_unstable();
         values.dedup();

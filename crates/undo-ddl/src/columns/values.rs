@@ -161,7 +161,7 @@ impl BackfillPass {
         let Some(snapshot) = &mut self.snapshot else {
             return join.find(&mut run.server, rows, MAY_RETURN).await;
         };
-        let sql = join.select(&format!("{ROW}, {}", self.digest), rows, MAY_RETURN);
+        let sql = join.select(&format!("{ROW}, {} AS digest", self.digest), rows, MAY_RETURN);
         let earlier = digests(snapshot.fetch(&sql).await?)?;
         let mut present = digests(run.server.fetch(&format!("{sql} FOR UPDATE")).await?)?;
         let changed = rows.iter().filter(|row| earlier.get(row) != present.get(row));

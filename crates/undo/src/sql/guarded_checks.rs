@@ -15,8 +15,13 @@ impl GuardedGroup {
         if let [condition] = &conditions[..] {
             return count_query(&self.layout, condition);
         }
-        let counts: Vec<String> =
-            conditions.iter().map(|is_copy| format!("COUNT(IF({is_copy}, 1, NULL))")).collect();
+        // Without an alias, TiDB names a result column by its expression, and cuts that name at 256
+        // bytes, even inside a character. The driver then rejects the result. See `Info.Dump` in
+        // <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/server/internal/column/column.go#L64>.
+        let counts: Vec<String> = conditions
+            .iter()
+            .map(|is_copy| format!("COUNT(IF({is_copy}, 1, NULL)) AS n"))
+            .collect();
         let table = row_sql::quoted_table(&self.layout);
         format!("SELECT {} FROM {table} WHERE {}", counts.join(", "), conditions.join(" OR "))
     }
@@ -31,7 +36,7 @@ impl GuardedGroup {
             |(index, is_copy): (usize, &String)| format!("IF({is_copy}, {}, 0)", 1_u64 << index);
         let found: Vec<String> = conditions.iter().enumerate().map(bit).collect();
         format!(
-            "SELECT ({bits} & ~BIT_OR({})) = 0 FROM {} WHERE (SELECT {bits} > 0) AND ({})",
+            "SELECT ({bits} & ~BIT_OR({})) = 0 AS n FROM {} WHERE (SELECT {bits} > 0) AND ({})",
             found.join(" | "),
             row_sql::quoted_table(&self.layout),
             conditions.join(" OR ")
@@ -89,4 +94,33 @@ fn same_value(layout: &Layout, offset: usize, prefix: Option<usize>, row: &Row) 
         Some(length) => format!("LEFT({name}, {length}) = LEFT({value}, {length})"),
         None => format!("{name} = {value}"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use binlog_catalog::{ColumnType, TableBuilder, TableRef, Value};
+    use binlog_types::{SchemaVersion, TableId};
+
+    use super::*;
+    use crate::sql::guarded_change::{Guard, GuardedChange};
+    use crate::sql::guarded_group::GuardedGroups;
+
+    #[test]
+    fn result_columns_are_not_named_after_values() {
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+            .column("id", ColumnType::int())
+            .primary_key(&["id"]);
+        let table = TableRef { schema: "d".into(), table: Arc::new(table.build()) };
+        let mut groups = GuardedGroups::new(None);
+        for id in [1, 2] {
+            let wanted = Some(vec![Some(Value::Int(id))]);
+            let (table, guard) = (table.clone(), Guard::Row);
+            groups.add(GuardedChange { table, expected: None, wanted, copies: 1, guard }, 8);
+        }
+        let group = groups.finish().remove(0);
+        assert_eq!(group.copies_query(RowState::Wanted).matches(" AS n").count(), 2);
+        assert!(group.presence_query("3").contains(" AS n FROM"));
+    }
 }
