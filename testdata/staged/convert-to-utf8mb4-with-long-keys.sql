@@ -1,6 +1,7 @@
 -- source: https://github.com/pingcap/tidb/issues/56930
 -- symptom: TiDB converts a table to utf8mb4 although an index then has more than 3072 bytes, which MySQL refuses
 -- needs: 6.5
+-- refused-from: 8.5
 -- kind: replication
 -- expect: the usual move from utf8 to utf8mb4 does not stop the replica, and emoji arrive
 DROP DATABASE IF EXISTS case92;

@@ -12,6 +12,7 @@
 //! | `-- drainer-flags: …`, `-- syncer: TOML` | flags, and a line of `[syncer]`; before routes |
 //! | `-- differs: db.t \| text \| …` | `binlogctl compare` must end with 3, and print each text |
 //! | `-- copy-table: db.t,…` | `binlogctl copy-table` must succeed |
+//! | `-- needs: 7.1`, `-- refused-from: 8.5` | the oldest TiDB that can run the file, and the first tested one that refuses it |
 //! | `-- mistake`, `-- end`, `-- undo: FLAGS => codes` | `reparo undo` of that range must end with one of the codes, by default 0. `-into` needs no address |
 //! | `-- undo-ddl: USER` | `reparo undo -with-ddl` of the DDL after `-- mistake`, as this account |
 //! | `-- as-before` | the source must be as it was at `-- mistake` |
@@ -65,6 +66,15 @@ pub(crate) fn all_files(site: &mut Site) -> Result<()> {
         let needs = text.lines().find_map(|line| line.strip_prefix("-- needs: "));
         if site.programs.version < needs.map_or(Ok(TidbVersion::default()), str::parse)? {
             eprintln!("{} needs a later TiDB", path.display());
+            continue;
+        }
+        let refused_from = text.lines().find_map(|line| line.strip_prefix("-- refused-from: "));
+        if refused_from
+            .map(str::parse)
+            .transpose()?
+            .is_some_and(|from| site.programs.version >= from)
+        {
+            eprintln!("{} needs an earlier TiDB", path.display());
             continue;
         }
         for target in Target::ALL {
@@ -158,7 +168,7 @@ impl<'a> Stage<'a> {
             self.replica.wait_for_status(|status| status["LastTS"].as_u64() >= Some(now))?;
         }
         match key {
-            "source" | "symptom" | "needs" | "kind" | "expect" | "wait" => Ok(()),
+            "source" | "symptom" | "needs" | "refused-from" | "kind" | "expect" | "wait" => Ok(()),
             "other" => {
                 self.runtime.block_on(self.source.run(1, value))?.map_err(|why| anyhow!(why))
             }

@@ -130,9 +130,11 @@ pub(crate) fn undos(site: &mut Site) -> Result<()> {
         }
     }
 
-    let [txn, start, stop] = &mistake(site, &statements)?[..] else { unreachable!() };
+    let [_, start, stop] = &mistake(site, &statements)?[..] else { unreachable!() };
     let live = format!("-live={}", source.url());
-    let incident = txn.replace("-txn", "-incident");
+    let list = site.reparo("rescue", &[&live, start, stop])?;
+    let id = list.split_whitespace().skip_while(|word| *word != "-incident").nth(1);
+    let incident = format!("-incident={}", id.with_context(|| format!("no incident:\n{list}"))?);
     site.reparo("rescue", &[&live, &incident, start, stop, "-except=others", "-yes"])?;
     shop.expect(site, source, &before).context("the rescue")?;
 
@@ -163,14 +165,16 @@ pub(crate) fn replicas(site: &mut Site) -> Result<()> {
         })
     };
     expect_equal(&replicas).context("the initial load")?;
-    source.sql(&format!("BEGIN; {}; COMMIT", shop.in_all(Table::change)))?;
+    // TiDB and MySQL skip an UPDATE that changes only the types inside a JSON value.
+    let clear = shop.in_all(|table| format!("UPDATE {} SET v = NULL WHERE id = 0;", table.name));
+    source.sql(&format!("BEGIN; {clear}; {}; COMMIT", shop.in_all(Table::change)))?;
     expect_equal(&replicas).context("streaming")?;
 
     // The first row has the second value now. It gets the first one back.
     let damage = shop
         .in_all(|table| format!("UPDATE {} SET v = {} WHERE id = 0;", table.name, table.value(0)));
     for (replica, target) in replicas.all.iter_mut().zip(Target::ALL) {
-        site.client(target).sql(&format!("SET sql_mode = ''; {damage}"))?;
+        site.client(target).sql(&format!("SET sql_mode = ''; {clear}; {damage}"))?;
         let report = replica.ctl("compare", 3)?;
         let is_named = |table: &&Table| {
             let mut lines = report.lines().filter(|line| line.contains("differ"));
