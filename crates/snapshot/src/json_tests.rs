@@ -12,7 +12,7 @@ use binlog_database::writer::Writer;
 use binlog_database::{Destination, MySqlDestination, Session};
 use binlog_formats::backup::DumpForm;
 use binlog_sink::Doubts;
-use binlog_testkit::{Mariadb, Mysql, SqlServer, TidbSnapshots};
+use binlog_testkit::{Mariadb, ServerKind, SqlServer, TidbSnapshots};
 use binlog_types::{CommitTs, Ts};
 
 use crate::{
@@ -126,7 +126,7 @@ async fn restore(backup: &Arc<SelectedBackup>, server: &SqlServer) {
 #[ignore = "needs a server: ./dev test --all"]
 async fn json_keeps_its_types_in_a_load_a_repair_and_a_backup() {
     let upstream = Mariadb::start_with(&[TidbSnapshots::VERSION]).unwrap();
-    let mysql = Mysql::start_with(&[]).unwrap();
+    let mysql = ServerKind::Mysql80.start(&[]).unwrap();
     upstream.sql(&format!("{TABLE}{ROWS}")).unwrap();
     mysql.sql(TABLE).unwrap();
     let fill = Fill {
@@ -152,7 +152,9 @@ async fn json_keeps_its_types_in_a_load_a_repair_and_a_backup() {
     assert_eq!(mysql.sql(TYPES).unwrap(), EXPECTED, "the initial load");
     assert_eq!([compare(&fill, &table, false).await, compare(&fill, &table, true).await], [0, 0]);
 
-    let damage = "UPDATE d.t SET j = JSON_OBJECT('w', 2) WHERE id = 1;
+    // MySQL 8 skips an UPDATE that changes only the types.
+    let damage = "UPDATE d.t SET j = NULL WHERE id <= 3;
+        UPDATE d.t SET j = JSON_OBJECT('w', 2) WHERE id = 1;
         UPDATE d.t SET j = JSON_OBJECT('w', 2e0) WHERE id = 2;
         UPDATE d.t SET j = JSON_OBJECT('w', 0e0) WHERE id = 3;
         UPDATE d.t SET j = JSON_OBJECT('w', '2026-01-01') WHERE id = 4";

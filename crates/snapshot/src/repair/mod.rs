@@ -107,6 +107,10 @@ impl Repair {
         };
         let applied = self.apply(changes, as_of, saved).await;
         applied.map_err(|error| self.explain_duplicate(error))?;
+        if let Some(saved) = saved.filter(|_| rows.updated > 0) {
+            let skipped = plan.skipped_json_updates(&mut self.replica).await?;
+            Replacer { replica: &mut self.replica, saved, as_of }.exchange(&skipped).await?;
+        }
         plan.read_back(&mut self.replica).await?;
         Ok(rows)
     }

@@ -2,7 +2,7 @@
 
 use std::slice;
 
-use binlog_catalog::{Row, Value};
+use binlog_catalog::{Row, Value, tp};
 
 use super::error::RepairError;
 use super::in_the_way;
@@ -136,6 +136,31 @@ impl Plan {
         let has_key = |row: &&Row| in_the_way::values_at(row, offsets).as_ref() == Some(key);
         let row = self.values.iter().find(has_key).cloned();
         row.ok_or_else(|| RepairError::NeedsCopy("a row is not found by its key".to_owned()))
+    }
+
+    /// Returns the updated rows whose JSON still differs. MySQL 8 and TiDB take `2` and `2.0` for
+    /// equal, and skip an UPDATE that changes nothing else.
+    pub(super) async fn skipped_json_updates(
+        &self,
+        replica: &mut Replica,
+    ) -> Result<Vec<Update>, RepairError> {
+        let is_json = Vec::from_iter(replica.source_columns().map(|c| c.ty.tp == tp::JSON));
+        if !is_json.contains(&true) {
+            return Ok(Vec::new());
+        }
+        let mut skipped = Vec::new();
+        for (identity, stored) in replica.read(&self.keys).await? {
+            let Some(wanted) = self.wanted.get(&identity) else { continue };
+            let is_untouched =
+                self.found.get(&identity).is_some_and(|old| old.hashes == stored.hashes);
+            let differs = |at: &usize| stored.hashes[*at] != wanted.hashes[*at];
+            let differing = Vec::from_iter((0..is_json.len()).filter(differs));
+            if is_untouched && !differing.is_empty() && differing.iter().all(|at| is_json[*at]) {
+                let row = self.values_of(replica, &wanted.key)?;
+                skipped.push(Update { key: stored.key, row });
+            }
+        }
+        Ok(skipped)
     }
 
     /// Reads the destination's rows again, and expects the source's rows.

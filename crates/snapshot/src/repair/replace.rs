@@ -99,7 +99,7 @@ impl Replacer<'_> {
     }
 
     /// Deletes all the rows, and then inserts them anew. So they can trade unique values.
-    async fn exchange(&mut self, updates: &[Update]) -> Result<(), RepairError> {
+    pub(super) async fn exchange(&mut self, updates: &[Update]) -> Result<(), RepairError> {
         let ids = -(updates.len() as i64)..0;
         for (id, update) in ids.clone().zip(updates) {
             let key = slice::from_ref(&update.key);

@@ -241,9 +241,17 @@ fn undo_a_drop(site: &Site, features: &Features) -> Result<()> {
     source.sql(&format!("DROP DATABASE {OLD}"))?;
     undo_ddl(site, before, "root")?;
     expect_equal(source.at(before), source, OLD)?;
-    for (expected, found) in definitions.iter().zip(features.definitions(source)?) {
-        ensure!(*expected == found, "it was\n{expected}\nand has come back as\n{found}");
-    }
+    // TiDB adds a pair of parentheses to a CHECK each time that it parses its own output.
+    let comparable = |text: &str| match text.split_once(" CHECK (") {
+        Some((start, rest)) => format!("{start} CHECK {}", rest.replace(['(', ')'], "")),
+        None => text.to_owned(),
+    };
+    let changed = definitions.iter().zip(features.definitions(source)?);
+    let changed = changed
+        .filter(|(expected, found)| comparable(expected) != comparable(found))
+        .map(|(expected, found)| format!("it was\n{expected}\nand has come back as\n{found}\n"));
+    let changed = String::from_iter(changed);
+    ensure!(changed.is_empty(), "{changed}");
     Ok(())
 }
 
