@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, ensure};
-use binlog_testkit::wait_until;
+use binlog_testkit::{TidbVersion, wait_until};
 
 use super::kinds::without_old_versions;
 use super::shop::{PATIENCE, Shop, finish};
@@ -25,7 +25,9 @@ pub(super) fn accident(site: &Site, shop: Shop<'_>, ddl: &str) -> Result<String>
         )
     });
     wait_until(PATIENCE, || shop.sql("SHOW PROCESSLIST").is_ok_and(|all| all.contains("SLEEP(")));
-    let newer = (ddl != "DROP TABLE t").then(|| {
+    let is_refused =
+        ddl == "DROP TABLE t" || ddl.contains("DROP PARTITION") && has_preparing_step(site);
+    let newer = (!is_refused).then(|| {
         std::thread::spawn(move || client.sql("DO SLEEP(2.5); INSERT shop.t (id) VALUES (4)"))
     });
     let commit_ts = shop.accident(ddl)?;
@@ -33,6 +35,13 @@ pub(super) fn accident(site: &Site, shop: Shop<'_>, ddl: &str) -> Result<String>
         writer.join().expect("the transaction does not panic")?;
     }
     Ok(commit_ts)
+}
+
+/// In TiDB 8.5, the first step of a TRUNCATE PARTITION leaves the old partition in use, and that of
+/// a DROP PARTITION refuses its rows: see `onTruncateTablePartition` and `onDropTablePartition` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/partition.go>.
+fn has_preparing_step(site: &Site) -> bool {
+    site.programs.version >= TidbVersion(8, 5)
 }
 
 pub(super) fn into_a_table(site: &mut Site) -> Result<()> {
@@ -55,10 +64,16 @@ pub(super) fn into_a_table(site: &mut Site) -> Result<()> {
 
 pub(super) fn into_a_partition(site: &mut Site) -> Result<()> {
     let shop = Shop::open(site, &format!("{TABLE} {PARTITIONS}"))?;
-    for ddl in ["ALTER TABLE t TRUNCATE PARTITION p", "ALTER TABLE t DROP PARTITION p"] {
+    const ALL: &str = "1 11,3 30,4 7";
+    let (truncated, after_drop) =
+        if has_preparing_step(site) { (3, "1 11,3 30") } else { (2, ALL) };
+    for (ddl, count, rows) in [
+        ("ALTER TABLE t TRUNCATE PARTITION p", truncated, ALL),
+        ("ALTER TABLE t DROP PARTITION p", 2, after_drop),
+    ] {
         shop.sql(RESET)?;
-        shop.undo(&accident(site, shop, ddl)?, "\n2 rows came back, 0 are left")?;
-        shop.expect(ROWS, "1 11,3 30,4 7")?;
+        shop.undo(&accident(site, shop, ddl)?, &format!("\n{count} rows came back, 0 are left"))?;
+        shop.expect(ROWS, rows)?;
     }
     Ok(())
 }
