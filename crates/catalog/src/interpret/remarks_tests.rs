@@ -140,7 +140,7 @@ fn a_restore_touches_only_the_tables_that_it_creates() {
     let objects = [vec![snapshot()], job_with_json(&job)].concat();
     interpreter.add_schema_objects(objects, SchemaVersion(4)).unwrap();
     let next_day = binlog_types::Ts::compose(86_400_000, 0).raw();
-    super::tests::event(&mut interpreter, next_day, &ddl(102));
+    tests::event(&mut interpreter, next_day, &ddl(102));
     assert_eq!(interpreter.take_remarks().doubts, []);
 }
 

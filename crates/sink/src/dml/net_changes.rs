@@ -12,7 +12,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, Row, Value};
+use binlog_catalog::{ChangeKind, JsonBinary, Row, Value, tp};
 use binlog_database::literal;
 use binlog_types::CommitTs;
 
@@ -86,7 +86,16 @@ impl<'a> NetChanges<'a> {
                 }
             }
         };
+        // The first old image of each row, if the table has JSON.
+        let mut old_rows: HashMap<String, &'a Row> = HashMap::new();
+        let has_json = layout.table.table.columns.iter().any(|column| column.ty.tp == tp::JSON);
         for change in rows {
+            if has_json
+                && let ChangeKind::Update { before: old, .. } | ChangeKind::Delete(old) =
+                    change.kind
+            {
+                old_rows.entry(sort_number_and_key(&layout, old).1).or_insert(old);
+            }
             match change.kind {
                 ChangeKind::Insert(row) => record_state(row, Effect::Insert, change.commit_ts),
                 ChangeKind::Delete(row) => record_state(row, Effect::Delete, change.commit_ts),
@@ -102,6 +111,14 @@ impl<'a> NetChanges<'a> {
         }
         let (mut puts, mut deletes): (Vec<_>, Vec<_>) =
             changes_by_key.into_values().partition(|n| n.final_row.is_some());
+        // TiDB skips a REPLACE whose row compares equal to the stored one, so such a row is deleted
+        // first. That would lose the values of columns that only the destination has.
+        for put in puts.iter().filter(|_| has_json && !layout.has_extra_columns) {
+            let images = old_rows.get(&put.key_literals).zip(put.final_row);
+            if images.is_some_and(|(old, new)| changes_json_types(old, new)) {
+                deletes.push(NetChange { final_row: None, ..put.clone() });
+            }
+        }
         for changes in [&mut puts, &mut deletes] {
             changes.sort_unstable_by(|a, b| {
                 (a.sort_number, &a.key_literals).cmp(&(b.sort_number, &b.key_literals))
@@ -109,6 +126,17 @@ impl<'a> NetChanges<'a> {
         }
         NetChanges { layout, deletes, puts }
     }
+}
+
+/// Whether a JSON value has changed in a way that servers do not see, such as from `2` to `2.0`.
+fn changes_json_types(old: &Row, new: &Row) -> bool {
+    let printed = |json: &JsonBinary| json.text().ok().map(|text| text.replace("-0", "0"));
+    old.iter().zip(new).any(|pair| match pair {
+        (Some(Value::Json(old)), Some(Value::Json(new))) => {
+            old != new && old.body.len() == new.body.len() && printed(old) == printed(new)
+        }
+        _ => false,
+    })
 }
 
 /// Whether an update keeps the row's key, byte for byte.
@@ -135,4 +163,45 @@ fn sort_number_and_key(layout: &Layout, row: &Row) -> (i128, String) {
         literal::push_literal(&mut key_literals, value, column);
     }
     (sort_number.unwrap_or(0), key_literals)
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::{ColumnType, TableBuilder, TableRef};
+    use binlog_database::DbKind;
+    use binlog_types::{SchemaVersion, TableId};
+
+    use super::*;
+
+    #[test]
+    fn a_row_whose_json_changes_only_its_types_is_deleted_before_it_is_put() {
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+            .column("id", ColumnType::int())
+            .column("j", ColumnType::json())
+            .primary_key(&["id"]);
+        let table = TableRef { schema: "d".into(), table: Arc::new(table.build()) };
+        let layout = Arc::new(Layout::for_server(&table, Some(DbKind::TiDb)));
+        let row = |text: &str| {
+            let json = Value::from_text(text.as_bytes(), &table.table.columns[1]).unwrap();
+            vec![Some(Value::Int(1)), Some(json)]
+        };
+        let deletes = |states: &[&str]| {
+            let update =
+                |pair: &[&str]| ChangeKind::Update { before: row(pair[0]), after: row(pair[1]) };
+            let kinds = Vec::from_iter(states.windows(2).map(update));
+            let rows = kinds.iter().map(|kind| OrderedChange {
+                layout: Arc::clone(&layout),
+                kind,
+                commit_ts: CommitTs::new(5),
+                progress_after: Default::default(),
+            });
+            let changes = NetChanges::new(Arc::clone(&layout), rows.collect());
+            assert_eq!(changes.puts.len(), 1);
+            changes.deletes.len()
+        };
+        assert_eq!(deletes(&["[2]", "null", "[2.0]"]), 1);
+        assert_eq!(deletes(&["[0.0]", "[-0.0]"]), 1);
+        assert_eq!(deletes(&["[2]", "[3]"]), 0);
+        assert_eq!(deletes(&["[2]", "[2.0]", "[2]"]), 0);
+    }
 }
