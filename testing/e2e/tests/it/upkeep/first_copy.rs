@@ -47,7 +47,8 @@ impl Failed {
     }
 
     fn expect_success(&mut self, flags: &[&str]) -> Result<()> {
-        self.replica.start(flags)?;
+        // The load flags `words`, whose collation differs. A repair would add its own state tables.
+        self.replica.start(&[flags, &["-repairs-per-day=0"]].concat())?;
         assert_eq!(self.server.dump(&["shop"])?, self.source.client().dump(&["shop"])?);
         ensure!(wait_until(PATIENCE, || !self.source.holds_gc()), "GC is still held");
         let own = self.server.sql("SHOW TABLES FROM tidb_binlog")?;
