@@ -95,6 +95,23 @@ mod tests {
     }
 
     #[test]
+    fn an_update_that_overtakes_the_drop_of_a_column_flags_nothing() {
+        let old = table(10, "t", 2);
+        let mut new = table(10, "t", 3);
+        new.columns.pop();
+        let mut objects = vec![database()];
+        objects.extend(job(100, job_type::CREATE_TABLE, 10, 2, Some(&old)));
+        objects.extend(job(101, job_type::MULTI_SCHEMA_CHANGE, 10, 3, Some(&new)));
+        let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
+        interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
+        interpreter.move_ddls_early(CommitTs::new(30));
+        let [before, after] = [1, 2].map(|id| row(id, "")[..1].to_vec());
+        let update = update_row(&new, 0, &before, &after).unwrap();
+        event(&mut interpreter, 31, &dml(3, 10, vec![update]));
+        assert_eq!(interpreter.take_remarks().doubts, []);
+    }
+
+    #[test]
     fn a_row_is_named_by_its_key_or_by_all_values() {
         let keyed = table(10, "t", 2);
         assert_eq!(key_text(&keyed, &row(1, "a"), false), "id=1");

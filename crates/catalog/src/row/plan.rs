@@ -95,7 +95,11 @@ impl Plan {
             }
         };
         let absent = target.columns.iter().map(|c| value_if_absent(c, &source)).collect();
-        let is_newer = |column: &Column| is_in_rows(column) && !is_public_in(&source, column);
+        // `source` can be the newer definition: an ALTER with several parts creates its last
+        // schema version before it sends its binlog. The columns that it lacks were then dropped.
+        let is_newer = |column: &Column| {
+            source.version <= target.version && is_in_rows(column) && !is_public_in(&source, column)
+        };
         let newer_columns =
             (0..target.columns.len()).filter(|at| is_newer(&target.columns[*at])).collect();
         let forms = target.columns.iter().map(|column| UsualForm::of(&column.ty)).collect();
