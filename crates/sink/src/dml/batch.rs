@@ -7,6 +7,7 @@ use std::sync::Arc;
 use binlog_catalog::{ChangeKind, Row, RowChange, Table, TableRef, Transaction};
 use binlog_types::{CommitTs, RecordId};
 
+use super::json_types::{is_rewritable, is_skipped_update};
 use super::net_changes::{NetChanges, same_key};
 use super::ordered_change::OrderedChange;
 use crate::Error;
@@ -186,6 +187,21 @@ impl<'a> Batch<'a> {
         }
         Ok(Batch { keyed, keyless, invalid_text_columns })
     }
+
+    /// The updates that the downstream may take for no change, as their table and commit_ts.
+    pub(crate) fn skipped_updates(&self) -> impl Iterator<Item = (&TableRef, CommitTs)> {
+        let puts = self.keyed.iter().filter_map(|table| match table {
+            KeyedTable::NetChanges(net) => Some((&net.layout.table, net.skipped_put?)),
+            KeyedTable::OneByOne(_) => None,
+        });
+        let ordered = self.keyed.iter().flat_map(|table| match table {
+            KeyedTable::NetChanges(_) => &[][..],
+            KeyedTable::OneByOne(changes) => changes,
+        });
+        let keyless = self.keyless.iter().filter(|change| !is_rewritable(change));
+        let updates = ordered.chain(keyless).filter(|change| is_skipped_update(change));
+        puts.chain(updates.map(|change| (&change.layout.table, change.commit_ts)))
+    }
 }
 
 fn check_value_count(
@@ -205,7 +221,7 @@ fn check_value_count(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use binlog_catalog::{Chunk, ColumnType, Row, TableBuilder, TableRef, Value};
     use binlog_types::{SchemaVersion, StartTs, TableId};
 
@@ -225,7 +241,7 @@ mod tests {
         values.iter().map(|v| Some(Value::Int(*v))).collect()
     }
 
-    fn txn(commit_ts: u64, table: &TableRef, kinds: Vec<ChangeKind>) -> Transaction {
+    pub(crate) fn txn(commit_ts: u64, table: &TableRef, kinds: Vec<ChangeKind>) -> Transaction {
         Transaction {
             start_ts: StartTs::new(commit_ts - 1),
             commit_ts: CommitTs::new(commit_ts),

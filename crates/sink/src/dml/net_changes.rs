@@ -12,10 +12,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, JsonBinary, Row, Value, tp};
+use binlog_catalog::{ChangeKind, Row, Value, tp};
 use binlog_database::literal;
 use binlog_types::CommitTs;
 
+use super::json_types::changes_only_json_types;
 use super::ordered_change::OrderedChange;
 use crate::sql::layout::Layout;
 
@@ -48,6 +49,8 @@ pub(crate) struct NetChanges<'a> {
     pub(crate) deletes: Vec<NetChange<'a>>,
     /// Sorted by key.
     pub(crate) puts: Vec<NetChange<'a>>,
+    /// The first commit_ts of a put that the server will skip. See [`changes_only_json_types`].
+    pub(crate) skipped_put: Option<CommitTs>,
 }
 
 /// What one change does to the row with a given key.
@@ -111,32 +114,25 @@ impl<'a> NetChanges<'a> {
         }
         let (mut puts, mut deletes): (Vec<_>, Vec<_>) =
             changes_by_key.into_values().partition(|n| n.final_row.is_some());
-        // TiDB skips a REPLACE whose row compares equal to the stored one, so such a row is deleted
-        // first. That would lose the values of columns that only the destination has.
-        for put in puts.iter().filter(|_| has_json && !layout.has_extra_columns) {
+        // The server skips a put whose row compares equal to the stored one, so such a row is
+        // deleted first, unless that would lose the values of downstream-only columns.
+        let compares_equal = puts.iter().filter(|put| {
             let images = old_rows.get(&put.key_literals).zip(put.final_row);
-            if images.is_some_and(|(old, new)| changes_json_types(old, new)) {
-                deletes.push(NetChange { final_row: None, ..put.clone() });
-            }
+            images.is_some_and(|(old, new)| changes_only_json_types(&layout, old, new))
+        });
+        let mut skipped_put = None;
+        if layout.has_extra_columns {
+            skipped_put = compares_equal.map(|put| put.commit_ts).min();
+        } else {
+            deletes.extend(compares_equal.map(|put| NetChange { final_row: None, ..put.clone() }));
         }
         for changes in [&mut puts, &mut deletes] {
             changes.sort_unstable_by(|a, b| {
                 (a.sort_number, &a.key_literals).cmp(&(b.sort_number, &b.key_literals))
             });
         }
-        NetChanges { layout, deletes, puts }
+        NetChanges { layout, deletes, puts, skipped_put }
     }
-}
-
-/// Whether a JSON value has changed in a way that servers do not see, such as from `2` to `2.0`.
-fn changes_json_types(old: &Row, new: &Row) -> bool {
-    let printed = |json: &JsonBinary| json.text().ok().map(|text| text.replace("-0", "0"));
-    old.iter().zip(new).any(|pair| match pair {
-        (Some(Value::Json(old)), Some(Value::Json(new))) => {
-            old != new && old.body.len() == new.body.len() && printed(old) == printed(new)
-        }
-        _ => false,
-    })
 }
 
 /// Whether an update keeps the row's key, byte for byte.

@@ -63,6 +63,14 @@ impl MySqlSink {
             let doubt = doubt_about(table, *commit_ts, DoubtCause::Value, reason);
             self.main_connection.doubts.add(doubt);
         }
+        for (table, commit_ts) in batch.skipped_updates() {
+            let reason = format!(
+                "an update has changed only the types inside a JSON value, which {} ignores",
+                self.server.dialect.name()
+            );
+            let doubt = doubt_about(table, commit_ts, DoubtCause::Value, reason);
+            self.main_connection.doubts.add(doubt);
+        }
         let row_count: usize = batch.keyed.iter().map(row_count).sum();
         // Spread a small batch across all connections. Use longer statements for a large batch.
         let max_rows = (row_count / (2 * self.options.workers))

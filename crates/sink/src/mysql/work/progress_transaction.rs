@@ -14,6 +14,7 @@ use binlog_database::{NotApplied, shorten_sql};
 use binlog_types::CommitTs;
 
 use crate::dml::copy_counts::{CopyCount, net_copy_counts};
+use crate::dml::json_types::{is_rewritable, is_skipped_update};
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::statement;
 use crate::doubts::Copies;
@@ -452,6 +453,18 @@ fn plan_one_by_one<'r, 'a: 'r>(
             ChangeKind::Delete(values) => {
                 let condition = statement::best_row_condition(layout, values);
                 (statement::delete_where(layout, &condition, 1), "delete")
+            }
+            ChangeKind::Update { before, after }
+                if applied == Applied::No && is_skipped_update(row) && is_rewritable(row) =>
+            {
+                let condition = statement::best_row_condition(layout, before);
+                parts.push(TxnPart::Sql {
+                    sql: Arc::new(statement::delete_where(layout, &condition, 1)),
+                    location: layout.location_at(row.commit_ts),
+                    expected_rows: Some(ExpectedRows { action: "update", count: 1 }),
+                });
+                parts.insert(layout, after, row.commit_ts, limits.max_statement_bytes);
+                continue;
             }
             ChangeKind::Update { before, after } => {
                 let condition = statement::best_row_condition(layout, before);
