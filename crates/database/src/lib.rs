@@ -29,6 +29,7 @@ mod packet;
 mod process_list;
 pub mod server_identity;
 mod session;
+pub mod shown_literals;
 pub mod shown_table;
 mod spare_password;
 mod statement_observer;

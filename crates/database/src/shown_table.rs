@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use binlog_catalog::internals::{Cursor, SqlName as _};
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
 
 /// What a [`Part`] defines.
@@ -194,30 +194,6 @@ impl ShownTable {
         let parts = self.parts.iter().filter(|part| part.kind != Kind::ForeignKey);
         parts.map(|part| part.text.clone()).chain([self.options.clone()]).collect()
     }
-}
-
-/// Escapes the backslashes in the ENUM and SET members of a shown table. TiDB escapes only NUL, line
-/// ends and quotes there: see `OutputFormat` in
-/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/parser/format/format.go>. A member stays as it
-/// is if each of its backslashes may begin an escape that a server writes.
-pub fn with_escaped_members(text: &str) -> String {
-    let words: Vec<Token<'_>> = tokens(text).collect();
-    let mut members: Vec<&Token<'_>> = Vec::new();
-    let mut cursor = Cursor::new(&words);
-    while let Some(word) = cursor.take_token() {
-        if word.is_word("enum") || word.is_word("set") {
-            members.extend(cursor.take_brackets().unwrap_or_default());
-        }
-    }
-    let is_raw = |member: &str| {
-        let unpaired = member.replace(r"\\", "");
-        unpaired.split('\\').skip(1).any(|rest| !rest.starts_with(['0', 'n', 'r', 'Z', '\'']))
-    };
-    let mut escaped = text.to_owned();
-    for member in members.into_iter().rev().filter(|member| is_raw(member.text)) {
-        escaped.replace_range(member.start..member.end(), &member.text.replace('\\', r"\\"));
-    }
-    escaped
 }
 
 /// Finds the items between the first pair of brackets. An item reaches from comma to comma, so that

@@ -2,7 +2,8 @@
 
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
-use binlog_database::shown_table::{Kind, Part, ShownTable, with_escaped_members};
+use binlog_database::shown_literals::with_executable_literals;
+use binlog_database::shown_table::{Kind, Part, ShownTable};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 
 /// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`
@@ -12,7 +13,7 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, stable_hash};
 /// because TiDB would otherwise delete the old rows at once.
 pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let name = tokens(create_table).find(|token| token.kind == TokenKind::QuotedName)?;
-    let shown = ShownTable::parse(&with_escaped_members(create_table))?;
+    let shown = ShownTable::parse(&with_executable_literals(create_table))?;
     let head = shown.head_without(|part| part.kind == Kind::ForeignKey);
     let (_, options) = shown.split_at_options();
     let options = binlog_sink::with_ttl_off(options);
@@ -53,7 +54,7 @@ pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
 /// marks those, so the statement would turn them on:
 /// <https://docs.pingcap.com/tidb/stable/foreign-key>.
 pub fn make_executable(create_table: &mut String) -> Vec<String> {
-    let Some(shown) = ShownTable::parse(&with_escaped_members(create_table)) else {
+    let Some(shown) = ShownTable::parse(&with_executable_literals(create_table)) else {
         return Vec::new();
     };
     let (_, options) = shown.split_at_options();

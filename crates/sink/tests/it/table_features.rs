@@ -3,7 +3,7 @@
 
 use binlog_catalog::meta::{job_type, parse_table};
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
-use binlog_database::shown_table::with_escaped_members;
+use binlog_database::shown_literals::with_executable_literals;
 use binlog_sink::{Sink, TableMapper};
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{Mariadb, Mysql, SqlServer};
@@ -75,7 +75,7 @@ async fn replay(server: &SqlServer) {
     let mapper = TableMapper::open(&destination, false).await.unwrap();
     let mut mapper = mapper.translating_tables(false);
     for feature in &features {
-        let text = with_escaped_members(&feature.shown);
+        let text = with_executable_literals(&feature.shown);
         mapper.run_ddl(&text_ddl("restored", &text), false).await.unwrap();
     }
     let streamed = definitions(server, "d", &features);
