@@ -1,7 +1,8 @@
 //! Chooses the snapshot of TiDB that has the tables as they were at a moment.
 //!
-//! A DDL gets its commit_ts at the end of its job. But a job that drops something hides the data
-//! some steps earlier. So a snapshot just before that commit_ts already lacks the data.
+//! A DDL gets its commit_ts at the end of its job. But a job that drops or renames something takes
+//! effect some steps earlier. So a snapshot just before that commit_ts already lacks the data, or
+//! has another table under the name.
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JobStep;
@@ -10,8 +11,8 @@ use binlog_types::CommitTs;
 use crate::error::Error;
 use crate::reader::SnapshotReader;
 
-/// Pins `reader` to `moment`. If a DDL had begun to drop data of the selected tables by then, pins
-/// it to the last moment at which the data was visible. Returns the chosen moment, or `None` if
+/// Pins `reader` to `moment`. If a running DDL had dropped data of the selected tables or renamed
+/// one by then, pins it to the last moment before that. Returns the chosen moment, or `None` if
 /// TiKV's GC has passed it.
 pub async fn read_before_drops(
     reader: &mut SnapshotReader,
@@ -56,5 +57,5 @@ async fn dropping_jobs(
         .await?
         .into_iter()
         .filter_map(|json| JobStep::parse(json.into()).ok());
-    Ok(jobs.filter(|job| job.hides_data_of(selected)).collect())
+    Ok(jobs.filter(|job| job.hides_data_of(selected) || job.has_renamed(selected)).collect())
 }

@@ -1,6 +1,8 @@
 //! Reads running DDL jobs. TiDB keeps them in the table `mysql.tidb_ddl_job`, and rewrites a job's
 //! row at each step.
 
+use std::collections::BTreeSet;
+
 use binlog_types::{CommitTs, SchemaVersion, Ts};
 use bytes::Bytes;
 use serde::Deserialize;
@@ -86,9 +88,11 @@ pub(super) struct SubJob {
 impl SubJob {
     /// Whether this part is still dropping the index with this name, as TiDB's JSON has it.
     fn drops_index(&self, name: &Value) -> bool {
+        let mut names = BTreeSet::new();
+        collect_names(&self.raw_args, &mut names);
         matches!(self.job_type, job_type::DROP_INDEX | job_type::DROP_PRIMARY_KEY)
             && !self.is_done()
-            && name.get("L").is_some_and(|lower_case| has_name(&self.raw_args, lower_case))
+            && name["L"].as_str().is_some_and(|lower_case| names.contains(lower_case))
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -181,6 +185,25 @@ impl JobStep {
                 || hides_partition
                 || self.is_cleaning_up()
                 || self.has_truncated_partitions())
+    }
+
+    /// Whether the job is still running, but may already have renamed a table from or to a selected
+    /// name. A RENAME takes effect in the first of its two steps: see `onRenameTables` in
+    /// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/table.go>.
+    pub fn has_renamed(&self, selected: &TableFilter) -> bool {
+        let is_renaming = matches!(self.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
+            && i64::from(self.schema_state) == PUBLIC
+            && !self.has_ended();
+        if !is_renaming {
+            return false;
+        }
+        // The layout of the arguments depends on TiDB's version, so any two names count as a pair.
+        let job: Value = serde_json::from_slice(&self.json).unwrap_or_default();
+        let mut names = BTreeSet::from([&*self.schema_name, &*self.table_name]);
+        collect_names(&job["raw_args"], &mut names);
+        names.remove("");
+        let mut databases = names.iter().filter(|name| selected.needs_database(name));
+        databases.any(|database| names.iter().any(|table| selected.allows(database, table)))
     }
 
     /// Whether TiDB has begun to run the job.
@@ -301,15 +324,15 @@ fn collect_integers(value: &Value, integers: &mut Vec<i64>) {
     }
 }
 
-/// Searches all the arguments of a job, because their layout depends on TiDB's version.
-fn has_name(arguments: &Value, lower_case: &Value) -> bool {
+/// Collects the lower-case names in the arguments of a job, whose layout depends on TiDB's version.
+fn collect_names<'a>(arguments: &'a Value, names: &mut BTreeSet<&'a str>) {
     match arguments {
-        Value::Array(values) => values.iter().any(|value| has_name(value, lower_case)),
+        Value::Array(values) => values.iter().for_each(|value| collect_names(value, names)),
         Value::Object(fields) => {
-            fields.get("L") == Some(lower_case)
-                || fields.values().any(|value| has_name(value, lower_case))
+            names.extend(fields.get("L").and_then(Value::as_str));
+            fields.values().for_each(|value| collect_names(value, names));
         }
-        _ => false,
+        _ => {}
     }
 }
 
@@ -373,6 +396,32 @@ mod tests {
             let done = step.completed(SchemaVersion(3), table.as_bytes()).unwrap();
             let result: Value = serde_json::from_slice(&done.last_table().unwrap()).unwrap();
             assert_eq!(result["index_info"], json!([index("kept")]));
+        }
+    }
+
+    #[test]
+    fn a_rename_takes_effect_under_its_old_and_its_new_name_before_it_ends() {
+        let name = |name: &str| json!({"O": name.to_uppercase(), "L": name});
+        let has_renamed = |state: u8, schema_state: i64, arguments: &Value, table: &str| {
+            let job = json!({
+                "id": 7,
+                "type": job_type::RENAME_TABLES,
+                "state": state,
+                "schema_state": schema_state,
+                "schema_name": "d",
+                "raw_args": arguments,
+            });
+            let selected = [("d".to_owned(), table.to_owned())];
+            let selected = TableFilter::new(&[], &selected, &[], &[]).unwrap();
+            JobStep::parse(job.to_string().into()).unwrap().has_renamed(&selected)
+        };
+        let in_7_5 = json!([[2], [2], [name("new")], [9], [name("d")], [name("old")]]);
+        let pair = json!({"old_table_name": name("old"), "new_table_name": name("new")});
+        for arguments in [in_7_5, json!({"rename_table_infos": [pair]})] {
+            let running = |table| has_renamed(RUNNING, PUBLIC, &arguments, table);
+            assert_eq!(["old", "new", "other"].map(running), [true, true, false]);
+            assert!(!has_renamed(RUNNING, 0, &arguments, "old"));
+            assert!(!has_renamed(DONE, PUBLIC, &arguments, "old"));
         }
     }
 

@@ -17,6 +17,9 @@ mod chunks;
 mod report;
 mod settings;
 
+use std::collections::BTreeSet;
+
+use binlog_catalog::internals::SqlName as _;
 use binlog_snapshot::{
     CopyTarget, CopyWriter, KeptVersions, RevertedRow, SnapshotReader, SourceTable, TableSize,
     check_schema, copy_names, read_before_drops,
@@ -54,6 +57,13 @@ pub async fn copy_tables(
     }
 }
 
+/// The names without wildcards in `requested` that none of `tables` has.
+fn unmatched_names<'a>(requested: &'a [String], tables: &[SourceTable]) -> Vec<&'a String> {
+    let found = BTreeSet::from_iter(tables.iter().map(|table| table.name().folded()));
+    let literal = requested.iter().filter(|name| !name.contains(['*', '?', '~']));
+    literal.filter(|name| !found.contains(&name.folded())).collect()
+}
+
 async fn copy(
     settings: &TableCopySettings,
     masks: &Masks,
@@ -73,8 +83,8 @@ async fn copy(
         && let Some(earlier) = snapshot.filter(|chosen| *chosen < asked)
     {
         tracing::warn!(
-            "at {}, a DDL had begun to drop data. The copy has the tables as they were just \
-             before that, at {}",
+            "at {}, a DDL had begun to drop data or to rename a table. The copy has the tables as \
+             they were just before that, at {}",
             local_time(asked.ts()),
             local_time(earlier.ts())
         );
@@ -113,6 +123,9 @@ async fn copy(
             tables += &format!(" (created after {})", local_time(moment.ts()));
         }
         return Err(Error::NoSuchTable { tables });
+    }
+    for name in unmatched_names(&settings.range.required_names.tables, &tables) {
+        tracing::warn!("{name} is not copied: there was no such table at that moment");
     }
     let mut report = TableCopyReport { moment, reads_moment, ..TableCopyReport::default() };
     for (table, copy) in tables.iter().zip(copy_names(&target, &tables).await?) {

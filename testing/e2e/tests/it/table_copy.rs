@@ -124,6 +124,8 @@ async fn tables_are_copied_as_they_were() {
     let planned =
         restore.run(point("txn", "t006"), &[tables, accept, "-into", &into, "-dry-run"]).unwrap();
     assert!(planned.contains("nothing was written"), "{planned}");
+    assert_eq!(planned.matches(" is not copied").count(), 1, "{planned}");
+    assert!(planned.contains("churn.bigtxn is not copied"), "{planned}");
     assert!(!other.sql("SHOW DATABASES").unwrap().contains("bank"));
 
     // Into another server, although a killed run has left an incomplete copy there.
