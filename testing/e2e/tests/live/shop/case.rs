@@ -42,6 +42,12 @@ impl Case {
         self.user.list(flags)?.into_iter().next().with_context(|| self.user.transcript.clone())
     }
 
+    /// The command for the oldest incident. In capture mode, the deletes of a TTL are listed as a
+    /// newer incident than its DDL.
+    pub(super) fn oldest(&mut self) -> Result<String> {
+        self.user.list("")?.pop().with_context(|| self.user.transcript.clone())
+    }
+
     pub(super) fn run(&mut self, command: &str, code: i32, part: &str) -> Result<()> {
         let answer = self.user.run(command)?;
         ensure!(

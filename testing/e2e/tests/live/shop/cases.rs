@@ -269,7 +269,7 @@ pub(super) fn shortened_ttl(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, accident)?;
     run_ttl_job(&case.client, "t")?;
     case.expect("DELETE FROM t WHERE id = 100; SELECT COUNT(*) FROM t", "59")?;
-    let command = case.newest("")? + " -yes";
+    let command = case.oldest()? + " -yes";
     case.run(&command, 1, "the TTL of shop.t was turned off")?;
     case.expect("SELECT COUNT(*), MIN(id), MAX(id) FROM t", "98 2 99")?;
     ensure!(case.sql("SHOW CREATE TABLE t")?.contains("TTL_ENABLE='OFF'"), "the TTL is on");
@@ -289,7 +289,7 @@ pub(super) fn corrected_ttl(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, "ALTER TABLE t TTL = at + INTERVAL 90 DAY")?;
     run_ttl_job(&case.client, "t")?;
     case.sql("ALTER TABLE t TTL = at + INTERVAL 90 YEAR")?;
-    let command = case.newest("")? + " -yes";
+    let command = case.oldest()? + " -yes";
     case.run(&command, 0, "The incident is undone: 40 rows")?;
     let shown = case.sql("SHOW CREATE TABLE t")?;
     ensure!(shown.contains("90 YEAR") && shown.contains("TTL_ENABLE='ON'"), shown);

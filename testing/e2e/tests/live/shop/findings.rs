@@ -139,14 +139,14 @@ pub(super) fn cancelled_ttl_job(site: &mut Site) -> Result<()> {
             finish_time = create_time - INTERVAL 1 SECOND,
             summary_text = JSON_OBJECT('scan_task_err', 'ttl job is disabled')",
     )?;
-    let command = case.newest("")? + " -yes";
+    let command = case.oldest()? + " -yes";
     case.run(&command, 0, "has deleted 40 expired rows")?;
     case.expect("SELECT COUNT(*), MAX(id) FROM t", "99 99")
 }
 
 pub(super) fn ttl_without_a_history(site: &mut Site) -> Result<()> {
     let mut case = after_a_ttl_job(site)?;
-    let command = case.newest("")? + " -yes";
+    let command = case.oldest()? + " -yes";
     case.sql("RENAME TABLE mysql.tidb_ttl_job_history TO mysql.hidden_history")?;
     let result = case.run(&command, 0, "has deleted 40 expired rows");
     case.sql("RENAME TABLE mysql.hidden_history TO mysql.tidb_ttl_job_history")?;

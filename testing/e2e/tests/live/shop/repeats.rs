@@ -1,6 +1,6 @@
 //! Several rescues of one incident, of which the user takes some back.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use binlog_e2e::printed_command;
 
 use super::accidents::run_ttl_job;
@@ -159,8 +159,7 @@ pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
         INSERT t $ROWS i, IF(i > 60, '2100-01-01', '2020-01-01') FROM n";
     let mut case = Case::new(site, tables, "ALTER TABLE t TTL = at + INTERVAL 90 DAY")?;
     run_ttl_job(&case.client, "t")?;
-    // With capture, the list also has the deletes.
-    let of_ddl = case.user.list("")?.pop().context("no incident")? + " -yes";
+    let of_ddl = case.oldest()? + " -yes";
     let verdict = case.user.run(&of_ddl)?.text;
     let take_back = printed_command(&verdict, "reparo undo", "-of-undo")?;
     case.sql("UPDATE t SET at = '2100-01-01' WHERE id = 1")?;

@@ -25,9 +25,7 @@ pub(super) fn accident(site: &Site, shop: Shop<'_>, ddl: &str) -> Result<String>
         )
     });
     wait_until(PATIENCE, || shop.sql("SHOW PROCESSLIST").is_ok_and(|all| all.contains("SLEEP(")));
-    let is_refused =
-        ddl == "DROP TABLE t" || ddl.contains("DROP PARTITION") && has_preparing_step(site);
-    let newer = (!is_refused).then(|| {
+    let newer = accepts_newer_row(site, ddl).then(|| {
         std::thread::spawn(move || client.sql("DO SLEEP(2.5); INSERT shop.t (id) VALUES (4)"))
     });
     let commit_ts = shop.accident(ddl)?;
@@ -35,6 +33,15 @@ pub(super) fn accident(site: &Site, shop: Shop<'_>, ddl: &str) -> Result<String>
         writer.join().expect("the transaction does not panic")?;
     }
     Ok(commit_ts)
+}
+
+fn accepts_newer_row(site: &Site, ddl: &str) -> bool {
+    ddl != "DROP TABLE t" && !(ddl.contains("DROP PARTITION") && has_preparing_step(site))
+}
+
+/// The result of [`ROWS`] after the undo of an [`accident`].
+pub(super) fn rows_after_undo(site: &Site, ddl: &str) -> &'static str {
+    if accepts_newer_row(site, ddl) { "1 11,3 30,4 7" } else { "1 11,3 30" }
 }
 
 /// In TiDB 8.5, the first step of a TRUNCATE PARTITION leaves the old partition in use, and that of
@@ -64,16 +71,13 @@ pub(super) fn into_a_table(site: &mut Site) -> Result<()> {
 
 pub(super) fn into_a_partition(site: &mut Site) -> Result<()> {
     let shop = Shop::open(site, &format!("{TABLE} {PARTITIONS}"))?;
-    const ALL: &str = "1 11,3 30,4 7";
-    let (truncated, after_drop) =
-        if has_preparing_step(site) { (3, "1 11,3 30") } else { (2, ALL) };
-    for (ddl, count, rows) in [
-        ("ALTER TABLE t TRUNCATE PARTITION p", truncated, ALL),
-        ("ALTER TABLE t DROP PARTITION p", 2, after_drop),
-    ] {
+    let truncated = if has_preparing_step(site) { 3 } else { 2 };
+    for (ddl, count) in
+        [("ALTER TABLE t TRUNCATE PARTITION p", truncated), ("ALTER TABLE t DROP PARTITION p", 2)]
+    {
         shop.sql(RESET)?;
         shop.undo(&accident(site, shop, ddl)?, &format!("\n{count} rows came back, 0 are left"))?;
-        shop.expect(ROWS, rows)?;
+        shop.expect(ROWS, rows_after_undo(site, ddl))?;
     }
     Ok(())
 }

@@ -132,7 +132,7 @@ fn late_commits(site: &mut Site) -> Result<()> {
     ]) {
         shop.sql(late::RESET)?;
         undo_from_copy(site, &late::accident(site, shop, ddl)?, count)?;
-        shop.expect(late::ROWS, "1 11,3 30,4 7")?;
+        shop.expect(late::ROWS, late::rows_after_undo(site, ddl))?;
     }
     shop.sql(late::RESET)?;
     let ddl = late::accident(site, shop, "DROP TABLE t")?;

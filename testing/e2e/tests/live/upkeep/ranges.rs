@@ -65,13 +65,14 @@ fn contents(server: &SqlClient) -> Result<String> {
     server.sql(&script)
 }
 
-/// TiDB may only pick the highest of a limited number of keys, and must seek to a lower bound.
+/// TiDB may only pick the highest of a limited number of keys, and must seek to a lower bound. For
+/// the two rows of `typed`, its optimizer prefers a scan.
 fn check_plans(source: &SqlClient) -> Result<()> {
     let plans = source.sql(
         "SELECT REPLACE(CONCAT(query_sample_text, plan), '\n', ' ')
          FROM information_schema.statements_summary_history
          WHERE query_sample_text LIKE 'SELECT % FROM `walk`.% LIMIT %'
-         AND table_names LIKE 'walk%'",
+         AND table_names LIKE 'walk%' AND table_names != 'walk.typed'",
     )?;
     ensure!(plans.lines().count() >= 2 * TABLES.len(), "{plans}");
     for plan in plans.lines() {
