@@ -1,6 +1,7 @@
 //! The parts of row statements. The undo builds its own statements from them, so that it writes and
 //! finds each value as the sink does.
 
+pub use crate::dml::json_types::changes_only_json_types;
 pub use crate::dml::key_list::{KeyList, is_storable};
 pub use crate::dml::statement::{
     assignments, delete_where, equal_row_condition, insert_head, insert_row, instant, instant_sql,

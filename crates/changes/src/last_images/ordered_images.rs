@@ -127,7 +127,7 @@ impl OrderedImages {
             let kind = match (is_deleted, is_new) {
                 (true, _) => ChangeKind::Delete(row),
                 (false, true) => ChangeKind::Insert(row),
-                // The sink only reads the key of `before`.
+                // The sink takes equal images for an update from unknown values.
                 (false, false) => ChangeKind::Update { before: row.clone(), after: row },
             };
             changes.push(RowChange { table: self.table.clone(), kind });

@@ -6,23 +6,55 @@
 //! such a change in two steps, which reach the sink as one.
 
 use binlog_catalog::{ChangeKind, JsonBinary, Row, Value};
+use serde_json::Value as Json;
 
 use super::ordered_change::OrderedChange;
 use crate::sql::layout::Layout;
 
+/// TiDB takes an integer and a double for equal if they differ by less: see `floatEpsilon` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/types/json_binary_functions.go>.
+const TOLERANCE: f64 = 1e-8;
+
 /// Whether `old` and `new` differ in the types inside their JSON, and in no other written value.
-pub(crate) fn changes_only_json_types(layout: &Layout, old: &Row, new: &Row) -> bool {
-    let printed = |json: &JsonBinary| json.text().ok().map(|text| text.replace("-0", "0"));
+pub fn changes_only_json_types(layout: &Layout, old: &Row, new: &Row) -> bool {
+    let parsed = |json: &JsonBinary| serde_json::from_str(&json.typed_text().ok()?).ok();
     let values = layout.written_columns.iter().filter_map(|at| old.get(*at).zip(new.get(*at)));
-    let mut changed = values.filter(|(old, new)| old != new).peekable();
+    let mut changed = values.filter(|(old, new)| new.is_some() && old != new).peekable();
     layout.kind.has_json_type()
         && changed.peek().is_some()
         && changed.all(|pair| match pair {
             (Some(Value::Json(old)), Some(Value::Json(new))) => {
-                old.body.len() == new.body.len() && printed(old) == printed(new)
+                old.body.len() == new.body.len()
+                    && parsed(old).zip(parsed(new)).is_some_and(|(a, b)| compares_equal(&a, &b))
             }
             _ => false,
         })
+}
+
+fn compares_equal(old: &Json, new: &Json) -> bool {
+    match (old, new) {
+        (Json::Number(old), Json::Number(new)) if old.is_f64() != new.is_f64() => {
+            old.as_f64().zip(new.as_f64()).is_some_and(|(old, new)| (old - new).abs() < TOLERANCE)
+        }
+        (Json::Array(old), Json::Array(new)) => {
+            old.len() == new.len() && old.iter().zip(new).all(|(old, new)| compares_equal(old, new))
+        }
+        (Json::Object(old), Json::Object(new)) => {
+            let is_kept = |(key, old)| new.get(key).is_some_and(|new| compares_equal(old, new));
+            old.len() == new.len() && old.iter().all(is_kept)
+        }
+        _ => old == new,
+    }
+}
+
+/// Whether the downstream may hold a row that compares equal to `new`, although its JSON has other
+/// types. A restore does not keep the old image of a row, and passes the new one in its place.
+pub(crate) fn may_hide_json_types(layout: &Layout, old: &Row, new: &Row) -> bool {
+    let has_number = |value: &Option<Value>| match value {
+        Some(Value::Json(json)) => json.text().is_ok_and(|text| text.contains(char::is_numeric)),
+        _ => false,
+    };
+    layout.kind.has_json_type() && old == new && new.iter().any(has_number)
 }
 
 /// Whether the downstream would skip this change as an UPDATE statement.

@@ -16,7 +16,7 @@ use binlog_catalog::{ChangeKind, Row, Value, tp};
 use binlog_database::literal;
 use binlog_types::CommitTs;
 
-use super::json_types::changes_only_json_types;
+use super::json_types::{changes_only_json_types, may_hide_json_types};
 use super::ordered_change::OrderedChange;
 use crate::sql::layout::Layout;
 
@@ -118,7 +118,10 @@ impl<'a> NetChanges<'a> {
         // deleted first, unless that would lose the values of downstream-only columns.
         let compares_equal = puts.iter().filter(|put| {
             let images = old_rows.get(&put.key_literals).zip(put.final_row);
-            images.is_some_and(|(old, new)| changes_only_json_types(&layout, old, new))
+            images.is_some_and(|(old, new)| {
+                changes_only_json_types(&layout, old, new)
+                    || !layout.has_extra_columns && may_hide_json_types(&layout, old, new)
+            })
         });
         let mut skipped_put = None;
         if layout.has_extra_columns {
@@ -198,6 +201,12 @@ mod tests {
         assert_eq!(deletes(&["[2]", "null", "[2.0]"]), 1);
         assert_eq!(deletes(&["[0.0]", "[-0.0]"]), 1);
         assert_eq!(deletes(&["[2]", "[3]"]), 0);
-        assert_eq!(deletes(&["[2]", "[2.0]", "[2]"]), 0);
+        assert_eq!(deletes(&["[3]", "null", "[3.0000000000000004]"]), 1);
+        assert_eq!(deletes(&[r#"{"a": 1e-9}"#, "null", r#"{"a": 0}"#]), 1);
+        assert_eq!(deletes(&["[3]", "[3.00000002]"]), 0);
+        assert_eq!(deletes(&["[3.0]", "[3.0000000000000004]"]), 0);
+        // As from a restore, which does not know the old image.
+        assert_eq!(deletes(&["[2.0]", "[2.0]"]), 1);
+        assert_eq!(deletes(&["[true]", "[true]"]), 0);
     }
 }
