@@ -1,8 +1,10 @@
 //! Decides how to undo the changes of one row.
 
-use binlog_catalog::{Column, Row, Table, TableRef};
+use binlog_catalog::{Column, Row, Table, TableRef, Value};
 use binlog_changes::codec::row_size;
 use binlog_changes::{Image, NetChange, TableVersions};
+use binlog_database::DbKind;
+use binlog_sink::row_sql::{Layout, changes_only_json_types};
 use binlog_sink::{refresh_zoned_values, zoned_columns};
 use binlog_task::Error;
 use binlog_task::output::masks::Masks;
@@ -329,7 +331,7 @@ impl ChangedRow<'_> {
     }
 
     fn undo(&self, mut change: GuardedChange) -> Action {
-        match self.tables.fit(&mut change) {
+        match self.tables.fit(&mut change).and_then(|()| check_takes_effect(&change)) {
             Ok(()) => Action::Undo(change),
             Err(reason) => {
                 Action::Impossible { reason, copies: change.copies, change: Some(change) }
@@ -362,6 +364,24 @@ impl ChangedRow<'_> {
         };
         Action::Conflict { conflict, change, dependents, is_in_other_columns }
     }
+}
+
+/// TiDB would skip an update that changes only the types inside JSON, and a read would then find
+/// the row equal to the wanted one.
+fn check_takes_effect(change: &GuardedChange) -> Result<(), String> {
+    let TableRef { schema, table } = &change.table;
+    if let (Some(expected), Some(wanted)) = (&change.expected, &change.wanted)
+        && wanted.iter().any(|value| matches!(value, Some(Value::Json(_))))
+        && let layout = Layout::for_server(&change.table, Some(DbKind::TiDb))
+        && changes_only_json_types(&layout, expected, wanted)
+    {
+        return Err(format!(
+            "{schema}.{}: TiDB ignores an update that changes only the types inside JSON, such as \
+             2.0 to 2. Write another value first, and then the earlier one",
+            table.name
+        ));
+    }
+    Ok(())
 }
 
 /// Splits an update into the delete and the insert that have the same effect.
@@ -425,4 +445,30 @@ pub(crate) fn split_copies(
         change.copies -= max_copies;
     }
     each(change)
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::ColumnType;
+    use binlog_changes::MemoryLimits;
+    use binlog_types::CommitTs;
+
+    use super::*;
+    use crate::planning::builder::UndoBuilder;
+    use crate::planning::tables::tests::{Stream, keyed};
+
+    #[test]
+    fn an_update_that_tidb_would_skip_is_not_reported_as_reverted() {
+        let report = |last: &str| {
+            let stream = Stream::new(keyed([ColumnType::int(), ColumnType::json()]))
+                .commit(&["1|[2]>1|[3]", &format!("1|[3]>1|{last}")]);
+            let mut builder = UndoBuilder::new(Stream::scope(), MemoryLimits::default());
+            builder.add_batch(&stream.events, &[]).unwrap();
+            builder.finish(CommitTs::new(2), &Masks::default()).unwrap().report().clone()
+        };
+        let skipped = report("[2.0]");
+        assert!(!skipped.is_complete(), "{skipped}");
+        assert!(skipped.to_string().contains("only the types inside JSON"), "{skipped}");
+        assert!(report("[2.5]").is_complete());
+    }
 }
