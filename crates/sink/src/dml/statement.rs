@@ -341,7 +341,11 @@ mod tests {
         let double = Value::from_text(br#"{"": 1.0}"#, &table.table.columns[1]).unwrap();
         let in_script =
             equal_row_condition(&Layout::for_server(&table, None), &vec![None, Some(double)]);
-        assert!(in_script.starts_with("(`j` <=> /*!50700 ANY_VALUE( */"), "{in_script}");
+        assert_eq!(
+            in_script,
+            "`j` <=> /*!50700 CAST( *//*!50700 IF(1, CONVERT(0x7B22223A20312E307D USING utf8mb4), */\
+             '{\"\": 1}'/*!50700 ) *//*!50700  AS JSON) */"
+        );
         let tiny = Value::from_text(b"[1e-30]", &table.table.columns[1]).unwrap();
         let parsed_by_tidb = equal_row_condition(&layout, &vec![None, Some(tiny)]);
         assert!(parsed_by_tidb.starts_with("`j` <=> ANY_VALUE(CAST("), "{parsed_by_tidb}");

@@ -40,8 +40,20 @@ pub fn parsed(layout: &Layout, text: &str) -> String {
 }
 
 fn text_of(layout: &Layout, json: &JsonBinary) -> String {
-    let text = if layout.kind.has_json_type() { json.typed_text() } else { json.text() };
+    let text = if has_types(layout) { json.typed_text() } else { json.text() };
     text.unwrap_or_else(|error| error.to_string())
+}
+
+/// Quotes `text`, which is [`text_of`] `json`. Where a portable script needs `2.0` for a server with
+/// a JSON type and `2` for the others, it has both texts. A `JSON_REPLACE` for each such number
+/// would take quadratic time, because TiDB rebuilds the document for each path.
+fn text_literal(layout: &Layout, json: &JsonBinary, text: &str) -> String {
+    let untyped = layout.is_portable.then(|| json.text().ok()).flatten();
+    let Some(untyped) = untyped.filter(|untyped| untyped != text) else {
+        return literal::text(text);
+    };
+    let choice = if_has_types(layout, &format!("IF(1, {},", hex_text(text)));
+    format!("{choice}{}{}", literal::text(&untyped), if_has_types(layout, ")"))
 }
 
 fn may_be_tidb(layout: &Layout) -> bool {
@@ -58,7 +70,7 @@ fn double_replacements(layout: &Layout, text: &str) -> String {
         return String::new();
     }
     let parts = exact_parts(text).into_iter().filter(|part| can_replace(layout, &part.path));
-    arguments(parts, if layout.is_portable { path_literal } else { literal::text })
+    arguments(parts, if layout.is_portable { hex_text } else { literal::text })
 }
 
 /// Whether `JSON_REPLACE` changes the value at `path`, and no other. TiDB takes the key `"*"` for a
@@ -92,19 +104,19 @@ fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
     if !has_types(layout) {
         return Vec::new();
     }
-    json.scalars(|ty| {
-        ty != ScalarType::Integer && (ty != ScalarType::WholeDouble || layout.is_portable)
-    })
+    json.scalars(|ty| !matches!(ty, ScalarType::Integer | ScalarType::WholeDouble))
 }
 
 /// Whether the server gets all types and values right from the JSON text alone.
 pub fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
-    hidden_types(layout, json).is_empty() && !has_inexact_text(layout, json)
+    hidden_types(layout, json).is_empty()
+        && !has_inexact_text(layout, json)
+        && (!layout.is_portable || json.scalars(|ty| ty == ScalarType::WholeDouble).is_empty())
 }
 
-/// Writes a JSON path in hexadecimal, because a user's key could contain `*/` and end a comment.
-fn path_literal(path: &str) -> String {
-    format!("CONVERT({} USING utf8mb4)", literal::hex(path.as_bytes()))
+/// Writes a string in hexadecimal, because a user's text could contain `*/` and end a comment.
+fn hex_text(text: &str) -> String {
+    format!("CONVERT({} USING utf8mb4)", literal::hex(text.as_bytes()))
 }
 
 /// Writes the position in `types`, from 1, of the `JSON_TYPE` at `path` in the column `name`. It is
@@ -115,7 +127,7 @@ fn path_literal(path: &str) -> String {
 /// quote or a control character: see `key_selection_key` in
 /// <https://github.com/tikv/tikv/blob/v8.5.0/components/tidb_query_datatype/src/codec/mysql/json/path_expr.rs#L131>.
 pub fn type_position(name: &str, path: &str, types: &[&str]) -> String {
-    let extract = |json, step| format!("JSON_EXTRACT({json}, {})", path_literal(step));
+    let extract = |json, step| format!("JSON_EXTRACT({json}, {})", hex_text(step));
     let value = path.lines().fold(name.to_owned(), extract);
     format!("FIND_IN_SET(JSON_TYPE({value}), '{}')", types.join(","))
 }
@@ -131,7 +143,6 @@ fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
     };
     Some(match (scalar.ty, layout.kind) {
         (ScalarType::Unsigned, _) => format!("CAST({text} AS UNSIGNED)"),
-        (ScalarType::WholeDouble, _) if !text.contains('e') => format!("{text}e0"),
         (ScalarType::Date, _) => format!("CAST('{text}' AS DATE)"),
         (ScalarType::DateTime, _) => format!("CAST('{text}' AS DATETIME(6))"),
         (ScalarType::Time, _) => format!("CAST('{text}' AS TIME(6))"),
@@ -154,19 +165,18 @@ fn type_replacements(layout: &Layout, json: &JsonBinary) -> String {
         if can_replace(layout, &scalar.path)
             && let Some(value) = scalar_literal(layout, &scalar)
         {
-            let _ = write!(replacements, ",{},{value}", path_literal(&scalar.path));
+            let _ = write!(replacements, ",{},{value}", hex_text(&scalar.path));
         }
     }
     replacements
 }
 
-fn replaced(layout: &Layout, text: &str, replacements: &str) -> String {
-    let text = literal::text(text);
+fn replaced(layout: &Layout, quoted: String, replacements: &str) -> String {
     if replacements.is_empty() {
-        return text;
+        return quoted;
     }
     format!(
-        "{}{text}{}",
+        "{}{quoted}{}",
         if_has_types(layout, "JSON_REPLACE("),
         if_has_types(layout, &format!("{replacements})"))
     )
@@ -176,8 +186,8 @@ fn replaced(layout: &Layout, text: &str, replacements: &str) -> String {
 /// constants, and would push it down to TiKV, which rejects some paths: see [`type_position`].
 /// TiDB 7.5 also lets TiKV parse the text, which then misreads the same doubles as MySQL.
 /// `ANY_VALUE` returns its argument, and is not pushed down.
-fn operand(layout: &Layout, text: &str, replacements: &str) -> String {
-    let json = parsed(layout, &replaced(layout, text, replacements));
+fn operand(layout: &Layout, json: &JsonBinary, text: &str, replacements: &str) -> String {
+    let json = parsed(layout, &replaced(layout, text_literal(layout, json, text), replacements));
     if !may_be_tidb(layout) || replacements.is_empty() && exact_parts(text).is_empty() {
         return json;
     }
@@ -187,7 +197,7 @@ fn operand(layout: &Layout, text: &str, replacements: &str) -> String {
 /// Writes the value for an INSERT or an UPDATE.
 pub fn value(layout: &Layout, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
-    replaced(layout, &text, &all_replacements(layout, json, &text))
+    replaced(layout, text_literal(layout, json, &text), &all_replacements(layout, json, &text))
 }
 
 fn all_replacements(layout: &Layout, json: &JsonBinary, text: &str) -> String {
@@ -196,14 +206,14 @@ fn all_replacements(layout: &Layout, json: &JsonBinary, text: &str) -> String {
 
 /// Like [`value`], for JSON that a server has printed.
 pub(crate) fn printed_value(layout: &Layout, text: &str) -> String {
-    replaced(layout, text, &double_replacements(layout, text))
+    replaced(layout, literal::text(text), &double_replacements(layout, text))
 }
 
 /// Writes the condition that the column `name` has this value. A row that came from a dump has lost
 /// the types inside its JSON, and matches, too. So does a row whose doubles MySQL has misread.
 pub fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
     let text = text_of(layout, json);
-    let written = |replacements: &str| operand(layout, &text, replacements);
+    let written = |replacements: &str| operand(layout, json, &text, replacements);
     let equals = |replacements: &str| format!("{name} <=> {}", written(replacements));
     let types = type_replacements(layout, json);
     let doubles = double_replacements(layout, &text);
@@ -240,7 +250,7 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
         let name = backtick(&column.name);
         if has_inexact_text(layout, json) {
             let text = text_of(layout, json);
-            let exact = operand(layout, &text, &all_replacements(layout, json, &text));
+            let exact = operand(layout, json, &text, &all_replacements(layout, json, &text));
             exact_values.push(format!("{name} <=> {exact}"));
         }
         let mut scalars = json.scalars(|_| true);
@@ -264,4 +274,25 @@ pub fn order_by_types(layout: &Layout, row: &Row) -> String {
     same_types(layout, row)
         .map(|condition| format!(" ORDER BY ({condition}) DESC"))
         .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use binlog_catalog::{ColumnType, TableBuilder, TableRef};
+    use binlog_types::{SchemaVersion, TableId};
+
+    use super::*;
+
+    #[test]
+    fn a_portable_script_rebuilds_no_document_for_its_whole_doubles() {
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1));
+        let table = Arc::new(table.column("j", ColumnType::json()).build());
+        let layout = Layout::for_server(&TableRef { schema: "d".into(), table }, None);
+        let document = serde_json::json!({ "*": vec![0.0; 1000] });
+        let sql = value(&layout, &JsonBinary::try_from(&document).unwrap());
+        let typed = format!("{{\"*\": [{}]}}", vec!["0.0"; 1000].join(", "));
+        assert!(sql.contains(&hex_text(&typed)) && !sql.contains("JSON_REPLACE"), "{sql}");
+    }
 }
