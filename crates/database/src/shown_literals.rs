@@ -8,17 +8,26 @@ use crate::literal;
 /// Returns a shown table with executable ENUM and SET members and binary defaults. A text that
 /// needs no correction, such as MySQL's or an earlier result, stays unchanged.
 pub fn with_executable_literals(text: &str) -> String {
-    with_fitting_defaults(&with_escaped_members(text))
-}
-
-/// TiDB escapes only NUL, line ends and quotes in a member: see `OutputFormat` in
-/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/parser/format/format.go>. A member stays as it
-/// is if each of its backslashes may begin an escape that a server writes.
-fn with_escaped_members(text: &str) -> String {
+    // The origin is unknown, so a member stays if each of its backslashes may begin an escape.
     let is_raw = |member: &str| {
         let unpaired = member.replace(r"\\", "");
         unpaired.split('\\').skip(1).any(|rest| !rest.starts_with(['0', 'n', 'r', 'Z']))
     };
+    with_fitting_defaults(&with_escaped_members(text, is_raw))
+}
+
+/// Escapes the ENUM and SET members in a table or a column type that comes directly from TiDB.
+///
+/// TiDB escapes only NUL, line ends and quotes in a member: see `OutputFormat` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/parser/format/format.go>. So `C:\new` is
+/// ambiguous, and is taken to have a line end.
+pub fn with_members_of_tidb(text: &str) -> String {
+    with_escaped_members(text, |member| {
+        member.split('\\').skip(1).any(|rest| !rest.starts_with(['0', 'n', 'r']))
+    })
+}
+
+fn with_escaped_members(text: &str, is_raw: fn(&str) -> bool) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text;
     // The tokenizer would run past the end of a member that ends in a backslash, so it starts
@@ -104,6 +113,13 @@ mod tests {
         );
         let other = r"`a` char(9) CHARACTER SET ascii DEFAULT 'enum(''\t'')'";
         assert_corrected(other, other);
+    }
+
+    #[test]
+    fn tidb_never_escapes_a_backslash_in_a_member() {
+        let escaped = with_members_of_tidb(r"enum('\\srv','C:\temp','\Z','a\nb')");
+        assert_eq!(escaped, r"enum('\\\\srv','C:\\temp','\\Z','a\nb')");
+        assert_eq!(with_executable_literals(&escaped), escaped);
     }
 
     #[test]

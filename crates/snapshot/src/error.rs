@@ -95,6 +95,13 @@ pub enum Error {
          table out"
     )]
     EmptyMember { table: String, column: String },
+    /// TiDB shows an ENUM or SET member in a form that reads as another one.
+    #[error(
+        "cannot copy {table}: TiDB does not escape the backslash in the member '{value}' of \
+         `{column}`, so the copy would get another value. Use reparo backup, correct the \
+         definition in it, and load it yourself"
+    )]
+    AmbiguousMember { table: String, column: String, value: String },
     /// The values of a fill have more bytes than allowed.
     #[error("the copy has more than {limit} bytes")]
     CopyTooLarge { limit: u64 },

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use binlog_catalog::{TableFilter, TableRef};
+use binlog_database::names::{backtick, mysql_table};
 
 use crate::definition::has_ttl;
 use crate::error::Error;
@@ -41,6 +42,32 @@ impl SourceTable {
     /// The name, as `db.table`.
     pub fn name(&self) -> String {
         format!("{}.{}", self.definition.schema, self.definition.table.name)
+    }
+
+    /// Checks that the rows have the ENUM and SET members of the definition. TiDB shows a line end
+    /// in a member and the two characters `\n` alike, so only the rows can tell them apart.
+    ///
+    /// # Errors
+    /// If a row has a member that the definition misrepresents, or the server cannot be read.
+    pub async fn check_members(&self, reader: &mut SnapshotReader) -> Result<(), Error> {
+        let TableRef { schema, table } = &self.definition;
+        let is_ambiguous = |member: &String| member.contains(['\0', '\n', '\r']);
+        for column in table.columns.iter().filter(|c| c.ty.elems.iter().any(is_ambiguous)) {
+            let sql = format!(
+                "SELECT DISTINCT CONCAT({0}) FROM {1} WHERE INSTR({0}, CHAR(92 USING utf8mb4))",
+                backtick(&column.name),
+                mysql_table(schema, &table.name)
+            );
+            let values = reader.fetch(&sql).await?.into_iter().flatten().flatten();
+            let is_defined = |name: &str| column.ty.elems.iter().any(|member| member == name);
+            for value in values {
+                if !is_defined(&value) && !value.split(',').all(is_defined) {
+                    let column = column.name.clone();
+                    return Err(Error::AmbiguousMember { table: self.name(), column, value });
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Whether the table existed at the requested moment. Warns if the table has a TTL, because TTL

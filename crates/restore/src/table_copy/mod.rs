@@ -127,6 +127,9 @@ async fn copy(
     for name in unmatched_names(&settings.range.required_names.tables, &tables) {
         tracing::warn!("{name} is not copied: there was no such table at that moment");
     }
+    for table in &tables {
+        table.check_members(&mut reader).await?;
+    }
     let mut report = TableCopyReport { moment, reads_moment, ..TableCopyReport::default() };
     for (table, copy) in tables.iter().zip(copy_names(&target, &tables).await?) {
         let TableSize { rows, bytes } = table.size;

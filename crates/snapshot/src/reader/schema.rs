@@ -4,6 +4,7 @@ use binlog_catalog::TableRef;
 use binlog_database::definitions::{self, Query, TableType};
 use binlog_database::describe;
 use binlog_database::names::backtick;
+use binlog_database::shown_literals::with_members_of_tidb;
 
 use super::{SnapshotReader, TableSize, with_statement};
 use crate::error::Error;
@@ -72,7 +73,12 @@ impl SnapshotReader {
     /// # Errors
     /// If the server cannot be read.
     pub async fn describe(&mut self, schema: &str, table: &str) -> Result<Option<TableRef>, Error> {
-        let columns = self.read(definitions::columns(schema, table)).await?;
+        let mut columns = self.read(definitions::columns(schema, table)).await?;
+        if self.is_tidb() {
+            for column in &mut columns {
+                column.column_type = with_members_of_tidb(&column.column_type);
+            }
+        }
         let indexes = self.read(definitions::index_parts(schema, table)).await?;
         let definition = describe::table_definition(table, columns, indexes);
         Ok(definition
@@ -88,7 +94,9 @@ impl SnapshotReader {
         schema: &str,
         table: &str,
     ) -> Result<String, Error> {
-        self.fetch_definition(definitions::create_table(schema, table).sql()).await
+        let shown = self.fetch_definition(definitions::create_table(schema, table).sql()).await?;
+        let is_table = shown.starts_with("CREATE TABLE");
+        Ok(if is_table && self.is_tidb() { with_members_of_tidb(&shown) } else { shown })
     }
 
     /// Returns the statement that creates a database.

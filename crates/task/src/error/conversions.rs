@@ -56,6 +56,7 @@ impl From<Snapshot> for Error {
             Snapshot::CopyExists { table } => Error::CopyExists { table },
             Snapshot::ForeignRows { .. }
             | Snapshot::EmptyMember { .. }
+            | Snapshot::AmbiguousMember { .. }
             | Snapshot::CopyTooLarge { .. }
             | Snapshot::UnusableKey { .. } => Error::Config(error.to_string()),
             Snapshot::CopyNotCreated { statement, why } => Error::CopyNotCreated { statement, why },

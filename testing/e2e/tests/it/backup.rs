@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use binlog_database::{definitions, literal};
 use binlog_e2e::program;
 use binlog_testkit::{
     Comparison, Mariadb, S3Fault, S3Server, SqlServer, TidbSnapshots, assert_same, fixtures, unzstd,
@@ -117,6 +118,22 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
 const ODD_TABLES: &str = include_str!("odd_tables.sql");
 const ODD_DATABASE: &str = "o'd\"d`ü 表";
 
+/// Makes `live` show the backslash of the odd table's ENUM as TiDB does: without an escape.
+fn with_unescaped_member(live: &SqlServer) -> impl Fn(Ts, &str) -> String + use<> {
+    let show = definitions::create_table(ODD_DATABASE, "a.b-schema'\"`ü").sql().to_owned();
+    // The client escapes line ends and backslashes once more.
+    let row = live.sql(&show).unwrap();
+    let (_, shown) = row.trim_end().split_once('\t').unwrap();
+    assert!(shown.contains(r"'\\\\'"), "{shown}");
+    let shown = shown.replace(r"'\\\\'", "'\0'");
+    let parts = Vec::from_iter(shown.split(r"\\").map(|part| part.replace(r"\n", "\n")));
+    let shown = literal::hex(parts.join(r"\").replace('\0', r"\").as_bytes());
+    move |_, sql| match sql {
+        _ if sql == show => format!("SELECT '', CONVERT({shown} USING utf8mb4)"),
+        _ => sql.replace(", column_type,", ", REPLACE(column_type, x'5C5C', x'5C'),"),
+    }
+}
+
 /// Changes a byte in the middle of a file.
 fn damage(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
@@ -134,7 +151,7 @@ async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
     live.sql(ODD_TABLES).unwrap();
     let port =
         TidbSnapshots { moments: &[(taken_at, &live)], present: taken_at, safe_point: Ts::ZERO }
-            .serve()
+            .serve_with(with_unescaped_member(&live))
             .unwrap();
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("monday");
