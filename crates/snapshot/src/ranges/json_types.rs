@@ -3,7 +3,7 @@
 //! SQL has no way to read binary JSON. So after a page of rows, further queries select the same
 //! rows by their keys, with a `JSON_TYPE` for each path at which one of them is ambiguous.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use binlog_catalog::internals::PrintedJson;
@@ -99,8 +99,16 @@ pub(super) async fn add_json_types(
 
 fn paths_per_query(questions: &[Question]) -> usize {
     let of_rows = questions.chunk_by(|one, other| one.row == other.row);
-    let largest = of_rows.map(<[_]>::len).max().unwrap_or(0);
-    largest.div_ceil(READS_PER_DOCUMENT).clamp(*PATHS_PER_QUERY.start(), *PATHS_PER_QUERY.end())
+    let largest = of_rows.clone().map(<[_]>::len).max().unwrap_or(0);
+    let mut paths = largest.div_ceil(READS_PER_DOCUMENT).max(*PATHS_PER_QUERY.start());
+    // If rows have different keys, the paths of one row are spread over many queries.
+    let reads = |of_row: &[Question], paths: usize| {
+        HashSet::<usize>::from_iter(of_row.iter().map(|question| question.path / paths)).len()
+    };
+    while of_rows.clone().any(|of_row| reads(of_row, paths) > READS_PER_DOCUMENT) {
+        paths *= 2;
+    }
+    paths.min(*PATHS_PER_QUERY.end())
 }
 
 /// Returns the distinct paths, and the questions in the order of the rows.
@@ -152,7 +160,8 @@ async fn ask(
     }
     for (key, of_row) in keys.iter().zip(&mut by_row) {
         let digits = answers.get(key).and_then(|answer| answer.text(0, column));
-        let digits = digits.ok_or_else(|| scan.error("a row is not found again by its key"))?;
+        let digits =
+            digits.ok_or_else(|| scan.missed_rows("a row is not found again by its key"))?;
         for question in of_row.iter_mut() {
             let digit = digits.get(question.path);
             let position = digit.and_then(|digit| digit.checked_sub(b'1'));
@@ -175,6 +184,18 @@ mod tests {
             let (paths, questions) = list_questions([document].into_iter());
             paths.len().div_ceil(paths_per_query(&questions))
         };
-        assert_eq!([128, 129, 4097, 400_000].map(reads), [1, 2, 32, 32]);
+        assert_eq!([128, 129, 4097, 400_000, 524_289].map(reads), [1, 2, 32, 32, 33]);
+    }
+
+    #[test]
+    fn so_is_a_document_whose_paths_are_spread_among_those_of_others() {
+        let document = |keys: &mut dyn Iterator<Item = usize>| {
+            let members = Vec::from_iter(keys.map(|key| format!("\"k{key}\": 1")));
+            PrintedJson::parse(format!("{{{}}}", members.join(", ")).as_bytes(), true)
+        };
+        let dense = (0..100).map(|row| document(&mut (100 * row..100 * (row + 1))));
+        let spread = document(&mut (0..10_000).step_by(100));
+        let (paths, questions) = list_questions(dense.chain([spread]));
+        assert_eq!(paths.len().div_ceil(paths_per_query(&questions)), 20);
     }
 }

@@ -210,6 +210,15 @@ impl Scan {
         let table = format!("{}.{}", self.table.schema, self.table.table.name);
         Error::UnusableKey { table, why: why.into() }
     }
+
+    /// Like [`Scan::error`], if a search by key has missed rows.
+    pub(super) fn missed_rows(&self, why: &str) -> Error {
+        let Some(name) = &self.partition else { return self.error(why) };
+        self.error(format!(
+            "{why}. If EXCHANGE PARTITION … WITHOUT VALIDATION has put rows of other partitions \
+             into {name}, move them there, or leave the table out"
+        ))
+    }
 }
 
 fn clustered_key(table: &Table) -> Option<&Index> {

@@ -301,9 +301,8 @@ impl Walk {
         reader.prepare_for_scan().await?;
         let count = reader.fetch_number(&self.scan.select("COUNT(*)", "TRUE")).await?;
         if count != rows {
-            return Err(self
-                .scan
-                .error(format!("its ranges have {rows} rows, but it has {count}")));
+            let why = format!("its ranges have {rows} rows, but it has {count}");
+            return Err(self.scan.missed_rows(&why));
         }
         Ok(())
     }

@@ -4,10 +4,11 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::TidbCluster;
+use binlog_testkit::{SqlClient, TidbCluster};
 
 use crate::bank::Bank;
 use crate::site::{Site, Target, expect_contents, reparo};
+use crate::upkeep::Replicas;
 
 pub(crate) fn table_as_it_was(site: &mut Site) -> anyhow::Result<()> {
     let bank = Bank::open(site.source.client())?;
@@ -70,6 +71,48 @@ pub(crate) fn table_before_a_drop(site: &mut Site) -> anyhow::Result<()> {
         expect_contents(&into, &site.truth(before)?).context(accident)?;
     }
     Ok(())
+}
+
+/// TiDB shows these members without escapes.
+pub(crate) fn members_with_backslashes(site: &mut Site) -> anyhow::Result<()> {
+    let source = site.source.client();
+    let copy = |into: &SqlClient| {
+        reparo(&["restore", "-live", &source.url(), "-db=paths", "-into", &into.url()])
+    };
+    source.sql(
+        r"CREATE DATABASE paths;
+          CREATE TABLE paths.t (id INT PRIMARY KEY, e ENUM('\\\\srv', 'C:\\temp', 'a\nb', 'C:\\new'),
+                                s SET('\\Z', 'c\nd'));
+          INSERT INTO paths.t VALUES (1, 1, 1), (2, 2, 2), (3, 3, 3)",
+    )?;
+    let into = site.client(Target::Mysql);
+    copy(&into)?;
+    let names = "SELECT HEX(CONCAT(e, s)) FROM paths.t ORDER BY id";
+    ensure!(into.sql(names)? == source.sql(names)?, "{}", into.sql(names)?);
+
+    into.sql("DROP DATABASE paths")?;
+    source.sql("INSERT INTO paths.t VALUES (4, 4, 0)")?;
+    let refusal = copy(&into).err().context("an ambiguous member was copied")?;
+    ensure!(refusal.to_string().contains(r"the member 'C:\new' of `e`"), "{refusal}");
+    Ok(())
+}
+
+/// The types inside JSON are read by key, and TiDB looks for a key only in its proper partition.
+pub(crate) fn misplaced_rows_with_json(site: &mut Site) -> anyhow::Result<()> {
+    let source = site.source.client();
+    source.sql(
+        "CREATE DATABASE misplaced; USE misplaced;
+         CREATE TABLE t (id INT PRIMARY KEY, j JSON) PARTITION BY RANGE (id)
+         (PARTITION p0 VALUES LESS THAN (100), PARTITION p1 VALUES LESS THAN MAXVALUE);
+         CREATE TABLE x (id INT PRIMARY KEY, j JSON); INSERT INTO x VALUES (5, '[1.0]');
+         ALTER TABLE t EXCHANGE PARTITION p1 WITH TABLE x WITHOUT VALIDATION",
+    )?;
+    let folder = tempfile::tempdir()?;
+    let backup = folder.path().join("backup").display().to_string();
+    let refusal = reparo(&["backup", "-live", &source.url(), "-out", &backup]).err();
+    let refusal = refusal.context("the backup has not noticed the row")?;
+    ensure!(refusal.to_string().contains("rows of other partitions into p1"), "{refusal}");
+    Replicas::start(site, "")?.expect_equal(site, &[Target::Mysql])
 }
 
 pub(crate) fn by_reparo(site: &mut Site) -> anyhow::Result<()> {

@@ -222,6 +222,18 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 backups::table_before_a_drop,
             ),
+            live.trial(
+                mode,
+                "a_copy_keeps_backslashes_in_members",
+                Needs::default(),
+                backups::members_with_backslashes,
+            ),
+            live.trial(
+                mode,
+                "a_backup_names_misplaced_rows",
+                FOREIGN_KEYS,
+                backups::misplaced_rows_with_json,
+            ),
             live.trial(mode, "our_backup_under_writes", Needs::default(), backups::by_reparo),
             live.trial(mode, "a_restored_ttl_is_off", FOREIGN_KEYS, backups::with_a_ttl),
             live.trial(mode, "dumpling_under_writes", tool("dumpling"), backups::by_dumpling),
