@@ -119,8 +119,7 @@ impl MetaReader {
         value.map(|value| raw_job(KeyValue { key, value })).transpose()
     }
 
-    /// Reads the first page of the jobs that are not in the history yet. One page is enough,
-    /// because the running jobs are the oldest.
+    /// Reads the jobs that are not in the history yet.
     pub(super) async fn running_jobs(&self, read_ts: Ts) -> Result<Vec<JobStep>, FollowError> {
         let (mut start, end) = meta::running_jobs_range();
         let mut jobs = Vec::new();

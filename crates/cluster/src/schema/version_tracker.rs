@@ -50,6 +50,8 @@ pub(super) struct VersionTracker {
     /// The full history is needed only after this version. Up to it, only jobs and the diffs of
     /// partition exchanges are needed.
     needed_after: SchemaVersion,
+    /// A job has changed objects that it does not contain. Only its diff leads to their reload.
+    needs_all_diffs: bool,
     /// The tables that the first step of a RENAME has changed, by the id of its first table.
     first_steps_of_renames: HashMap<TableId, Vec<(i64, TableId, i64, TableId)>>,
 }
@@ -149,6 +151,7 @@ impl VersionTracker {
             last_finished: HashMap::new(),
             all_complete: true,
             needed_after: SchemaVersion(0),
+            needs_all_diffs: false,
             first_steps_of_renames: HashMap::new(),
         }
     }
@@ -172,6 +175,8 @@ impl VersionTracker {
     /// Adds a job of the history and the objects in it.
     pub(super) fn add_job(&mut self, job: &Job, objects: &[SchemaObject]) {
         self.seen_jobs.insert(job.id);
+        self.needs_all_diffs |= job.done
+            && (job.job_type == job_type::FLASHBACK_CLUSTER || !job_type::is_known(job.job_type));
         if !job.effective {
             if job.version.0 > 0 {
                 self.note_finished(job, []);
@@ -233,8 +238,12 @@ impl VersionTracker {
     }
 
     /// Skips the intermediate versions up to `version`, or up to the last version whose job had
-    /// finished at `ts`, whichever is higher. Call this after adding all jobs.
+    /// finished at `ts`, whichever is higher. Call this after adding all jobs. Skips nothing if
+    /// one of them requires a reload.
     pub(super) fn skip_versions_before(&mut self, version: SchemaVersion, ts: Ts) {
+        if self.needs_all_diffs {
+            return;
+        }
         let is_done =
             |open: &OpenVersion| open.job.as_ref().is_some_and(|job| job.started_at <= ts);
         let last =

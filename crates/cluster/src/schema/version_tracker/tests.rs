@@ -77,6 +77,18 @@ fn versions_before_the_start_are_not_read() {
 }
 
 #[test]
+fn no_version_is_skipped_after_a_job_that_requires_a_reload() {
+    for (job_type, first_read) in [(job_type::FLASHBACK_CLUSTER, 1), (200, 1), (5, 9)] {
+        let mut tracker = tracker(&[], &[(3, 10), (9, 10)]);
+        let (mut other, _) = job(1005, 0, 0);
+        other.job_type = job_type;
+        tracker.add_job(&other, &[]);
+        tracker.skip_versions_before(v(8), Ts::ZERO);
+        assert_eq!(tracker.unread_diffs(v(12))[0], v(first_read), "{job_type}");
+    }
+}
+
+#[test]
 fn intermediate_versions_of_a_finished_job_are_complete() {
     let mut tracker = tracker(&[(1, 10), (2, 10), (3, 10)], &[(3, 10)]);
     assert_eq!(tracker.find_complete_through(v(3), Duration::ZERO), v(3));
