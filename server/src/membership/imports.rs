@@ -19,8 +19,6 @@ use crate::schema_outline::{ReaderStart, Wanted};
 const INTERVAL: Duration = Duration::from_secs(2);
 /// How often to look again while readers wait for the tables of an import.
 const PENDING_INTERVAL: Duration = Duration::from_millis(500);
-/// If no pump has noted a running import for this long, its ingestions may have been missed.
-const UNOBSERVED_MILLIS: u64 = 3 * INTERVAL.as_millis() as u64;
 /// How long a pump may take to notice an import.
 const SLACK_MILLIS: u64 = 1000;
 
@@ -34,6 +32,7 @@ pub(crate) async fn run(context: SharedContext, now: Ts) {
         watch,
         unnoted: Vec::new(),
         noted_at: now.into(),
+        stalled_since: None,
         history: None,
         has_watched: false,
     };
@@ -62,6 +61,8 @@ struct Tracker {
     /// The imports that were seen, and are not in the registry yet.
     unnoted: Vec<ImportTask>,
     noted_at: CommitTs,
+    /// The start of a stall, until the watch has reported all imports that ran during it.
+    stalled_since: Option<CommitTs>,
     /// Kept only while an import is open.
     history: Option<SchemaHistory>,
     has_watched: bool,
@@ -69,27 +70,30 @@ struct Tracker {
 
 impl Tracker {
     /// Waits at most `patience` for a change, and updates the registry. Returns the next patience.
-    async fn step(&mut self, patience: Duration, is_late: bool) -> Result<Duration, Failure> {
+    async fn step(&mut self, patience: Duration, has_failed: bool) -> Result<Duration, Failure> {
         if !patience.is_zero() {
             self.unnoted.extend(self.watch.changed(patience).await?);
         }
         let now = self.context.time.now().await?;
+        let expected = now.minus_millis(patience.as_millis() as u64 + SLACK_MILLIS);
+        if has_failed || (self.has_watched && self.noted_at.ts() < expected) {
+            self.stalled_since.get_or_insert(self.noted_at);
+        } else if self.unnoted.is_empty() {
+            self.stalled_since = None;
+        }
         let running = self.watch.running().await?;
         self.unnoted.extend_from_slice(&running);
         let registry = &self.context.registry;
-        // A capture finds the table of an `IMPORT INTO` in TiDB's list of imports.
-        if !self.has_watched
-            && !running.is_empty()
-            && self.context.settings.capture.is_none()
-            && registry.import_last_seen().await? < Some(now.minus_millis(UNOBSERVED_MILLIS).into())
-        {
+        // An ingestion can take less time than a restart. A capture finds the table of an
+        // `IMPORT INTO` in TiDB's list of imports.
+        if !self.has_watched && self.context.settings.capture.is_none() {
             self.unnoted.extend(running.iter().filter_map(ImportTask::unobserved));
         }
         self.has_watched = true;
         self.unnoted.sort();
         self.unnoted.dedup();
         if !self.unnoted.is_empty() {
-            let first_seen = if is_late { self.noted_at } else { now.into() };
+            let first_seen = self.stalled_since.unwrap_or(now.into());
             registry.note_imports(self.unnoted.clone(), first_seen, now.into()).await?;
             self.unnoted.clear();
         }

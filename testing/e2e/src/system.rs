@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use binlog_testkit::{FakeCluster, Process, SqlClient, SqlServer, free_port, wait_until};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::programs::{program_in, programs_dir};
@@ -164,6 +165,14 @@ impl System {
         let process =
             self.pumps.get_mut(i).and_then(|p| p.process.as_mut()).context("no such pump")?;
         process.wait_for_output(text, START_TIMEOUT)
+    }
+
+    /// Sends a signal to pump `i`.
+    ///
+    /// # Errors
+    /// When the pump does not run.
+    pub fn signal_pump(&self, i: usize, signal: Signal) -> anyhow::Result<()> {
+        self.pumps.get(i).and_then(|p| p.process.as_ref()).context("no such pump")?.signal(signal)
     }
 
     /// Kills pump `i`, like a crash.

@@ -16,12 +16,16 @@ use binlog_catalog::codec::{Reader, decode_bytes_key};
 use binlog_types::ClusterId;
 use etcd_client::{Client, GetOptions, KeyValue, WatchOptions};
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::etcd::Etcd;
 use super::{Backend, ImportTask, Registry};
 use crate::Error;
 
 const TASKS: &str = "/tidb/brie/import/";
+/// How long a new watch may take to replay earlier changes. Etcd serves such watches every 100 ms:
+/// `syncWatchersLoop` in <https://github.com/etcd-io/etcd/blob/v3.5.15/server/mvcc/watchable_store.go>.
+const REPLAY_TIME: Duration = Duration::from_millis(400);
 
 /// Reports each import at least once, however short it is.
 #[derive(Debug)]
@@ -40,13 +44,15 @@ struct Keys {
     reported: i64,
     /// The revision of the last listing.
     listed: i64,
+    /// When etcd confirmed the present watch.
+    watched_since: Option<Instant>,
 }
 
 impl Registry {
     /// Starts to follow the imports into `cluster`. An embedded cluster has none.
     pub fn watch_imports(&self, cluster: ClusterId) -> Option<ImportWatch> {
         let Backend::Etcd(etcd) = &self.backend else { return None };
-        let keys = |start, end| Keys { start, end, reported: 0, listed: 0 };
+        let keys = |start, end| Keys { start, end, reported: 0, listed: 0, watched_since: None };
         // These rules have UUIDs. The range leaves out the many rules of table attributes.
         let rules = format!("/pd/{cluster}/region_label/");
         Some(ImportWatch {
@@ -63,6 +69,7 @@ impl ImportWatch {
     /// # Errors
     /// When etcd cannot be reached. The next call reports what has happened meanwhile.
     pub async fn changed(&mut self, patience: Duration) -> Result<Vec<ImportTask>, Error> {
+        (self.tasks.watched_since, self.rules.watched_since) = (None, None);
         tokio::select! {
             changed = self.tasks.changed(&self.etcd) => return changed,
             changed = self.rules.changed(&self.etcd) => return changed,
@@ -70,7 +77,9 @@ impl ImportWatch {
         }
         // Keep the start of the next watch recent, because etcd compacts old revisions.
         for keys in [&mut self.tasks, &mut self.rules] {
-            keys.reported = keys.reported.max(keys.listed);
+            if keys.watched_since.is_some_and(|since| since.elapsed() >= REPLAY_TIME) {
+                keys.reported = keys.reported.max(keys.listed);
+            }
         }
         Ok(Vec::new())
     }
@@ -112,6 +121,7 @@ impl Keys {
         loop {
             let mut stream = etcd.call("watch", watch).await?;
             while let Ok(Some(response)) = stream.message().await {
+                self.watched_since.get_or_insert_with(Instant::now);
                 if response.compact_revision() > 0 {
                     self.reported = response.compact_revision() - 1;
                     return Ok(Vec::new());
@@ -122,6 +132,7 @@ impl Keys {
                 let pairs = events.iter().flat_map(|event| [event.kv(), event.prev_kv()]);
                 return Ok(pairs.flatten().filter_map(task_of).collect());
             }
+            self.watched_since = None;
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{Error, Hold, LeaseHolder, NodeKind, NodeState, NodeStatus, Registry};
+use binlog_cluster::{
+    Error, Hold, ImportTask, LeaseHolder, NodeKind, NodeState, NodeStatus, Registry,
+};
 use binlog_testkit::{Etcd, FakeCluster, free_port};
-use binlog_types::{ActionEntry, ActionResult, CommitTs, NodeId, TlsConfig, Ts};
+use binlog_types::{ActionEntry, ActionResult, ClusterId, CommitTs, NodeId, TlsConfig, Ts};
 use etcd_client::Client;
 
 const PUMP: &str = "/tidb-binlog/v1/pumps/pump0";
@@ -327,4 +329,22 @@ async fn a_loss_of_etcds_leader_costs_nothing_but_time() {
     assert_eq!(registry.list_readable(NodeKind::Pump).await.unwrap(), [status("pump0", 2)]);
     mark.renew().await.unwrap();
     assert_eq!(registry.live_nodes(NodeKind::Pump).await.unwrap(), [holder("a", 1)]);
+}
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn a_watch_that_timed_out_before_its_start_skips_no_import() {
+    let etcd = Etcd::start().unwrap();
+    let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
+    let mut watch = registry.watch_imports(ClusterId(1)).unwrap();
+    watch.running().await.unwrap();
+    let mut client = Client::connect([etcd.url()], None).await.unwrap();
+    client.put("/tidb/brie/import/lightning/short", "", None).await.unwrap();
+    client.delete("/tidb/brie/import/lightning/short", None).await.unwrap();
+    assert_eq!(watch.running().await.unwrap(), []);
+    let mut seen = watch.changed(Duration::ZERO).await.unwrap();
+    if seen.is_empty() {
+        seen = watch.changed(Duration::from_secs(30)).await.unwrap();
+    }
+    assert_eq!(seen.first(), ImportTask::registered("lightning/short").as_ref());
 }
