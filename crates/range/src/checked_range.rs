@@ -233,7 +233,7 @@ impl CheckedRange {
         }
         self.feed.wait_for_watermark(self.range.through).await?;
         if !matches!(&self.feed, RangeFeed::Pumps(pumps) if pumps.is_display_only) {
-            self.feed.wait_for_imports(self.range).await;
+            self.feed.wait_for_imports(self.range).await?;
         }
         Ok(())
     }

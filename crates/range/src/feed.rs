@@ -308,11 +308,15 @@ impl RangeFeed {
 
     /// Waits some seconds for the pumps to name the tables of recent imports in `range`. Until
     /// then, readers suspect all tables.
+    ///
+    /// # Errors
+    /// When the registry cannot be read.
     #[doc(hidden)]
-    pub async fn wait_for_imports(&mut self, range: Range) {
+    pub async fn wait_for_imports(&mut self, range: Range) -> Result<(), Error> {
         if let RangeFeed::Pumps(pumps) = self {
-            pumps.imports.wait_for_tables(range).await;
+            pumps.imports.wait_for_tables(range).await?;
         }
+        Ok(())
     }
 
     /// The doubts of the registry's imports in `range`, each with the end of its import. Unlike

@@ -44,7 +44,7 @@ async fn add_suspects(window: &mut Window, feed: &mut RangeFeed) -> Result<(), E
     let Some(&last) = window.complete_ranges.last() else { return Ok(()) };
     // The registry may have imports that the watermark has not reached.
     let present = Ts::compose(last.through.ts().physical() + report::MAX_LAG.as_millis() as u64, 0);
-    feed.wait_for_imports(Range { after: CommitTs::ZERO, through: present.into() }).await;
+    feed.wait_for_imports(Range { after: CommitTs::ZERO, through: present.into() }).await?;
     let recent = feed.noted_imports(Range { after: last.through, through: CommitTs::MAX });
     let mut longest = Vec::new();
     if !window.names_backups {

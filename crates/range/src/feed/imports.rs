@@ -25,21 +25,25 @@ impl Imports {
     }
 
     /// See [`RangeFeed::wait_for_imports`](crate::RangeFeed::wait_for_imports).
-    pub(super) async fn wait_for_tables(&mut self, range: Range) {
-        let Some(registry) = &self.registry else { return };
+    pub(super) async fn wait_for_tables(
+        &mut self,
+        range: Range,
+    ) -> Result<(), binlog_cluster::Error> {
+        let Some(registry) = &self.registry else { return Ok(()) };
+        // The range may end after the first read.
+        self.known = registry.imports().await?.into_values().collect();
         let is_awaited =
             |import: &Import| import.touches(range) && import.is_pending(range.through.ts());
         let wait = async {
-            // Read at least once: the range may end after the registry was opened.
-            while let Ok(imports) = registry.imports().await {
-                self.known = imports.into_values().collect();
-                if !self.known.iter().any(is_awaited) {
-                    break;
-                }
+            while self.known.iter().any(is_awaited) {
                 sleep(POLL_INTERVAL).await;
+                if let Ok(imports) = registry.imports().await {
+                    self.known = imports.into_values().collect();
+                }
             }
         };
         let _ = timeout(NAMING_TIMEOUT, Box::pin(wait)).await;
+        Ok(())
     }
 
     pub(super) fn doubts(&self, range: Range, filter: &TableFilter) -> Vec<Doubt> {
@@ -53,5 +57,25 @@ impl Imports {
             import.doubts_in(range, &filter).into_iter().map(|doubt| (doubt, import.last_seen()))
         });
         periods.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_testkit::Etcd;
+    use binlog_types::{CommitTs, TlsConfig};
+
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs a server: ./dev test --all"]
+    async fn a_registry_that_stops_answering_is_an_error() {
+        let mut etcd = Etcd::start().unwrap();
+        let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
+        let mut imports = Imports::read(registry).await.unwrap();
+        let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
+        imports.wait_for_tables(all).await.unwrap();
+        etcd.kill9();
+        imports.wait_for_tables(all).await.unwrap_err();
     }
 }
