@@ -1,8 +1,8 @@
 //! Flags the tables of the imports that the pumps have noted in the registry.
 //!
-//! Imports arrive beside the stream, some seconds late. That does no harm, except in two cases, in
-//! which the drainer first makes sure that it knows them all: a flag must precede the rename of its
-//! table, and a reader of binlog files looks only 30 seconds ahead for flags.
+//! Imports arrive beside the stream, some seconds late. The drainer waits for them in three cases:
+//! a flag must precede the rename of its table, a reader of binlog files looks only 30 seconds ahead
+//! for flags, and a restarted drainer looks only a few seconds back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +21,9 @@ use crate::settings::destination::Output;
 
 /// The time that a pump may take to note an import, and the registry to answer.
 const REGISTRY_DELAY_MILLIS: u64 = 10_000;
-/// How far files may advance beyond the position up to which all imports are known.
-const MAX_UNCHECKED_MILLIS: u64 = 10_000;
+/// How far the stream may advance beyond an import whose tables are unknown, and files beyond the
+/// last answer of the registry. A restarted drainer must look back at least as far.
+const MAX_UNCHECKED_MILLIS: u64 = REGISTRY_DELAY_MILLIS;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a rename waits for a registry that does not answer.
 const RENAME_PATIENCE: Duration = Duration::from_secs(2);
@@ -66,6 +67,8 @@ pub(super) struct ImportCursor {
     finished: BTreeMap<ImportTask, CommitTs>,
     /// The doubts that were raised, each with the last known end of its import.
     raised: BTreeMap<(String, CommitTs), CommitTs>,
+    /// The last submitted event that [`moves_rows`].
+    last_move: CommitTs,
 }
 
 impl ImportCursor {
@@ -77,10 +80,10 @@ impl ImportCursor {
         let is_files = matches!(context.settings.destination, Output::Files(_));
         let needs_answer = writes_binlog_files(context) && overdue > self.checked_through;
         let renames = batches.iter().flat_map(|batch| &batch.events).any(moves_rows);
-        // The stream itself flags the tables of a restore, so a rename need not wait for these.
         let is_awaited = |(task, import): (&ImportTask, &Import)| {
+            // The stream itself flags the tables of a restore, so a rename need not wait for these.
             import.is_pending(context.approximate_now())
-                && ((is_files && import.first_seen() <= overdue)
+                && (is_overdue(import, overdue, is_files)
                     || (renames && !task.is_restore() && import.first_seen() <= reached))
         };
         if needs_answer {
@@ -129,6 +132,8 @@ impl ImportCursor {
                 }
                 // Raise a doubt only once, so that it does not return after an operator has ended it.
                 if known_end.is_none() {
+                    let has_missed_move = doubt.since < self.last_move && !task.is_restore();
+                    let doubt = if has_missed_move { widened(&doubt) } else { doubt };
                     doubts.add(doubt.clone());
                     new.push(doubt);
                 }
@@ -137,8 +142,26 @@ impl ImportCursor {
                 self.finished.insert(task.clone(), end);
             }
         }
+        let events = batches.iter().flat_map(|batch| &batch.events);
+        let moves = events.filter(|event| moves_rows(event)).map(Event::commit_ts);
+        self.last_move = moves.fold(self.last_move, CommitTs::max);
         Ok(new)
     }
+}
+
+/// Whether the stream must not pass `import` any further without its flags. Other destinations than
+/// files go on while it runs, because a restarted drainer finds an import by its end.
+fn is_overdue(import: &Import, overdue: CommitTs, is_files: bool) -> bool {
+    (if is_files { import.first_seen() } else { import.last_seen() }) <= overdue
+}
+
+/// The flag for an import whose table may have got another name before the drainer learned of it.
+fn widened(doubt: &Doubt) -> Doubt {
+    let reason = format!(
+        "an import has loaded rows that no binlog has into {}, which may have been renamed since",
+        doubt.name()
+    );
+    Doubt::about_all(doubt.since, doubt.cause, reason)
 }
 
 fn end_of(batches: &[EventBatch]) -> CommitTs {
@@ -151,4 +174,18 @@ fn moves_rows(event: &Event) -> bool {
     use SchemaChange::{ExchangePartition, RenameTable};
     let Event::Ddl(ddl) = event else { return false };
     ddl.changes.iter().any(|change| matches!(change, RenameTable { .. } | ExchangePartition { .. }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_destination_passes_the_end_of_an_import_without_its_flags() {
+        let import: Import = serde_json::from_str(r#"{"first_seen":10,"last_seen":20}"#).unwrap();
+        let waits =
+            |is_files| [9, 10, 19, 20].map(|at| is_overdue(&import, CommitTs::new(at), is_files));
+        assert_eq!(waits(true), [false, true, true, true]);
+        assert_eq!(waits(false), [false, false, false, true]);
+    }
 }

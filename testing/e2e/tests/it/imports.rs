@@ -13,6 +13,7 @@ use binlog_proto::binlog::PrewriteValue;
 use binlog_testkit::{BinlogServer, Mariadb};
 use binlog_types::{CommitTs, Range, TlsConfig};
 use prost::Message as _;
+use rustix::process::Signal;
 
 use crate::full_backup::{replayed, tso};
 
@@ -66,15 +67,22 @@ async fn readers_learn_of_an_import_by_lightning_after_its_end() {
 /// The rule that names the table is gone by then.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a server: ./dev test --all"]
-async fn an_import_into_that_began_while_no_pump_ran_flags_all_tables() -> Result<()> {
+async fn an_import_into_that_spans_a_restart_of_the_pump_flags_all_tables() -> Result<()> {
     let mut system = replayed().await;
-    system.kill_pump(0);
     let mut etcd = etcd_client::Client::connect([system.cluster.url()], None).await?;
     etcd.put("/tidb/brie/import/import-into/1", "", None).await?;
-    system.start_pump(0)?;
     let registry = Registry::etcd(&[system.cluster.url()], &TlsConfig::default()).await?;
-    let noted = async {
+    let seen = async {
         while registry.import_last_seen().await?.is_none() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(Duration::from_secs(60), seen).await??;
+    system.kill_pump(0);
+    system.start_pump(0)?;
+    let noted = async {
+        while registry.imports().await?.is_empty() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         registry.imports().await
@@ -83,6 +91,32 @@ async fn an_import_into_that_began_while_no_pump_ran_flags_all_tables() -> Resul
     let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let doubts = imports.values().flat_map(|import| import.doubts_in(all, &Default::default()));
     assert_eq!(Vec::from_iter(doubts.map(|doubt| doubt.name())), ["*.*"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a server: ./dev test --all"]
+async fn an_import_during_a_stall_of_the_pump_is_dated_before_its_end() -> Result<()> {
+    let system = replayed().await;
+    let mut etcd = etcd_client::Client::connect([system.cluster.url()], None).await?;
+    system.signal_pump(0, Signal::STOP)?;
+    let task = "/tidb/brie/import/lightning/lightning-5c2f";
+    etcd.put(task, "", None).await?;
+    etcd.delete(task, None).await?;
+    let ended = system.cluster.now();
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    system.signal_pump(0, Signal::CONT)?;
+    let registry = Registry::etcd(&[system.cluster.url()], &TlsConfig::default()).await?;
+    let noted = async {
+        loop {
+            if let Some((_, import)) = registry.imports().await?.pop_first() {
+                return anyhow::Ok(import);
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let import = tokio::time::timeout(Duration::from_secs(60), noted).await??;
+    assert!(import.first_seen() <= ended.into(), "{import:?}");
     Ok(())
 }
 
@@ -198,6 +232,28 @@ fn an_import_flags_only_its_own_tables() -> Result<()> {
         names.sort_unstable();
         names == both
     })
+}
+
+/// The pump names the table as it was during the import.
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn an_import_that_is_noted_after_a_rename_flags_all_tables() -> Result<()> {
+    let tidb = StandIn::start()?;
+    let mut replica = tidb.replica(None)?;
+    replica.start(&["-detect-interval=1", &format!("-initial-commit-ts={}", tidb.now())])?;
+    tidb.sql("CREATE DATABASE shop")?;
+    let table = create(&tidb, "shop.staging")?;
+    let imported_at = CommitTs::from(tidb.now());
+    tidb.sql("RENAME TABLE shop.staging TO shop.live")?;
+    let renamed_at = tidb.last_commit();
+    replica.wait_for_status(|status| status["LastTS"].as_u64() >= Some(renamed_at.raw()))?;
+
+    let task = serde_json::from_value(format!("ingestion/{table}/5c2f").into())?;
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let registry = Registry::etcd(&[tidb.pd_url()], &TlsConfig::default()).await?;
+        registry.note_imports(vec![task], imported_at, imported_at).await
+    })?;
+    replica.wait_for_status(|status| status["TablesInDoubt"][0]["table"] == "*.*")
 }
 
 #[test]
