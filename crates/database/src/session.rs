@@ -384,20 +384,13 @@ impl Session {
 
     /// Whether the destination has a table or view of this name.
     pub async fn has_table(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
-        let sql = if self.is_sqlite() {
-            let name = literal::sqlite_text(&sqlite_table_name(schema, table));
-            format!(
-                "SELECT COUNT(*) FROM sqlite_master WHERE type IN ('table', 'view') AND name = \
-                 {name}"
-            )
-        } else {
-            format!(
-                "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = {} AND \
-                 table_name = {}",
-                literal::text(schema),
-                literal::text(table)
-            )
-        };
+        if !self.is_sqlite() {
+            return self.read(definitions::has_table(schema, table)).await;
+        }
+        let name = literal::sqlite_text(&sqlite_table_name(schema, table));
+        let sql = format!(
+            "SELECT COUNT(*) FROM sqlite_master WHERE type IN ('table', 'view') AND name = {name}"
+        );
         Ok(self.fetch_number(&sql).await? > 0)
     }
 

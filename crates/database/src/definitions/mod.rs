@@ -28,7 +28,7 @@ pub use query::Query;
 pub use server::{collations, databases, mariadb_collations, pd_addresses};
 pub(crate) use shown_keys::{WantedKeys, child_of};
 pub use tables::{
-    TableStatistics, TableType, all_tables, create_table, has_transactions, is_view, small_tables,
-    spellings, statistics, table_comment, table_id, table_ids, table_statistics, tables_in,
-    tables_of_type, tiflash_replicas, triggers,
+    TableStatistics, TableType, all_tables, create_table, has_table, has_transactions, is_view,
+    small_tables, spellings, statistics, table_comment, table_id, table_ids, table_statistics,
+    tables_in, tables_of_type, tiflash_replicas, triggers,
 };

@@ -1,4 +1,9 @@
 //! Lists of tables, and what belongs to a whole table.
+//!
+//! Each query of `information_schema.tables` reads a column besides the names. Otherwise TiDB 8.5
+//! also lists a dropped table whose name was used again in another letter case: see
+//! `IterateAllTableItems` in
+//! <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/infoschema/infoschema_v2.go#L980>.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +14,7 @@ use super::query::{Query, Row, first_column, table_condition};
 use crate::literal;
 use crate::names::mysql_table;
 
-const NAMES: &str = "SELECT table_schema, table_name FROM information_schema.tables";
+const NAMES: &str = "SELECT table_schema, table_name, table_type FROM information_schema.tables";
 const STATISTICS: &str = "SELECT table_schema, table_name, table_rows, data_length, index_length \
     FROM information_schema.tables";
 
@@ -47,9 +52,16 @@ fn parse_names(rows: &[Row]) -> Vec<QualifiedName> {
 /// The tables, views and sequences of one database.
 pub fn tables_in(schema: &str) -> Query<Vec<String>> {
     let schema = literal::text(schema);
-    let sql =
-        format!("SELECT table_name FROM information_schema.tables WHERE table_schema = {schema}");
+    let sql = format!(
+        "SELECT table_name, table_type FROM information_schema.tables WHERE table_schema = {schema}"
+    );
     Query::new(sql, first_column)
+}
+
+/// Whether a table, view or sequence has this name.
+pub fn has_table(schema: &str, table: &str) -> Query<bool> {
+    let sql = format!("{} AND table_name = {}", tables_in(schema).sql(), literal::text(table));
+    Query::new(sql, |rows| !rows.is_empty())
 }
 
 /// The names in a database that equal `table` but for their letter case.
@@ -185,6 +197,14 @@ pub fn create_table(schema: &str, table: &str) -> Query<Option<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_list_of_tables_reads_only_names() {
+        let (all, of_one, has) = (all_tables(), spellings("d", "t"), has_table("d", "t"));
+        for sql in [all.sql(), of_one.sql(), has.sql()] {
+            assert!(sql.contains(", table_type FROM information_schema.tables"), "{sql}");
+        }
+    }
 
     #[test]
     fn only_the_own_engine_tells_whether_a_table_has_transactions() {
