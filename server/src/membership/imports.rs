@@ -11,6 +11,7 @@ use binlog_cluster::{Import, ImportTask, ImportWatch};
 use binlog_proto::store::SchemaObject;
 use binlog_types::{CommitTs, Range, SchemaVersion, Ts};
 use prost::Message as _;
+use tokio::time::Instant;
 
 use crate::context::{Context, SharedContext};
 use crate::schema_outline::{ReaderStart, Wanted};
@@ -32,6 +33,7 @@ pub(crate) async fn run(context: SharedContext, now: Ts) {
         watch,
         unnoted: Vec::new(),
         noted_at: now.into(),
+        polled_at: None,
         stalled_since: None,
         history: None,
         has_watched: false,
@@ -61,6 +63,7 @@ struct Tracker {
     /// The imports that were seen, and are not in the registry yet.
     unnoted: Vec<ImportTask>,
     noted_at: CommitTs,
+    polled_at: Option<Instant>,
     /// The start of a stall, until the watch has reported all imports that ran during it.
     stalled_since: Option<CommitTs>,
     /// Kept only while an import is open.
@@ -75,8 +78,9 @@ impl Tracker {
             self.unnoted.extend(self.watch.changed(patience).await?);
         }
         let now = self.context.time.now().await?;
-        let expected = now.minus_millis(patience.as_millis() as u64 + SLACK_MILLIS);
-        if has_failed || (self.has_watched && self.noted_at.ts() < expected) {
+        // Timestamps would also show a jump of PD's clock as a stall.
+        let elapsed = self.polled_at.replace(Instant::now()).map(|last| last.elapsed());
+        if has_failed || elapsed > Some(patience + Duration::from_millis(SLACK_MILLIS)) {
             self.stalled_since.get_or_insert(self.noted_at);
         } else if self.unnoted.is_empty() {
             self.stalled_since = None;
