@@ -364,7 +364,12 @@ mod tests {
             Layout::for_server(&TableRef { schema: "d".into(), table: table.into() }, None);
         let mut sql = String::new();
         push_value(&mut sql, &layout, 0, &vec![Some(value)]);
-        assert_eq!(sql, r#"'{"$": 1, "*": [2, 1e-30]}'"#);
+        let typed = literal::hex(br#"{"$": 1, "*": [2.0, 1e-30]}"#);
+        let untyped = r#"'{"$": 1, "*": [2, 1e-30]}'"#;
+        assert_eq!(
+            sql,
+            format!("/*!50700 IF(1, CONVERT({typed} USING utf8mb4), */{untyped}/*!50700 ) */")
+        );
     }
 
     #[test]
