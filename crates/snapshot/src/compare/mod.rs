@@ -63,8 +63,7 @@ impl Comparison {
         let typed = comparable_json_columns(replica, source, |c| found.has_json(c)).await?;
         let kind = replica.kind();
         let json_types = |column: &Column| match (&key, kind) {
-            // The types are read by key.
-            _ if may_have_misplaced_rows || !typed.contains(&column.offset) => JsonTypes::Ignored,
+            _ if !typed.contains(&column.offset) => JsonTypes::Ignored,
             // Without a key, MySQL cannot be asked about a row that it has sent.
             (None, DbKind::MySql) => JsonTypes::Numbers,
             _ => JsonTypes::NumbersAndTimes,
