@@ -51,8 +51,10 @@ fn choose_advice(
     let retry =
         if access.settings.repair { command(access, state, "compare") } else { copy.clone() };
     if let Some(problem) = &state.problem {
-        let remedy = if problem.starts_with(TableReport::NOT_COMPARED) {
-            format!("To mend the table now, run {retry}")
+        let remedy = if problem.starts_with(TableReport::NOT_COMPARED) && access.settings.repair {
+            format!("{retry} tries again. If rows are too large for a repair, run {copy}")
+        } else if problem.starts_with(TableReport::NOT_COMPARED) {
+            format!("To replace the table now, run {copy}")
         } else {
             format!(
                 "If a server has refused something, remove the cause first. {copy} tries again, \

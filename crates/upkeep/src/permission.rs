@@ -123,7 +123,7 @@ impl Access {
     }
 }
 
-fn known_difference<'a>(state: &TableState, doubts: &'a [Doubt]) -> Option<&'a str> {
+pub(super) fn known_difference<'a>(state: &TableState, doubts: &'a [Doubt]) -> Option<&'a str> {
     let is_known =
         |doubt: &&Doubt| matches!(doubt.cause, DoubtCause::Differs | DoubtCause::SetAside);
     if let Some(doubt) = doubts.iter().find(is_known) {
@@ -131,7 +131,14 @@ fn known_difference<'a>(state: &TableState, doubts: &'a [Doubt]) -> Option<&'a s
     }
     // The difference outlasts `binlogctl trust`. It does not stop the copy that its own comparison
     // has requested. A view has no rows to lose.
-    (state.differs() && state.copy.is_none() && !state.is_view).then_some(FOUND_DIFFERENCE)
+    let (as_of, _) = state.differences.as_ref()?;
+    (state.copy.is_none() && !state.is_view && !follows_import(*as_of, doubts))
+        .then_some(FOUND_DIFFERENCE)
+}
+
+/// Whether a flagged import explains a difference that was found at `as_of`.
+pub(super) fn follows_import(as_of: CommitTs, doubts: &[Doubt]) -> bool {
+    doubts.iter().any(|doubt| doubt.cause == DoubtCause::Import && doubt.since <= as_of)
 }
 
 /// The commit_ts of the skips that `doubts` name.
@@ -150,6 +157,17 @@ fn later_skip(overridden: &[CommitTs], doubts: &[Doubt], skipped: &[CommitTs]) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_difference_that_an_import_explains_does_not_prevent_its_repair() {
+        let import = [Doubt::new(("d", "t"), CommitTs::new(10), DoubtCause::Import, "")];
+        let is_protected = |found_at, doubts: &[Doubt]| {
+            let differences = Some((CommitTs::new(found_at), Vec::new()));
+            known_difference(&TableState { differences, ..TableState::default() }, doubts).is_some()
+        };
+        assert!(!is_protected(10, &import));
+        assert!(is_protected(9, &import) && is_protected(10, &[]));
+    }
 
     #[test]
     fn an_order_overrides_only_the_skips_before_it() {

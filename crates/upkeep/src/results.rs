@@ -10,7 +10,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use super::comparing::{Outcome, Verdict};
-use super::permission::FOUND_DIFFERENCE;
+use super::permission::{FOUND_DIFFERENCE, follows_import, known_difference};
 use super::{planning, repairs};
 use crate::table_states::{CompareRequest, CopyRequest, RepairedRows, TableState};
 
@@ -104,11 +104,14 @@ fn record_verdict(
     is_importing: bool,
 ) {
     let Verdict { as_of, outcome, mut differences, notes, repaired_rows } = verdict;
+    let doubts = access.doubts_about(&state.name);
+    // The table is repaired when the import has ended. A new doubt would prevent that.
+    let awaits_repair =
+        !may_repair && follows_import(as_of, &doubts) && known_difference(state, &doubts).is_none();
     state.progress = None;
     state.refusal = None;
     state.differences = None;
     state.notes = notes;
-    let doubts = access.doubts_about(&state.name);
     let set_aside = doubts.iter().find(|doubt| doubt.cause == DoubtCause::SetAside);
     state.notes.extend(set_aside.map(|doubt| doubt.reason.clone()));
     // The reason why a copy has failed stays for as long as the table needs one.
@@ -135,7 +138,7 @@ fn record_verdict(
         state.tried_at = state.tried_at.max(as_of);
     }
     // Without -repair, the doubt would forbid the repair that is under way.
-    if access.settings.repair || state.copy != Some(CopyRequest::Repair) {
+    if !awaits_repair && (access.settings.repair || state.copy != Some(CopyRequest::Repair)) {
         add_difference(access, state);
     }
 }

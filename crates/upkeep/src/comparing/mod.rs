@@ -59,6 +59,8 @@ pub(super) async fn run(
         let text = why.to_string();
         let rest = attempts.count(why, rows.flatten().unwrap_or(0))?;
         tracing::info!(table = %name, why = text, "trying the comparison again");
+        let activity = format!("comparing {name}: attempt {} failed: {text}", attempts.failed);
+        access.context.tables.with(name, |state| state.activity = Some(activity));
         sleep(rest).await;
         snapshots.outdate(name);
     }
