@@ -144,16 +144,16 @@ impl Runs {
             let first = by_table.partition_point(|(name, _)| *name < table);
             by_table[first..].iter().take_while(move |(name, _)| *name == table)
         });
-        let mut related: Vec<_> = in_its_tables
-            .map(|(_, one)| *one)
-            .filter(|one| {
-                is_part_of(one.shape, seed.shape)
-                    || is_part_of(seed.shape, one.shape) && one.burst.is_bulk()
-            })
-            .collect();
+        // A burst occurs once for each shared table, so compare the shapes only afterwards.
+        let mut related = Vec::from_iter(in_its_tables.map(|(_, one)| *one));
+        related.sort_by_key(|one| one.burst.records[0]);
+        related.dedup_by_key(|one| one.burst.records[0]);
+        related.retain(|one| {
+            is_part_of(one.shape, seed.shape)
+                || is_part_of(seed.shape, one.shape) && one.burst.is_bulk()
+        });
         let distance = |burst: &Burst| burst.first().raw().abs_diff(seed.burst.first().raw());
         related.sort_by_key(|one| (distance(one.burst), one.shape, one.burst.records[0]));
-        related.dedup_by_key(|one| one.burst.records[0]);
         let mut members = vec![seed];
         // Then the sizes vary widely.
         let has_cascades = seed.shape.len() > 1;
@@ -202,13 +202,14 @@ impl<'a> Member<'a> {
     }
 }
 
+/// `whole` is sorted.
 fn is_part_of(shape: &[Effect], whole: &[Effect]) -> bool {
     shape.iter().all(|part| {
-        whole.iter().any(|other| {
-            part.table == other.table
-                && part.verb == other.verb
-                && part.columns.is_subset(&other.columns)
-        })
+        let order = |other: &Effect| (other.verb, &other.table).cmp(&(part.verb, &part.table));
+        let alike = whole[whole.partition_point(|other| order(other).is_lt())..].iter();
+        alike
+            .take_while(|other| order(other).is_eq())
+            .any(|other| part.columns.is_subset(&other.columns))
     })
 }
 
