@@ -46,6 +46,7 @@ mod server_url;
 pub mod shared_flags;
 mod show;
 mod signal;
+pub mod text;
 pub mod tls;
 mod user_file;
 mod version;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+pub use binlog_cli::text::counted;
 use binlog_types::{Ts, output_zone};
 use jiff::Timestamp;
 
@@ -24,11 +25,6 @@ pub fn time_text(ts: Ts) -> String {
         .to_zoned(output_zone())
         .strftime("%Y-%m-%d %H:%M:%S %Z")
         .to_string()
-}
-
-/// A number with a noun: `1 pump`, `2 pumps`.
-pub fn counted(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// The first ten names, and how many are left out.
