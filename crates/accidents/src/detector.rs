@@ -341,9 +341,10 @@ pub fn deletes_data(query: &str) -> bool {
     !statements::losses("", query).is_empty()
 }
 
-/// Whether the table belongs to TiDB or to one of our programs.
+/// Whether the table belongs to TiDB, to BR or to one of our programs.
 pub(crate) fn is_internal(database: &str, table: &str) -> bool {
     database.starts_with(SCRATCH_PREFIX)
+        || database.starts_with(binlog_catalog::internals::BR_DATABASES)
         || table.starts_with(SCRATCH_PREFIX)
         || SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(database))
 }

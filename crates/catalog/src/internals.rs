@@ -11,7 +11,7 @@ pub use crate::cursor::{Cursor, split_at_commas};
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;
 pub use crate::ddl::text_table::table_of_definition;
-pub use crate::history::imports::{ImportScope, ImportedTable};
+pub use crate::history::imports::{BR_DATABASES, ImportScope, ImportedTable};
 pub use crate::history::reload::{Reload, ReloadCause};
 pub use crate::history::ttl::{TtlRule, has_ttl};
 pub use crate::later_names::{NameInUse, later_names};

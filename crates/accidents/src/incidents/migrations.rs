@@ -13,6 +13,7 @@ use super::outline::{Outline, Verb, is_scratch};
 use super::runs::{BULK_ROWS, MAX_PAUSE_MILLIS};
 use crate::accident::Undone;
 use crate::damage::{Damage, DamagedTable, damaged_tables};
+use crate::detector::is_internal;
 use crate::sample::definition_bytes;
 
 /// The INSERTs of a load follow each other within this time.
@@ -169,7 +170,7 @@ fn does_harm(ddl: &HarmfulDdl) -> bool {
 }
 
 /// A foreign key that was never enforced is only worth a note beside other harm.
-fn needs_rescue(ddl: &HarmfulDdl) -> bool {
+pub(super) fn needs_rescue(ddl: &HarmfulDdl) -> bool {
     ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.iter().all(LostPart::is_unenforced_key)
 }
 
@@ -203,6 +204,11 @@ impl Migration {
         for change in &ddl.changes {
             match change {
                 SchemaChange::CreateTable(table) => self.add_creation(table),
+                // An empty table or a new view makes no incident, but returns with its database.
+                SchemaChange::DropDatabase { tables, .. } if harmful.loses_data => {
+                    let is_own = |one: &&TableRef| !is_internal(&one.schema, &one.table.name);
+                    harmful.tables = tables.iter().filter(is_own).cloned().collect();
+                }
                 // These bring rows under a name without a transaction.
                 SchemaChange::ExchangePartition { .. }
                 | SchemaChange::RenameTable { .. }

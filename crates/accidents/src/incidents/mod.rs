@@ -2,11 +2,12 @@
 //! rules.
 //!
 //! `outline` sums each transaction up. `runs` groups similar ones, and decides which groups stand
-//! out. `migrations` groups DDLs. If pumps have only counted a part of the range, `peaks` tells
+//! out. `migrations` groups DDLs, and `databases` separates unrelated ones. If pumps have only counted a part of the range, `peaks` tells
 //! which minutes must be read. `recent` applies the same rules inside a pump. `rescues` knows the
 //! earlier rescues.
 
 mod chosen;
+mod databases;
 mod distinct_rows;
 mod incident;
 mod migrations;
@@ -162,6 +163,17 @@ impl Finder {
     pub fn incidents_with_repeated_writes(&self, range: Range) -> Vec<Incident> {
         let accidents = self.detector.accidents();
         self.with_states(self.find(range, &accidents), &accidents)
+    }
+
+    /// Splits DDLs in unrelated databases into separate incidents, newest first. An incident that
+    /// has been rescued as a whole stays whole.
+    pub fn by_database(&self, incident: Incident) -> Vec<Incident> {
+        if incident.ddls.len() < 2 || !self.rescues_of(&incident).is_empty() {
+            return vec![incident];
+        }
+        let mut parts = databases::split(incident);
+        parts.retain(|part| part.ddls.iter().any(migrations::needs_rescue));
+        self.with_states(parts, &self.detector.accidents())
     }
 
     /// The runs that are too small to stand out, newest first.

@@ -398,3 +398,35 @@ fn an_index_whose_twin_stays_is_no_member_but_is_remembered() {
     assert_eq!([&events[..1], &events].map(|events| sizes(events, &[])), [vec![], vec![1]]);
     assert_eq!(finder(&events, &[]).incidents(range())[0].ddls[0].replaced_indexes[0].name, "twin");
 }
+
+fn in_database(database: &str, name: &str) -> TableRef {
+    TableRef { schema: database.into(), ..table(name) }
+}
+
+#[test]
+fn a_dropped_database_has_its_newest_objects_although_they_have_no_rows() {
+    let database = binlog_catalog::Database { name: "d".into(), ..Default::default() };
+    let drop = |tables: &[&str]| {
+        let tables = tables.iter().map(|name| table(name)).collect();
+        ddl(3, SchemaChange::DropDatabase { database: database.clone().into(), tables })
+    };
+    let create = ddl(1, SchemaChange::CreateTable(table("new")));
+    let incidents = finder(&[create.clone(), drop(&["items", "new"])], &[]).incidents(range());
+    assert_eq!(incidents[0].tables().len(), 2);
+    assert_eq!(sizes(&[create, drop(&["new"])], &[]), [0; 0]);
+}
+
+#[test]
+fn ddls_in_unrelated_databases_are_separate_incidents_and_those_of_br_are_none() {
+    let mut child = in_database("child", "c");
+    let definition = Arc::make_mut(&mut child.table);
+    definition.foreign_keys = vec!["fk".into()];
+    definition.json = r#"{"fk_info": [{"ref_schema": {"O": "A"}}]}"#.into();
+    let checkpoint = in_database("__TiDB_BR_Temporary_Snapshot_Restore_Checkpoint", "data");
+    let tables = [in_database("a", "t"), in_database("b", "t"), checkpoint, child];
+    let drops = tables.into_iter().zip(1..).map(|(one, at)| ddl(at, SchemaChange::DropTable(one)));
+    let finder = finder(&Vec::from_iter(drops), &[]);
+    let parts = finder.by_database(finder.incidents(range()).remove(0));
+    let names = |one: &Incident| Vec::from_iter(one.tables().iter().map(ToString::to_string));
+    assert_eq!(Vec::from_iter(parts.iter().map(names)), [vec!["b.t"], vec!["a.t", "child.c"]]);
+}

@@ -15,7 +15,8 @@ use crate::TableKind;
 use crate::ddl::split_statements;
 use crate::meta::{Job, job_type, partition_ids};
 
-const BR_DATABASES: &str = "__TiDB_BR_Temporary_";
+/// The prefix of the databases in which BR keeps its checkpoints.
+pub const BR_DATABASES: &str = "__TiDB_BR_Temporary_";
 const SNAPSHOT_CHECKPOINT: &str = "__TiDB_BR_Temporary_Snapshot_Restore_Checkpoint";
 const LOG_CHECKPOINT: &str = "__TiDB_BR_Temporary_Log_Restore_Checkpoint";
 /// See `brComment` in <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/gluetidb/glue.go#L35>.

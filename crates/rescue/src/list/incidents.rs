@@ -36,10 +36,16 @@ impl IncidentSearch<'_> {
         let found = search(self.source, &table_rows, self.context).await?;
         let mut incidents = Vec::new();
         for incident in found.finder.incidents_with_repeated_writes(self.source.range) {
-            if !self.rests_on_old_statistics(&incident).await {
-                incidents.push(incident);
+            if self.rests_on_old_statistics(&incident).await {
+                continue;
+            }
+            // Earlier releases and `activity` print one id for DDLs in unrelated databases.
+            match self.ids.contains(&&incident.id()) {
+                true => incidents.push(incident),
+                false => incidents.extend(found.finder.by_database(incident)),
             }
         }
+        incidents.sort_by_key(|incident| Reverse(incident.first()));
         let finder = &found.finder;
         let settings = &self.cluster.settings;
         let allows =
