@@ -23,6 +23,9 @@ pub struct Plan {
     /// The mistaken transactions. They may be too many for one row, so they are stored apart.
     #[serde(skip)]
     pub transactions: BTreeSet<RecordId>,
+    /// The `transactions` outside of the user's own selection. Only the running command knows them.
+    #[serde(skip)]
+    pub inferred: BTreeSet<RecordId>,
     /// The DDLs that have removed data. Mistaken inserts into a dropped table are a load.
     pub ddls: Vec<DdlMistake>,
     /// `None`: all changes of the transactions are mistakes.
@@ -30,6 +33,9 @@ pub struct Plan {
     /// The groups that the user has kept with `-except`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub kept_groups: BTreeSet<String>,
+    /// The digest of the findings that the user has dismissed with `-dismiss`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dismissed: Option<String>,
     /// Binlogs lack the transactions, which are the deletes of a TTL.
     pub needs_capture: bool,
     /// The labels no longer count. What the runs have written is still skipped.

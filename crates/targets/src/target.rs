@@ -45,6 +45,8 @@ pub struct Target {
     pub reset_numbers: BTreeSet<String>,
     /// A load has inserted the row, and the old table lacked it.
     pub is_only_loaded: bool,
+    /// One of its mistakes is among [`Plan::inferred`](crate::Plan::inferred).
+    pub is_inferred: bool,
     /// Rows with a common link may be the halves of an update.
     pub links: Vec<Link>,
     /// The plans with labels in the row.
@@ -102,6 +104,7 @@ pub enum Obstacle {
     Definition(String),
     OtherHalf,
     ValueTaken { index: String, holder: String },
+    IdTaken { holder: String },
     NoParent { key: String, parent: String },
     HasChild { key: String, child: String },
 }
@@ -168,6 +171,7 @@ impl Target {
             is_reset_by_others: false,
             reset_numbers: BTreeSet::new(),
             is_only_loaded: false,
+            is_inferred: false,
             links: Vec::new(),
             plans: PlanSet::new(),
             past: Past::default(),
@@ -245,6 +249,7 @@ impl fmt::Display for Obstacle {
             Obstacle::ValueTaken { index, holder } => {
                 write!(f, "{holder} has its value in the unique key {index}")
             }
+            Obstacle::IdTaken { holder } => write!(f, "{holder} has its AUTO_INCREMENT value"),
             Obstacle::NoParent { key, parent } => {
                 write!(f, "its foreign key {key} needs {parent}, which does not return")
             }

@@ -52,7 +52,7 @@ pub use copied_tables::{CopiedTable, SideRow};
 pub use described::parts;
 pub use journal::DDL_UNDO_COPYING;
 pub use old_rows::OldRowVisitor;
-pub use report::DdlUndoReport;
+pub use report::{DdlUndoReport, OldRowCount};
 pub use rescue_step::{Goal, RescueStep};
 pub use rows::orphan_sql;
 

@@ -24,9 +24,22 @@ pub struct DdlUndoReport {
     pub differences: Vec<String>,
     /// After [`Goal::Copy`](crate::Goal::Copy): the first free id of each table.
     pub next_ids: Vec<(binlog_catalog::internals::QualifiedName, u64)>,
+    /// After a dry run: the old rows of each table that has lost values.
+    pub old_rows: Vec<OldRowCount>,
     lines: Vec<String>,
     problem_count: usize,
     is_dry_run: bool,
+}
+
+/// The rows that the undo would restore in one table, if none has a conflict.
+#[derive(Clone, Debug)]
+pub struct OldRowCount {
+    /// The present name of the table.
+    pub table: binlog_catalog::internals::QualifiedName,
+    /// `None`: only the undo itself can count them.
+    pub rows: Option<u64>,
+    /// The rows still exist, and have lost only some columns.
+    pub are_columns: bool,
 }
 
 impl DdlUndoReport {
@@ -44,6 +57,7 @@ impl DdlUndoReport {
             newer_columns: Default::default(),
             lines: vec![format!("the DDL at {through} ({time}): {}", words.join(" "))],
             next_ids: Vec::new(),
+            old_rows: Vec::new(),
             problem_count: 0,
             is_dry_run,
         }

@@ -2,7 +2,7 @@
 
 use binlog_accidents::damage::Damage;
 use binlog_catalog::Column;
-use binlog_catalog::internals::DDL_UNDO_FINISHED;
+use binlog_catalog::internals::{DDL_UNDO_FINISHED, QualifiedName};
 use binlog_database::Grants;
 use binlog_snapshot::SCHEMA;
 use binlog_task::Error;
@@ -10,6 +10,7 @@ use binlog_task::error::undo_ddl::DdlUndoError;
 
 use super::journal::{self, Stage};
 use super::old_rows::OldRows;
+use super::report::OldRowCount;
 use super::rescue_step::Goal;
 use super::run::{Run, TableUndo};
 use super::server::failed;
@@ -46,16 +47,24 @@ pub(super) async fn show_plan(
     for table in tables {
         let name = table.name();
         let side = &table.entry.side;
+        let mut rows = Some(0);
         if table.entry.stage >= Stage::Copied {
             let count = side.count(&mut run.server).await?;
+            rows = Some(count);
             run.report.say(format!("{name}: {count} rows of an earlier run wait in {side}"));
         } else if table.has_side_table() {
-            let count = old_rows.count(table).await?;
-            let count = count.map_or("the".to_owned(), |count| count.to_string());
+            rows = old_rows.count(table).await?;
+            let count = rows.map_or("the".to_owned(), |count| count.to_string());
             run.report.say(format!("{name}: would copy {count} old rows into {side}"));
         }
         let obstacle = obstacle(run, table).await?;
-        match obstacle.or_else(|| columns::why_values_stay(table)) {
+        let obstacle = obstacle.or_else(|| columns::why_values_stay(table));
+        run.report.old_rows.extend(obstacle.is_none().then(|| OldRowCount {
+            table: QualifiedName::of(&table.lineage.table),
+            rows,
+            are_columns: !table.damage.columns().is_empty(),
+        }));
+        match obstacle {
             Some(why) => run.report.problem(format!("{name}: {why}")),
             None if !table.damage.columns().is_empty() => {
                 column_plan(table).into_iter().for_each(|line| run.report.say(line))

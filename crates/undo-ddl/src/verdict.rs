@@ -17,7 +17,11 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
         compare_definitions(run, table).await?;
     }
     if matches!(table.damage, Damage::Dropped) && !table.is_blocked {
-        name_omissions(run, table).await?;
+        let live = &table.lineage.table;
+        match run.server.has_table(&live.schema, &live.table.name).await? {
+            true => name_omissions(run, table).await?,
+            false => table.problems.push("it existed before the DDL, but is missing".to_owned()),
+        }
     }
     name_narrowed_columns(table);
     let name = table.name();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use binlog_database::Session;
-use binlog_targets::{Conflict, Fate, OldRow, Target, Targets};
+use binlog_targets::{Conflict, Fate, Obstacle, OldRow, Target, Targets};
 use binlog_task::reading::producer::Producer;
 use binlog_types::CommitTs;
 
@@ -25,7 +25,9 @@ fn treatment(target: &Target, row: &OldRow, has_failed: bool) -> Option<Treatmen
         (Fate::Move, _) => None,
         _ if why_left(target, has_failed).is_none() => Some(Treatment::Discard),
         _ if !row.is_whole => None,
-        (Fate::Stays, Some(Conflict::KeyTaken)) => Some(Treatment::Release),
+        (Fate::Stays, Some(Conflict::KeyTaken)) | (Fate::Left(Obstacle::IdTaken { .. }), _) => {
+            Some(Treatment::Release)
+        }
         _ => Some(Treatment::Hold),
     }
 }

@@ -81,6 +81,7 @@ struct OpenRow<'a> {
     altered: &'a BTreeSet<usize>,
     replay: Replay<'a>,
     last: Option<NetChange>,
+    is_inferred: bool,
 }
 
 impl<'a> OpenRow<'a> {
@@ -94,10 +95,12 @@ impl<'a> OpenRow<'a> {
             Some(_) => Replay::Keyed(KeyedRow::new(scope, first)),
             None => Replay::Keyless(Copies::new(scope)),
         };
-        OpenRow { scope, halves, altered, replay, last: None }
+        OpenRow { scope, halves, altered, replay, last: None, is_inferred: false }
     }
 
     fn add(&mut self, change: Change) {
+        let mut plans = change.plans.iter().map(|at| &self.scope.facts.plans[*at]);
+        self.is_inferred |= plans.any(|plan| plan.inferred.contains(&change.record));
         if let Replay::Keyless(copies) = &mut self.replay {
             copies.note(&change);
         }
@@ -137,6 +140,7 @@ impl<'a> OpenRow<'a> {
             Replay::Keyless(copies) => copies.finish(self.scope, targets),
         }
         for target in targets.iter_mut().filter(|target| target.fate != Fate::Stays) {
+            target.is_inferred = self.is_inferred;
             if let Err(reason) = fit(self.scope, self.altered, target) {
                 target.fate = Fate::Left(Obstacle::Definition(reason));
             }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::RangeInclusive;
 
-use binlog_catalog::Row;
+use binlog_catalog::{Column, Row, Table, flag};
 use binlog_changes::Sorter;
 use binlog_task::Error;
 use binlog_types::TableId;
@@ -24,6 +24,8 @@ pub(super) enum Tie {
     Unique(u32),
     /// The position in [`Facts::foreign_keys`].
     ForeignKey(u32),
+    /// The value of an [`unenforced_id`].
+    GeneratedId,
 }
 
 /// How a row stands to a value. The claims are sorted in this order.
@@ -101,6 +103,7 @@ impl<'a> Claims<'a> {
         for ((index, hash), stance) in stances(&now, &wanted, &past) {
             claims.push((hash, claim(Tie::Unique(index as u32), stance)));
         }
+        claims.extend(id_claim(target).map(|(id, stance)| (id, claim(Tie::GeneratedId, stance))));
         self.add_references(row, target, &mut claims);
         claims.iter().try_for_each(|(value, claim)| self.store(*value, claim))
     }
@@ -181,6 +184,7 @@ impl<'a> Claims<'a> {
             Tie::Halves => (0, 0),
             Tie::Unique(index) => (1, index),
             Tie::ForeignKey(key) => (2, key),
+            Tie::GeneratedId => (3, 0),
         };
         let key = [&[kind][..], &number.to_be_bytes(), &value.to_be_bytes(), &[claim.stance as u8]];
         let mut rest = [&claim.row.to_be_bytes()[..], &[claim.may_cascade.into()]].concat();
@@ -201,6 +205,29 @@ impl<'a> Claims<'a> {
             Ok(())
         })
     }
+}
+
+/// The AUTO_INCREMENT column, if no unique index keeps its values from occurring twice.
+pub(super) fn unenforced_id(table: &Table) -> Option<&Column> {
+    let id = table.columns.iter().find(|column| column.ty.flag & flag::AUTO_INCREMENT != 0)?;
+    let mut unique = table.indexes.iter().filter(|index| index.unique);
+    let is_enforced =
+        unique.any(|index| matches!(&index.columns[..], [only] if only.offset == id.offset));
+    (!is_enforced).then_some(id)
+}
+
+/// A TRUNCATE resets the counter, so a row of the application may have the id of an old one.
+fn id_claim(target: &Target) -> Option<(u64, Stance)> {
+    let table = &target.table.table;
+    let stance = match target.now {
+        Some(_) if target.plans.is_empty() => Stance::Keeps,
+        None if !target.old_rows.is_empty() => Stance::Wants,
+        _ => return None,
+    };
+    let column = std::slice::from_ref(&unenforced_id(table)?.name);
+    let mut hasher = DefaultHasher::new();
+    (table.id, comparable_values(table, target.wanted.as_ref()?, column)?).hash(&mut hasher);
+    Some((hasher.finish(), stance))
 }
 
 fn stances<T: Copy + PartialEq>(now: &[T], wanted: &[T], earlier: &[T]) -> Vec<(T, Stance)> {
@@ -228,7 +255,7 @@ fn decode<'a>(key: &'a [u8], rest: &[u8]) -> Option<(&'a [u8], Claim)> {
     let (written_at, time) = rest.split_first_chunk()?;
     let time = time.first_chunk().zip(time.last_chunk());
     let claim = Claim {
-        tie: *[Tie::Halves, Tie::Unique(number), Tie::ForeignKey(number)]
+        tie: *[Tie::Halves, Tie::Unique(number), Tie::ForeignKey(number), Tie::GeneratedId]
             .get(usize::from(*kind))?,
         stance: *STANCES.get(usize::from(*stance))?,
         row: u32::from_be_bytes(*row),

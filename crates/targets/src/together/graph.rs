@@ -49,6 +49,11 @@ impl Graph {
         match (claim.tie, claim.stance) {
             (Tie::Halves, _) => self.add_half(&claim),
             (Tie::Unique(_), Stance::Wants) => self.add_wish(&claim),
+            (Tie::GeneratedId, Stance::Wants)
+                if let Some(holder) = self.first(&[Stance::Keeps]) =>
+            {
+                self.block(claim.row, &holder);
+            }
             (_, Stance::Refers | Stance::WillRefer) => self.add_child(&claim),
             (_, Stance::StopsReferring) => self.add_former_child(&claim),
             _ => {}

@@ -16,7 +16,7 @@ use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::key_text;
 use fixedbitset::FixedBitSet;
 
-use self::claims::{Claims, Tie};
+use self::claims::{Claims, Tie, unenforced_id};
 use self::graph::{Blocker, Graph};
 use crate::alone::for_each_target;
 use crate::facts::Facts;
@@ -51,7 +51,10 @@ pub(crate) fn may_have_units(labelled: &LabelledChanges) -> bool {
 pub(crate) fn decide(labelled: &mut LabelledChanges, masks: &Masks) -> Result<Decisions, Error> {
     let has = |name| labelled.lineages.iter().any(|one| is_named(&one.present().table, name));
     let mut keys = labelled.facts.foreign_keys.iter();
-    if !keys.any(|one| has(&one.key.parent) && has(&one.key.child)) && !may_have_units(labelled) {
+    let may_reuse_ids = !labelled.facts.copies.is_empty()
+        && labelled.lineages.iter().any(|one| unenforced_id(&one.present().table.table).is_some());
+    let has_references = keys.any(|one| has(&one.key.parent) && has(&one.key.child));
+    if !has_references && !may_reuse_ids && !may_have_units(labelled) {
         return Ok(Decisions::default());
     }
     let mut graph = graph_of(labelled, FixedBitSet::new())?;
@@ -128,6 +131,7 @@ impl Decisions {
         let other = self.names.get(&blocker.row).map_or("another row", String::as_str).to_owned();
         match blocker.tie {
             Tie::Halves => Obstacle::OtherHalf,
+            Tie::GeneratedId => Obstacle::IdTaken { holder: other },
             Tie::Unique(at) => {
                 let index = target.table.table.indexes[at as usize].name.clone();
                 Obstacle::ValueTaken { index, holder: other }

@@ -1,5 +1,7 @@
 //! Moves rows from the side table into the live table. It never changes a row that is there.
 
+use binlog_accidents::damage::Damage;
+use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{Column, Table};
 use binlog_database::names::backtick;
 use binlog_task::Error;
@@ -23,6 +25,8 @@ struct Insert {
     same_value_sql: String,
     /// A new row may equal an old one by chance, if a counter has given it the same id.
     has_id_counter: bool,
+    /// The sorted result of [`rows_with_reused_ids`].
+    reused_ids: Vec<u64>,
     /// Empty: no column has another type.
     would_change: String,
 }
@@ -33,12 +37,45 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     }
     let live = run.server.describe(&table.lineage.table).await?;
     let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
-    let mut insert = Insert::new(table, &live, &pairs);
+    let reused_ids = rows_with_reused_ids(run, table, &live, &pairs).await?;
+    let mut insert = Insert { reused_ids, ..Insert::new(table, &live, &pairs) };
     let mut condition = MAY_RETURN.to_owned();
     if run.rescue.is_some() {
         condition += &format!(" AND NOT {}", RowState::Held.sql());
     }
     for_each_batch(run, table, &condition, &mut insert).await
+}
+
+/// Finds the old rows whose generated id a newer row has received. A unique index does not detect
+/// them if it has further columns, as every unique index of a partitioned table may have.
+async fn rows_with_reused_ids(
+    run: &mut Run<'_>,
+    table: &TableUndo,
+    live: &Table,
+    pairs: &[ColumnPair],
+) -> Result<Vec<u64>, Error> {
+    let is_id = |pair: &&ColumnPair| {
+        id_counter_of(table).is_some_and(|(id, _)| pair.side.name.is_same_name(&id.name))
+    };
+    let Some(id) = pairs.iter().find(is_id) else { return Ok(Vec::new()) };
+    let is_enforced = live.indexes.iter().any(|index| {
+        index.unique && matches!(&index.columns[..], [only] if only.offset == id.live.offset)
+    });
+    // Only these DDLs reset the counter.
+    if is_enforced || !(matches!(table.damage, Damage::Truncated) || table.lineage.is_adopted) {
+        return Ok(Vec::new());
+    }
+    let side = &table.entry.side;
+    let is_reused = format!(
+        "EXISTS (SELECT 1 FROM {} l WHERE {})",
+        quoted(&table.lineage.table),
+        id.equal_sql()
+    );
+    let rows = side.find(&mut run.server, &is_reused, usize::MAX >> 1).await?;
+    // Rows may share an id by design, as the versions of a document do.
+    let repeats =
+        format!("SELECT COUNT({0}) - COUNT(DISTINCT {0}) FROM {1} s", id.in_side(), side.quoted());
+    Ok(if rows.is_empty() || run.server.number(&repeats).await? > 0 { Vec::new() } else { rows })
 }
 
 impl Insert {
@@ -59,6 +96,7 @@ impl Insert {
                 .collect(),
             key: key.and_then(|offsets| offsets.into_iter().map(pair_at).collect()),
             has_id_counter: id_counter_of(table).is_some(),
+            reused_ids: Vec::new(),
             same_value_sql: same_value_sql.join(" AND "),
             would_change: would_change.join(" OR "),
         }
@@ -83,6 +121,12 @@ impl Insert {
         table: &mut TableUndo,
         rows: &mut Vec<u64>,
     ) -> Result<(), Error> {
+        let is_reused = |row: &mut u64| self.reused_ids.binary_search(row).is_ok();
+        let reused = Vec::from_iter(rows.extract_if(.., is_reused));
+        table.entry.side.mark(&mut run.server, &reused, RowState::Conflict).await?;
+        if rows.is_empty() {
+            return Ok(());
+        }
         for index in &self.unique_indexes {
             let join = Join::new(&mut run.server, table, index, rows).await?;
             let mut taken = join.find(&mut run.server, rows, "TRUE").await?;
