@@ -132,7 +132,7 @@ pub(super) fn known_difference<'a>(state: &TableState, doubts: &'a [Doubt]) -> O
     // The difference outlasts `binlogctl trust`. It does not stop the copy that its own comparison
     // has requested. A view has no rows to lose.
     let (as_of, _) = state.differences.as_ref()?;
-    (state.copy.is_none() && !state.is_view && !follows_import(*as_of, doubts))
+    (state.differs() && state.copy.is_none() && !state.is_view && !follows_import(*as_of, doubts))
         .then_some(FOUND_DIFFERENCE)
 }
 
@@ -167,6 +167,12 @@ mod tests {
         };
         assert!(!is_protected(10, &import));
         assert!(is_protected(9, &import) && is_protected(10, &[]));
+        let copied = TableState {
+            differences: Some((CommitTs::new(9), Vec::new())),
+            copied_as_of: Some(CommitTs::new(20)),
+            ..TableState::default()
+        };
+        assert_eq!(known_difference(&copied, &[]), None);
     }
 
     #[test]
