@@ -15,6 +15,8 @@ use crate::server::quoted;
 use crate::side_table::{MAY_RETURN, RowState, among, subtract};
 use crate::zone;
 
+const ROWS_PER_MARK: usize = 2000;
+
 struct Insert {
     /// `INSERT … SELECT`, without its condition.
     statement: String,
@@ -25,7 +27,7 @@ struct Insert {
     same_value_sql: String,
     /// A new row may equal an old one by chance, if a counter has given it the same id.
     has_id_counter: bool,
-    /// The sorted result of [`rows_with_reused_ids`].
+    /// The sorted result of [`mark_reused_ids`].
     reused_ids: Vec<u64>,
     /// Empty: no column has another type.
     would_change: String,
@@ -37,22 +39,23 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     }
     let live = run.server.describe(&table.lineage.table).await?;
     let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
-    let reused_ids = rows_with_reused_ids(run, table, &live, &pairs).await?;
-    let mut insert = Insert { reused_ids, ..Insert::new(table, &live, &pairs) };
     let mut condition = MAY_RETURN.to_owned();
     if run.rescue.is_some() {
         condition += &format!(" AND NOT {}", RowState::Held.sql());
     }
+    let reused_ids = mark_reused_ids(run, table, &live, &pairs, &condition).await?;
+    let mut insert = Insert { reused_ids, ..Insert::new(table, &live, &pairs) };
     for_each_batch(run, table, &condition, &mut insert).await
 }
 
-/// Finds the old rows whose generated id a newer row has received. A unique index does not detect
+/// Marks the old rows whose generated id a newer row has received. A unique index does not detect
 /// them if it has further columns, as every unique index of a partitioned table may have.
-async fn rows_with_reused_ids(
+async fn mark_reused_ids(
     run: &mut Run<'_>,
     table: &TableUndo,
     live: &Table,
     pairs: &[ColumnPair],
+    may_return: &str,
 ) -> Result<Vec<u64>, Error> {
     let is_id = |pair: &&ColumnPair| {
         id_counter_of(table).is_some_and(|(id, _)| pair.side.name.is_same_name(&id.name))
@@ -66,16 +69,18 @@ async fn rows_with_reused_ids(
         return Ok(Vec::new());
     }
     let side = &table.entry.side;
-    let is_reused = format!(
-        "EXISTS (SELECT 1 FROM {} l WHERE {})",
-        quoted(&table.lineage.table),
-        id.equal_sql()
-    );
+    let live = quoted(&table.lineage.table);
+    let mut is_reused =
+        format!("{may_return} AND EXISTS (SELECT 1 FROM {live} l WHERE {})", id.equal_sql());
+    // Old rows may share an id, so once some have returned, only the earlier marks count.
+    if table.entry.returned_rows > 0 {
+        is_reused += &format!(" AND {}", RowState::Conflict.sql());
+    }
     let rows = side.find(&mut run.server, &is_reused, usize::MAX >> 1).await?;
-    // Rows may share an id by design, as the versions of a document do.
-    let repeats =
-        format!("SELECT COUNT({0}) - COUNT(DISTINCT {0}) FROM {1} s", id.in_side(), side.quoted());
-    Ok(if rows.is_empty() || run.server.number(&repeats).await? > 0 { Vec::new() } else { rows })
+    for some in rows.chunks(ROWS_PER_MARK) {
+        side.mark(&mut run.server, some, RowState::Conflict).await?;
+    }
+    Ok(rows)
 }
 
 impl Insert {
@@ -121,9 +126,7 @@ impl Insert {
         table: &mut TableUndo,
         rows: &mut Vec<u64>,
     ) -> Result<(), Error> {
-        let is_reused = |row: &mut u64| self.reused_ids.binary_search(row).is_ok();
-        let reused = Vec::from_iter(rows.extract_if(.., is_reused));
-        table.entry.side.mark(&mut run.server, &reused, RowState::Conflict).await?;
+        subtract(rows, &self.reused_ids);
         if rows.is_empty() {
             return Ok(());
         }

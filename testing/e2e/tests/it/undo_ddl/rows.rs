@@ -262,17 +262,15 @@ async fn each_run_names_a_part_of_an_unknown_kind_until_it_is_back() {
 
 #[tokio::test]
 #[ignore = "needs a server: ./dev test --all"]
-async fn a_reused_id_inside_a_composite_key_is_a_conflict_unless_old_rows_share_ids() {
+async fn a_reused_id_inside_a_composite_key_is_a_conflict_but_old_rows_may_share_ids() {
     let mut shop = Shop::open().await;
     let definition = "(n INT AUTO_INCREMENT, d INT, UNIQUE KEY (n, d))";
-    for (name, rows, code, end) in [
-        ("events", "(1,1),(2,1),(3,1)", 1, "2 rows came back, 1 are left"),
-        ("versions", "(1,1),(1,2),(3,1)", 0, "3 rows came back, 0 are left"),
-    ] {
+    for (name, rows) in [("events", "(1,1),(2,1),(3,1)"), ("versions", "(1,1),(2,1),(2,2)")] {
         shop.create_with_backup(name, definition, rows).await;
         let ddl = shop.truncate(name).await;
         shop.write(name, ">1,9").await;
-        shop.undo(ddl, &[]).ends(code, end);
+        shop.undo(ddl, &[]).ends(1, "2 rows came back, 1 are left");
+        shop.undo(ddl, &[]).ends(1, "0 rows came back, 1 are left");
     }
     assert_eq!(shop.sql("SELECT * FROM events ORDER BY n"), "1 9,2 1,3 1");
 }
