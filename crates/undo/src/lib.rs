@@ -40,7 +40,7 @@ use reading::{SelectedChanges, read_changes};
 pub use cascades::Cascades;
 pub use database::guarded_run::{GuardedRun, RunSettings};
 pub use planning::builder::UndoBuilder;
-pub use planning::given_changes::{EachChange, GivenChanges};
+pub use planning::given_changes::{EachChange, GivenChange, GivenChanges};
 pub use planning::plan::UndoPlan;
 pub use planning::rows::changes_unique_key;
 pub use planning::selector::UndoScope;

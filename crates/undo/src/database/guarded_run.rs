@@ -37,7 +37,8 @@ pub struct RunSettings<'a> {
     pub batch_rows: usize,
 }
 
-/// Changes each row only if it is as expected. Saves the rows that it deletes.
+/// Changes each row only if it is as expected. Saves the rows that it deletes, and those that it
+/// overwrites by inference.
 pub struct GuardedRun(PartWriter);
 
 impl GuardedRun {
@@ -55,7 +56,9 @@ impl GuardedRun {
         plan.report_mut().common_flags = CommonFlags::of_report(settings.source, context);
         let report = plan.report().clone();
         let counts = plan.schedule.counts;
-        if counts.of(Stage::Deletes) + counts.of(Stage::Units) > 0 {
+        if counts.of(Stage::Deletes) + counts.of(Stage::Units) > 0
+            || plan.schedule.has_inferred_steps
+        {
             UNDO_ROWS.create(&mut table.session).await.map_err(failed)?;
         }
         check_columns(&mut table.session, &plan.schedule.reinserted_tables()).await?;
@@ -84,7 +87,7 @@ impl GuardedRun {
             plan: Arc::new(Mutex::new(plan)),
             exclusions: Default::default(),
             sampled_tables: HashSet::new(),
-            saves_deleted_rows: true,
+            saves_lost_rows: true,
         }))
     }
 

@@ -231,7 +231,7 @@ impl UndoInDatabase {
             plan: Arc::new(Mutex::new(plan)),
             exclusions: Default::default(),
             sampled_tables: HashSet::new(),
-            saves_deleted_rows: false,
+            saves_lost_rows: false,
         };
         if writer.undo.total > 0 {
             let start = if is_resumed { Start::Resume } else { Start::New(self.taken_back) };

@@ -38,7 +38,7 @@ pub(super) struct PartWriter {
     pub(super) exclusions: Exclusions,
     /// See [`GroupWriter::sampled_tables`].
     pub(super) sampled_tables: HashSet<TableId>,
-    pub(super) saves_deleted_rows: bool,
+    pub(super) saves_lost_rows: bool,
 }
 
 impl PartWriter {
@@ -179,9 +179,9 @@ impl PartWriter {
         if writer.must_repeat {
             return Err(UndoError::ConflictsKeepComing.into());
         }
-        if let Some(part) = part.filter(|_| self.saves_deleted_rows) {
+        if let Some(part) = part.filter(|_| self.saves_lost_rows) {
             SideTable { session, undo_id: &self.undo.id }
-                .save_deleted(part, &self.exclusions)
+                .save_lost_rows(part, &self.exclusions)
                 .await?;
         }
         if let Some(part) = part

@@ -7,6 +7,7 @@
 //! | `removed` | This step has removed a row. The statement inserts it as it was then. |
 //! | `left` | This step could not happen. The statement, if any, writes the wanted values. |
 //! | `deleted` | This step of a rescue was to delete a row. The statement inserts it. It stays. |
+//! | `replaced` | The same for a row that it was to overwrite, because of an inferred mistake. |
 //! | `more0002`, … | The next piece of such a statement, if it is too long for one row. |
 
 use std::ops::Range;
@@ -18,8 +19,8 @@ use binlog_task::Error;
 use super::differences::{ReadMode, failed, fetch_numbers};
 use super::obstacles::{Exclusions, Obstacle};
 use crate::planning::parts::{Part, Piece};
-use crate::planning::schedule::{Label, StepKind};
-use crate::sql::guarded_change::{GuardedChange, Phase};
+use crate::planning::schedule::Label;
+use crate::sql::guarded_change::{Guard, GuardedChange, Phase};
 use crate::sql::guarded_group::GuardedGroups;
 
 /// The rows that an undo has removed or left while a unit spanned transactions. The suffix of the
@@ -101,27 +102,31 @@ impl SideTable<'_> {
         self.insert(&values).await
     }
 
-    /// Saves the rows that the open transaction deletes for good.
-    pub(super) async fn save_deleted(
+    /// Saves the rows that the open transaction deletes for good, or overwrites by inference.
+    pub(super) async fn save_lost_rows(
         &mut self,
         part: &Part,
         exclusions: &Exclusions,
     ) -> Result<(), Error> {
         let mut values = String::new();
-        for group in part.groups.iter().filter(|group| group.phase() == Phase::Delete) {
+        for group in part.groups.iter().filter(|group| group.phase() != Phase::Insert) {
             for (index, change) in group.changes().iter().enumerate() {
                 let label = part.label(group, index);
-                if label.share == StepKind::Whole && !exclusions.contains(label) {
-                    let statement = insert_of_removed(change);
-                    let mut rest = statement.as_str();
-                    let more = (2..).map(|number| format!("more{number:04}"));
-                    for state in std::iter::once("deleted".to_owned()).chain(more) {
-                        let text;
-                        (text, rest) = rest.split_at(rest.floor_char_boundary(MAX_ENTRY_BYTES));
-                        self.add_entry(&mut values, &state, label, change, text).await?;
-                        if rest.is_empty() {
-                            break;
-                        }
+                let first_state = match label.phase_of_row(change) {
+                    _ if exclusions.contains(label) => continue,
+                    Phase::Delete => "deleted",
+                    _ if label.origin.is_inferred => "replaced",
+                    _ => continue,
+                };
+                let statement = insert_of_removed(change);
+                let mut rest = statement.as_str();
+                let more = (2..).map(|number| format!("more{number:04}"));
+                for state in std::iter::once(first_state.to_owned()).chain(more) {
+                    let text;
+                    (text, rest) = rest.split_at(rest.floor_char_boundary(MAX_ENTRY_BYTES));
+                    self.add_entry(&mut values, &state, label, change, text).await?;
+                    if rest.is_empty() {
+                        break;
                     }
                 }
             }
@@ -201,9 +206,9 @@ impl SideTable<'_> {
     }
 }
 
-/// Writes the INSERT of one copy of the row that `removal` deletes.
+/// Writes the INSERT of one copy of the row that `removal` deletes or overwrites.
 fn insert_of_removed(removal: &GuardedChange) -> String {
-    let mut insert = GuardedChange { copies: 1, ..removal.clone() };
+    let mut insert = GuardedChange { copies: 1, guard: Guard::Row, ..removal.clone() };
     insert.wanted = insert.expected.take();
     let mut open = GuardedGroups::new(None);
     let mut groups = open.add(insert, 0);

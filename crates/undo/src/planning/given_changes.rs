@@ -14,8 +14,19 @@ use super::units::{Edges, Units};
 use crate::report::Conflict;
 use crate::sql::guarded_change::{GuardedChange, Phase};
 
-/// Takes the change of a row, and the links that tie it to others.
-pub type EachChange<'a> = dyn FnMut(GuardedChange, &[Link]) -> Result<(), Error> + 'a;
+/// The change of one row.
+#[derive(Debug)]
+pub struct GivenChange<'a> {
+    /// What to write.
+    pub change: GuardedChange,
+    /// Ties it to the changes of other rows.
+    pub links: &'a [Link],
+    /// It reverts a transaction that the user has not selected, so the present row is saved.
+    pub is_inferred: bool,
+}
+
+/// Takes the change of a row.
+pub type EachChange<'a> = dyn FnMut(GivenChange<'_>) -> Result<(), Error> + 'a;
 
 /// Describes changes that do not come from the undo's own planner.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +56,7 @@ impl GivenChanges<'_> {
         let mut edges = Edges::new(self.memory);
         let mut row = 0;
         if self.may_have_units {
-            list(&mut |change, links| {
+            list(&mut |GivenChange { change, links, .. }| {
                 row += 1;
                 edges.add_links(row, links)?;
                 edges.add_values(row, &change, self.compares_bytes)
@@ -58,14 +69,15 @@ impl GivenChanges<'_> {
         builder.rules.options.by_column = true;
         let mut plan = builder.finish(self.seen_through, &context.masks)?;
         let mut row = 0;
-        list(&mut |change, _| {
+        list(&mut |GivenChange { change, is_inferred, .. }| {
             row += 1;
             match units.place(row, &change) {
                 Ok(placement) => {
                     *plan.report_mut().row_count(&change.table, change.phase()) += change.copies;
                     plan.keyless.has_deletes |= change.phase() == Phase::Delete
                         && change.table.table.key_columns().is_none();
-                    plan.schedule.add(row, Origin::default(), change, placement)
+                    let origin = Origin { is_inferred, ..Origin::default() };
+                    plan.schedule.add(row, origin, change, placement)
                 }
                 Err(skip) => {
                     let conflict = Conflict::from_change(&change, skip.reason(), &context.masks);

@@ -80,11 +80,18 @@ pub(crate) struct Origin {
     pub(crate) changes: u64,
     pub(crate) first: CommitTs,
     pub(crate) last: CommitTs,
+    /// A rescue has inferred that one of them is a mistake, so the writer saves the present row.
+    pub(crate) is_inferred: bool,
 }
 
 impl From<&NetChange> for Origin {
     fn from(net: &NetChange) -> Self {
-        Origin { changes: net.selected_count, first: net.first_commit_ts, last: net.last_commit_ts }
+        Origin {
+            changes: net.selected_count,
+            first: net.first_commit_ts,
+            last: net.last_commit_ts,
+            is_inferred: false,
+        }
     }
 }
 
@@ -157,6 +164,8 @@ pub(crate) struct Schedule {
     /// The zone of `-app-zone`.
     pub(crate) chosen_zone: Option<WriteZone>,
     pub(crate) counts: StepCounts,
+    /// Whether any step has [`Origin::is_inferred`].
+    pub(crate) has_inferred_steps: bool,
     buffer: Vec<u8>,
 }
 
@@ -169,6 +178,7 @@ impl Schedule {
             planner,
             chosen_zone: None,
             counts: StepCounts::default(),
+            has_inferred_steps: false,
             buffer: Vec::new(),
         }
     }
@@ -183,6 +193,7 @@ impl Schedule {
     ) -> Result<(), Error> {
         let table = change.table.table.id;
         self.tables.entry(table).or_insert_with(|| change.table.clone());
+        self.has_inferred_steps |= origin.is_inferred;
         let label = Label {
             stage: placement.stage(&change),
             unit: placement.unit.unwrap_or(row as u64),
@@ -218,6 +229,7 @@ impl Schedule {
         out.put_u64(label.origin.changes);
         out.put_u64(label.origin.first.raw());
         out.put_u64(label.origin.last.raw());
+        out.put_u8(label.origin.is_inferred.into());
         out.put_i64(change.table.table.id.0);
         put_optional_row(out, change.expected.as_ref());
         put_optional_row(out, change.wanted.as_ref());
@@ -273,6 +285,7 @@ fn decode(mut key: &[u8], value: &[u8], tables: &BTreeMap<TableId, TableRef>) ->
             changes: value.try_get_u64().ok()?,
             first: CommitTs::new(value.try_get_u64().ok()?),
             last: CommitTs::new(value.try_get_u64().ok()?),
+            is_inferred: take_variant(value, &[false, true])?,
         },
     };
     let change = GuardedChange {

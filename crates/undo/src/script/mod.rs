@@ -144,7 +144,7 @@ fn write_end(plan: &UndoPlan, out: &mut dyn Write) -> io::Result<()> {
 }
 
 /// Describes the changes that a statement undoes.
-fn comment(Origin { changes, first, last }: Origin) -> String {
+fn comment(Origin { changes, first, last, .. }: Origin) -> String {
     if first == last {
         format!("{changes} change(s) at {}, commit_ts {first}", utc(first.ts()))
     } else {
