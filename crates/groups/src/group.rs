@@ -17,10 +17,40 @@ pub struct Group {
     pub reason: Reason,
     /// How many of its transactions the application would have had anyway.
     pub usual: u64,
-    /// Whether the evidence speaks for a mistake.
+    /// Whether the survey has counted it as a part of the mistake. That alone is no proposal.
     pub is_likely: bool,
+    /// Whether to revert it. `None`: there is not enough evidence for either answer.
+    pub proposal: Option<bool>,
+    /// For a [`Reason::Reference`], how the reference is known.
+    pub reference: Option<ReferenceSource>,
+    /// Why it counts as a mistake, if it does.
+    pub basis: Basis,
     /// The user's answer, or else what follows from the evidence.
     pub label: Label,
+}
+
+/// How certain it is that a reverted group was a mistake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Basis {
+    /// The user has selected it.
+    Selected,
+    /// It deletes the children of selected deletes, by a foreign key.
+    Declared,
+    /// It is a guess.
+    Inferred,
+}
+
+/// How a reference between two columns is known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReferenceSource {
+    /// The schema declares it.
+    ForeignKey,
+    /// The column is named after the parent table.
+    ColumnName,
+    /// The values match more closely than chance explains.
+    Values,
+    /// The values match, but small or consecutive ids often do.
+    ChanceValues,
 }
 
 /// What a rescue does with a group.
@@ -62,6 +92,8 @@ pub enum Reason {
     GoesOn,
     /// Its shape is rare outside of the period.
     Rare,
+    /// It has the shape and the rhythm of a selected loop, and occurs at no other time.
+    LoopBatch,
     /// It may be the last batch of a loop, or a single row of a dump.
     PossibleEnd,
     /// The timeline had no room for its keys.
@@ -81,17 +113,45 @@ pub enum Topic {
     Ties,
     /// Only their time does.
     Timing,
+    /// They have no proposal.
+    Undecided,
 }
 
 impl Group {
     /// `None`: it is no open question.
     pub fn topic(&self) -> Option<Topic> {
         (self.label == Label::Question).then_some(match self.reason {
-            Reason::Reference { .. } | Reason::SameRows | Reason::UsesInserts | Reason::Refill => {
-                Topic::Ties
-            }
+            _ if self.proposal.is_none() => Topic::Undecided,
+            _ if self.reference == Some(ReferenceSource::ChanceValues) => Topic::Timing,
+            Reason::Reference { .. } | Reason::SameRows | Reason::UsesInserts => Topic::Ties,
             _ => Topic::Timing,
         })
+    }
+
+    /// Whether it is an open question without a proposal.
+    pub fn is_undecided(&self) -> bool {
+        self.topic() == Some(Topic::Undecided)
+    }
+
+    /// Describes the evidence.
+    pub fn evidence(&self) -> String {
+        let reason = &self.reason;
+        let mut text = match (reason, self.reference) {
+            (Reason::Reference { child, parent }, Some(ReferenceSource::ChanceValues)) => {
+                format!("timing only: {child} may match {parent} by chance")
+            }
+            (_, Some(ReferenceSource::ForeignKey)) => format!("declared foreign key: {reason}"),
+            (_, Some(ReferenceSource::ColumnName)) => format!("inferred from the name: {reason}"),
+            (_, Some(_)) => format!("inferred from matching values: {reason}"),
+            (Reason::Rare | Reason::InStep, _) if self.proposal.is_none() && self.is_likely => {
+                "timing only: there is too little history to tell whether it is unusual".to_owned()
+            }
+            _ => reason.to_string(),
+        };
+        if self.usual > 0 {
+            text += &format!(", but about {} would be usual", self.usual);
+        }
+        text
     }
 }
 
@@ -108,23 +168,24 @@ pub(crate) fn digest(records: &[RecordId]) -> String {
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Reason::Named => "you have named it",
-            Reason::OtherValues => "other values than the rest of its group",
+            Reason::Named => "selected by you",
+            Reason::OtherValues => "writes other values than the rest of its group",
             Reason::Reference { child, parent } => return write!(f, "{child} refers to {parent}"),
             Reason::OtherClient => "seems to come from another client",
-            Reason::SameRows => "the same rows as the mistake",
+            Reason::SameRows => "changes the same rows as the incident",
             Reason::UsesInserts => {
                 "updates rows that the mistake has inserted. If you keep it, they stay"
             }
-            Reason::OtherIncident => "another incident of the list",
-            Reason::Refill => "fills a table that the mistake has emptied",
-            Reason::InStep => "in step with the mistake",
-            Reason::GoesOn => "a burst just before or after the mistake",
-            Reason::Rare => "rare at other times",
+            Reason::OtherIncident => "listed as another incident",
+            Reason::Refill => "inserts into a table after the incident emptied it",
+            Reason::InStep => "timing only: more frequent during the incident",
+            Reason::GoesOn => "timing only: a burst just before or after the incident",
+            Reason::Rare => "timing only: rare at other times",
+            Reason::LoopBatch => "has the shape and the rhythm of the selected loop",
             Reason::PossibleEnd => "perhaps the last rows of the loop or the dump",
-            Reason::Unchecked => "too many rows to look for ties",
-            Reason::Rescued => "another rescue has taken it back",
-            Reason::Usual => "usual at other times",
+            Reason::Unchecked => "too many rows to search for references",
+            Reason::Rescued => "already reverted by another rescue",
+            Reason::Usual => "no link to the incident",
         })
     }
 }
@@ -132,8 +193,19 @@ impl fmt::Display for Reason {
 impl fmt::Display for Topic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Topic::Ties => "their rows tie these groups to the mistake",
-            Topic::Timing => "only their time ties these groups to the mistake",
+            Topic::Ties => "these transactions change related rows",
+            Topic::Timing => "these transactions ran at the same time",
+            Topic::Undecided => "these transactions are undecided, and need your answer",
+        })
+    }
+}
+
+impl fmt::Display for Basis {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Basis::Selected => "selected",
+            Basis::Declared => "declared",
+            Basis::Inferred => "inferred",
         })
     }
 }

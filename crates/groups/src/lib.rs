@@ -15,7 +15,7 @@ mod survey;
 mod tests;
 mod timeline;
 
-pub use group::{Group, Label, Reason, Topic};
+pub use group::{Basis, Group, Label, Reason, ReferenceSource, Topic};
 pub use listing::{GroupId, ListedGroup};
 pub use survey::{Named, REACH_MILLIS, Survey, survey};
 pub use timeline::{DeclaredKey, Limits, Timeline};

@@ -12,6 +12,7 @@ use super::new_tables::starts_of_shapes;
 use super::period::{MIN_SLACK_MILLIS, Period};
 use super::rates::Times;
 use super::ties::{Tie, Ties};
+use crate::group::Reason;
 use crate::timeline::fields::{FieldId, Trace};
 use crate::timeline::{EntryId, Timeline, millis};
 
@@ -24,7 +25,8 @@ pub(super) struct Shapes<'a> {
     small_rows: Vec<u64>,
     /// With the values that all named transactions of the shape have.
     pub(super) named: BTreeMap<u32, Vec<Trace>>,
-    emptied: BTreeSet<QualifiedName>,
+    /// When the incident has first emptied each table.
+    emptied: BTreeMap<QualifiedName, CommitTs>,
 }
 
 impl<'a> Shapes<'a> {
@@ -36,13 +38,16 @@ impl<'a> Shapes<'a> {
     ) -> Self {
         let small_rows =
             |all: &Vec<EntryId>| if all.is_empty() { 0 } else { 2 * timeline.median_rows(all) };
+        let emptied = incident.ddls.iter().rev().flat_map(|harmful| {
+            harmful.emptied_tables().into_iter().map(|table| (table, harmful.ddl.commit_ts))
+        });
         Shapes {
             timeline,
             known,
             starts: starts_of_shapes(timeline, incident.first()),
             small_rows: by_shape.iter().map(small_rows).collect(),
             named: BTreeMap::new(),
-            emptied: incident.ddls.iter().flat_map(|harmful| harmful.emptied_tables()).collect(),
+            emptied: emptied.collect(),
         }
     }
 
@@ -65,7 +70,7 @@ impl<'a> Shapes<'a> {
                 is_named_shape: self.named.contains_key(&(shape as u32)),
                 is_refill: timeline.shapes[shape]
                     .iter()
-                    .all(|one| one.verb == Verb::Insert && self.emptied.contains(&one.table)),
+                    .all(|one| one.verb == Verb::Insert && self.emptied.contains_key(&one.table)),
                 rare_by_chance,
             };
             let by_size: (Vec<EntryId>, _) =
@@ -85,15 +90,28 @@ impl<'a> Shapes<'a> {
                 );
             }
         }
+        // An insert before the DDL has not filled the emptied table.
+        for finding in findings.iter_mut().filter(|one| one.reason == Reason::Refill) {
+            finding.entries.retain(|id| {
+                let commit_ts = timeline.entry(*id).record.commit_ts;
+                timeline.shape(*id).iter().all(|effect| self.emptied[&effect.table] < commit_ts)
+            });
+        }
+        findings.retain(|finding| !finding.entries.is_empty());
         findings
+    }
+
+    /// The time since which transactions of this shape would have been seen.
+    pub(super) fn observed_since(&self, shape: u32) -> CommitTs {
+        self.starts[shape as usize].max(self.known.after)
     }
 
     /// `entries` are sorted, and not empty.
     pub(super) fn times_of(&self, entries: &[EntryId]) -> Times {
-        let start = self.starts[self.timeline.entry(entries[0]).shape as usize];
+        let start = self.observed_since(self.timeline.entry(entries[0]).shape);
         Times {
             all: entries.iter().map(|id| self.timeline.time(*id)).collect(),
-            known: millis(start.max(self.known.after))..=millis(self.known.through),
+            known: millis(start)..=millis(self.known.through),
         }
     }
 

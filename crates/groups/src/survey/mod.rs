@@ -4,6 +4,7 @@
 //! weighs their `classes` by the `rates` around the `period`. The best findings become members.
 //! `odd_ones` and `bystanders` split the named groups, and `strangers` the others. `habits` tell
 //! whose next step a transaction is. `new_tables` says how much of the past is known.
+//! Finally, `proposals` decides which groups have enough evidence for a proposed answer.
 
 mod bystanders;
 mod classes;
@@ -12,6 +13,7 @@ mod habits;
 mod new_tables;
 mod odd_ones;
 mod period;
+mod proposals;
 mod rates;
 mod strangers;
 mod ties;
@@ -27,10 +29,11 @@ use self::evidence::{Finding, Weight};
 use self::habits::Habits;
 pub use self::period::REACH_MILLIS;
 use self::period::{Period, slack_of};
+use self::proposals::Proposer;
 use self::rates::MIN_BURST;
 use self::strangers::Strangers;
 use self::ties::{Standing, Ties, common_values};
-use crate::group::{Group, Label, Reason, digest};
+use crate::group::{Basis, Group, Label, Reason, digest};
 use crate::timeline::{EntryId, Timeline, millis};
 
 /// A usual click takes fewer than twenty.
@@ -162,6 +165,9 @@ fn group_of(timeline: &Timeline, finding: &Finding, may_grow: bool) -> Group {
         reason: finding.reason.clone(),
         usual: finding.usual.round() as u64,
         is_likely: finding.weight < Weight::Doubtful,
+        proposal: None,
+        reference: None,
+        basis: if finding.reason == Reason::Named { Basis::Selected } else { Basis::Inferred },
         label,
     }
 }
@@ -409,7 +415,9 @@ impl<'a> Growth<'a> {
         }))
     }
 
-    fn into_survey(self, groups: Vec<Group>) -> Survey {
+    fn into_survey(self, mut groups: Vec<Group>) -> Survey {
+        let Growth { timeline, incident, ref shapes, ref ties, period, .. } = self;
+        Proposer::new(timeline, incident, shapes, ties, period).propose(&mut groups);
         let before = |millis: i64| Ts::compose(millis.max(0).cast_unsigned(), 0).prev().into();
         Survey {
             groups,

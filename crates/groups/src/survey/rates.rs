@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::period::{MIN_SLACK_MILLIS, Period, REACH_MILLIS, Span, length};
 
 /// A burst has at most this chance among random arrivals.
-const BURST_CHANCE: f64 = 0.001;
+pub(super) const BURST_CHANCE: f64 = 0.001;
 pub(super) const MIN_BURST: usize = 3;
 /// A flank has so many slots. Steady work is seen in at least as many.
 const SLOTS: i64 = 3;

@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 
 use binlog_accidents::incidents::Verb;
 
-use crate::group::Reason;
+use super::rates::BURST_CHANCE;
+use crate::group::{Reason, ReferenceSource};
 use crate::names::{names_parent, names_table, words};
 use crate::timeline::fields::{FieldId, Fields, Trace};
 use crate::timeline::{EntryId, Timeline};
@@ -106,6 +107,8 @@ struct Link<'a> {
     relation: Relation,
     basis: Basis,
     values: &'a [Trace],
+    /// A learnt link whose matches chance does not explain.
+    is_significant: bool,
 }
 
 pub(super) struct Ties<'a> {
@@ -121,6 +124,8 @@ pub(super) struct Ties<'a> {
     breadths: HashMap<(FieldId, Standing), usize>,
     /// The shapes that have several members by a tie to a field.
     confirmed: BTreeSet<(u32, FieldId)>,
+    /// The child and the parent of each significant link.
+    significant: BTreeSet<(FieldId, FieldId)>,
 }
 
 impl<'a> Ties<'a> {
@@ -133,11 +138,31 @@ impl<'a> Ties<'a> {
             positions: HashMap::new(),
             breadths: HashMap::new(),
             confirmed: BTreeSet::new(),
+            significant: BTreeSet::new(),
         }
     }
 
     pub(super) fn of(&self, entry: EntryId) -> Option<Tie> {
         self.kinds[self.of_entries[entry as usize] as usize]
+    }
+
+    /// `None`: the tie is to the same rows.
+    pub(super) fn source_of(&self, tie: Tie) -> Option<ReferenceSource> {
+        let (child, parent) = match tie.relation {
+            Relation::Same => return None,
+            Relation::Child => (tie.field, tie.other_field),
+            Relation::Parent => (tie.other_field, tie.field),
+        };
+        let fields = &self.timeline.fields;
+        let mut declared = fields.declared.iter();
+        Some(match tie.basis {
+            Basis::Learnt if self.significant.contains(&(child, parent)) => ReferenceSource::Values,
+            Basis::Learnt => ReferenceSource::ChanceValues,
+            _ if declared.any(|key| fields.find(&key.child, &key.child_columns) == Some(child)) => {
+                ReferenceSource::ForeignKey
+            }
+            Basis::Known => ReferenceSource::ColumnName,
+        })
     }
 
     pub(super) fn parents_of(&self, field: FieldId) -> &[FieldId] {
@@ -211,7 +236,8 @@ impl<'a> Ties<'a> {
     /// The links of each field.
     fn known_links<'v>(&self, values: &Values<'v>) -> Vec<Vec<Link<'v>>> {
         let link = |relation, field: FieldId| {
-            Some(Link { relation, basis: Basis::Known, values: values.0.get(&field)? })
+            let values = values.0.get(&field)?;
+            Some(Link { relation, basis: Basis::Known, values, is_significant: false })
         };
         let mut links = vec![Vec::new(); self.parents.len()];
         for (field, parents) in self.parents.iter().enumerate() {
@@ -272,6 +298,7 @@ impl<'a> Ties<'a> {
                     relation: Relation::Child,
                     basis: Basis::Learnt,
                     values,
+                    is_significant: chance_of_match(&matched, values) < BURST_CHANCE,
                 });
             }
         }
@@ -308,6 +335,7 @@ impl<'a> Ties<'a> {
             other_verb,
             has_all_rows: 1 + verbs.count() == own.len(),
         };
+        self.significant.extend(link.is_significant.then_some((tie.field, tie.other_field)));
         if (tie.has_all_rows || tie.basis == Basis::Known)
             && self.of(entry).is_none_or(|known| self.rank(tie) < self.rank(known))
         {
@@ -317,6 +345,17 @@ impl<'a> Ties<'a> {
             });
         }
     }
+}
+
+/// Estimates the probability that an unrelated column has the `matched` ones of the sorted `keys`.
+///
+/// The model draws values between 1 and the largest key. Counters produce consecutive values, so a
+/// run of them is a single draw. To match all keys, the column must also hit the smallest one.
+fn chance_of_match(matched: &BTreeSet<u64>, keys: &[Trace]) -> f64 {
+    let [smallest, largest] = [keys[0], keys[keys.len() - 1]].map(|key| key.value().max(1) as f64);
+    let runs = matched.iter().filter(|value| !matched.contains(&value.wrapping_sub(1))).count();
+    let chance = (keys.len() as f64 / largest).powf(runs as f64);
+    if matched.len() == keys.len() { chance.min(1.0 / smallest) } else { chance }
 }
 
 /// The values that all rows of these transactions have, besides their keys.

@@ -14,10 +14,10 @@ use super::world::{
 };
 use crate::{GroupId, Label, Limits, ListedGroup, Named, Reason, survey};
 
-const START: u64 = END_MILLIS / 2;
+pub(super) const START: u64 = END_MILLIS / 2;
 
 /// Commits the accident's transactions with `pause` between them.
-fn with_accident(
+pub(super) fn with_accident(
     pause: u64,
     transactions: impl IntoIterator<Item = Vec<Write>>,
 ) -> (World, Vec<RecordId>) {
@@ -33,7 +33,7 @@ fn with_accident(
 }
 
 /// An application repeats a write at uneven times.
-fn add_daily_work(world: &mut World, write: impl Fn(i64) -> Write) {
+pub(super) fn add_daily_work(world: &mut World, write: impl Fn(i64) -> Write) {
     for step in 0..END_MILLIS / 300 {
         world.commit(step * 300 + step * step % 170, [write(100_000 + step as i64)]);
     }
@@ -46,7 +46,7 @@ fn ends_right(world: &World, named: impl IntoIterator<Item = RecordId>) -> Endin
     ending
 }
 
-fn rows(first: i64, count: i64, write: impl Fn(i64) -> Write) -> Vec<Write> {
+pub(super) fn rows(first: i64, count: i64, write: impl Fn(i64) -> Write) -> Vec<Write> {
     (first..first + count).map(write).collect()
 }
 
@@ -60,7 +60,7 @@ fn the_small_batches_of_a_loop_are_told_from_the_single_deletes_of_the_applicati
     let (mut world, records) = with_accident(200, batches);
     add_daily_work(&mut world, delete);
     let ending = ends_right(&world, [0, 1, 3, 5].map(|at| records[at]));
-    assert_eq!(ending.proposed(), world.accident);
+    assert_eq!(ending.likely(), world.accident);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn another_value_in_a_named_loop_is_a_question() {
     let (mut world, records) = with_accident(100, batches);
     let other = world.commit(START + 500, [Set((TAGS, 1, 0), STATE, 7)]);
     let ending = ends_right(&world, records.into_iter().chain([other]));
-    assert_eq!(ending.proposed(), world.accident);
+    assert_eq!(ending.likely(), world.accident);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn the_other_statements_of_a_script_are_one_question() {
         sizes.map(|(table, count)| rows(1, count, |id| Set((table, id, 0), STATE, -1))),
     );
     let ending = ends_right(&world, [records[1]]);
-    assert_eq!(ending.proposed(), world.accident);
+    assert_eq!(ending.likely(), world.accident);
     assert_eq!(BTreeSet::from_iter(ending.first.iter().filter_map(|one| one.topic())).len(), 1);
 }
 
@@ -213,7 +213,7 @@ fn many_other_values_in_a_named_loop_are_proposed_as_a_part_of_it() {
         10,
         (1..=24).map(|id| vec![Set((TAGS, id, 0), STATE, if id % 6 == 3 { id } else { 1 })]),
     );
-    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+    assert_eq!(ends_right(&world, records).likely(), world.accident);
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn the_counter_update_of_a_visitor_is_told_from_those_of_the_click() {
     }
     let ending = ends_right(&world, records.into_iter().step_by(2));
     assert!(ending.first.iter().any(|group| group.reason == Reason::OtherClient));
-    assert_eq!(ending.proposed(), world.accident);
+    assert_eq!(ending.likely(), world.accident);
     let counter = ending.first.iter().find(|group| group.reason == Reason::InStep).unwrap();
     assert_eq!(counter.usual, 1, "other visitors may have been missed");
 }
@@ -253,7 +253,7 @@ fn one_usual_delete_of_a_child_just_before_those_of_many_parents_is_not_proposed
     let (mut world, records) = with_accident(0, [rows(1, 150, |id| Delete((DOCUMENTS, id, 0)))]);
     add_daily_work(&mut world, |id| Delete((NOTES, id, id)));
     world.commit(START - 100, [Delete((NOTES, 1, 50))]);
-    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+    assert_eq!(ends_right(&world, records).likely(), world.accident);
 }
 
 #[test]
@@ -283,7 +283,7 @@ fn a_late_update_of_a_mistaken_insert_is_a_question_that_leads_to_no_other() {
     world.accident.insert(update);
     let ending = ends_right(&world, records);
     assert_eq!((ending.plans, &ending.first[1].reason), (1, &Reason::UsesInserts));
-    assert!(!ending.proposed().contains(&update));
+    assert!(!ending.likely().contains(&update));
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn a_visitor_in_an_untied_step_lacks_its_mark() {
     for (time, id) in [(START - 200_000, 701), (START - 91_000, 702), (START + 1020, 703)] {
         world.commit(time, [Insert((NOTES, id, id))]);
     }
-    assert_eq!(ends_right(&world, records.into_iter().step_by(2)).proposed(), world.accident);
+    assert_eq!(ends_right(&world, records.into_iter().step_by(2)).likely(), world.accident);
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn a_visitor_leaves_a_named_loop_that_sets_a_few_values_in_turn() {
         let sets = (0..24).map(|id| vec![Set((PROFILES, id, 0), STATE, 1 + id % values)]);
         let (mut world, mut named) = with_accident(50, sets);
         named.insert(0, world.commit(START - 50, [Set((PROFILES, 99, 0), STATE, 77)]));
-        assert_eq!(ends_right(&world, named).proposed(), world.accident);
+        assert_eq!(ends_right(&world, named).likely(), world.accident);
     }
 }
 
@@ -407,7 +407,7 @@ fn a_long_loop_is_whole_despite_a_hiccup_and_a_plan_soon_after_it() {
     add_daily_work(&mut world, |id| Insert((SESSIONS, id, id)));
     let named = world.commit(end, [Delete((ACCOUNTS, 900, 0))]);
     world.accident.insert(named);
-    assert_eq!(ends_right(&world, [named]).proposed(), world.accident);
+    assert_eq!(ends_right(&world, [named]).likely(), world.accident);
 }
 
 #[test]
@@ -426,7 +426,7 @@ fn the_next_steps_of_the_mistake_are_told_from_as_many_of_visitors_on_the_same_r
         let new_note = (id > 12).then_some(Insert((NOTES, 600 + id, id)));
         world.commit(time + 900, [touch(id)].into_iter().chain(new_note));
     }
-    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+    assert_eq!(ends_right(&world, records).likely(), world.accident);
 }
 
 #[test]
@@ -434,7 +434,7 @@ fn work_that_is_busy_with_the_rows_of_the_mistake_is_not_its_next_step() {
     let closings = (1..=12).map(|id| vec![Set((DOCUMENTS, id, 0), STATE, 1)]);
     let (mut world, records) = with_accident(1700, closings);
     add_daily_work(&mut world, |id| Insert((NOTES, id, id % 12 + 1)));
-    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+    assert_eq!(ends_right(&world, records).likely(), world.accident);
 }
 
 #[test]
@@ -448,5 +448,5 @@ fn a_few_visitors_on_the_rows_of_a_long_loop_are_no_burst_after_a_silent_past() 
             [Insert((NOTES, step, document))],
         );
     }
-    assert_eq!(ends_right(&world, records).proposed(), world.accident);
+    assert_eq!(ends_right(&world, records).likely(), world.accident);
 }

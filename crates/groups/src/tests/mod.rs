@@ -1,9 +1,11 @@
 //! The oracle of the groups. The `generator` writes a click into a `world`, and knows its
-//! transactions. An `operator` answers the questions. `cases` has single inputs.
+//! transactions. An `operator` answers the questions. `cases` and `proposals` have single
+//! inputs.
 
 mod cases;
 mod generator;
 mod operator;
+mod proposals;
 mod world;
 
 use std::collections::BTreeSet;
@@ -24,6 +26,8 @@ struct Score {
     found: u64,
     right: u64,
     right_as_proposed: u64,
+    /// The proposals are wrong, and no undecided group keeps the exit code at 1.
+    wrong_without_a_question: u64,
 }
 
 #[test]
@@ -54,12 +58,15 @@ fn a_click_is_found_among_its_neighbours_at_any_pace() {
         score.all += 1;
         score.found += u64::from(is_found);
         score.right += u64::from(is_right);
-        score.right_as_proposed += u64::from(without_tags(&ending.proposed()) == accident);
+        let is_proposed = without_tags(&ending.proposed()) == accident;
+        score.right_as_proposed += u64::from(is_proposed);
+        score.wrong_without_a_question += u64::from(!is_proposed && ending.undecided().is_empty());
         misses.extend((!is_right).then(|| format!("found: {is_found}, {text}")));
     }
     println!("{misses}of {SEEDS} seeds, fast: {fast:?}, slow: {slow:?}");
     assert!(fast.found == fast.all && 100 * fast.right >= 95 * fast.all);
     assert!(100 * fast.right_as_proposed >= 40 * fast.all);
+    assert!(100 * (fast.wrong_without_a_question + slow.wrong_without_a_question) <= 5 * SEEDS);
     // A slow click runs into the next one, and then no group tells them apart.
     assert!(100 * slow.found >= 90 * slow.all && 100 * slow.right >= 70 * slow.all);
 }

@@ -75,8 +75,18 @@ impl Ending {
         records_of(&self.first, |group| group.label == Label::Mistake)
     }
 
-    pub(super) fn proposed(&self) -> BTreeSet<RecordId> {
+    /// What the survey counts as the mistake, with or without enough evidence for a proposal.
+    pub(super) fn likely(&self) -> BTreeSet<RecordId> {
         records_of(&self.first, |group| group.is_likely)
+    }
+
+    /// What the printed command reverts.
+    pub(super) fn proposed(&self) -> BTreeSet<RecordId> {
+        records_of(&self.first, |group| group.proposal == Some(true))
+    }
+
+    pub(super) fn undecided(&self) -> BTreeSet<RecordId> {
+        records_of(&self.first, Group::is_undecided)
     }
 
     pub(super) fn pointed_out(&self) -> BTreeSet<RecordId> {

@@ -56,7 +56,7 @@ pub(super) enum Write {
 }
 
 pub(super) struct World {
-    tables: Vec<TableRef>,
+    pub(super) tables: Vec<TableRef>,
     declared: Vec<DeclaredKey>,
     transactions: Vec<Transaction>,
     /// What the product must find out.
