@@ -77,6 +77,11 @@ binlog_cli::settings! {
             as_of: i64 = integer("TSO").default("0"),
             /// How many ordinary groups to show. 0: ten in a list, and three in a plan.
             groups: i64 = integer("N").default("0"),
+            /// Show every group, table and step of a plan, and a command for each answer.
+            v: bool = switch(),
+            /// Close the incident although its verdict has findings. Check each one first. The
+            /// verdict prints this flag, and its value covers only those findings.
+            dismiss: String = text("DIGEST"),
             /// Take back the rows of the rescue of these incidents, after asking. This drops no
             /// table or column.
             revert: String = text("ID,…"),

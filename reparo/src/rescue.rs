@@ -3,7 +3,8 @@
 use std::io::Write as _;
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
+use binlog_cli::text::wrapped;
 use binlog_database::Destination;
 use binlog_rescue::{
     Cluster, GroupAnswers, Listing, Question, Request, RescueSettings, Verdict, group_lines,
@@ -53,21 +54,21 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
             break request;
         }
         let plan = preview(&mut cluster, &request, context).await?;
-        output.write(&plan.lines().join("\n"), || plan.to_json(&request, &context.masks))?;
+        output
+            .write(&wrapped(&plan.lines().join("\n")), || plan.to_json(&request, &context.masks))?;
         if task.consent == Consent::Ask && terminal::is_present() {
             if has_questions {
                 cluster.set_answers(ask_questions(&request, context).await?);
                 continue;
             }
-            if ask("Run this plan?", false).await? {
+            if ask("Run this plan?", Some(false)).await? {
                 break request;
             }
         }
-        let answers = if has_questions { " with the proposed answers" } else { "" };
-        say(&format!(
-            "Nothing was changed. To run the plan{answers}:\n    {} -yes",
-            request.proposed_command()
-        ));
+        let mut command = request.proposed_command();
+        let answers = if command == request.command { "" } else { " with the proposed answers" };
+        command.extend(task.settings.dismissed.iter().map(|digest| format!(" -dismiss {digest}")));
+        say(&format!("Nothing was changed. To run the plan{answers}:\n    {command} -yes"));
         return Ok(task.consent == Consent::Withheld);
     };
 
@@ -111,24 +112,27 @@ async fn connect(settings: &mut RescueSettings) -> Result<Cluster> {
 async fn ask_questions(request: &Request, context: &Context) -> Result<GroupAnswers> {
     let mut answers = request.answers.clone();
     for (Question { topic, groups }, number) in request.proposal.questions().into_iter().zip(1..) {
-        let agrees = ask(&format!("Question {number}: {topic}. Do as proposed?"), true).await?;
+        let agrees = !groups[0].is_undecided()
+            && ask(&format!("Question {number}: {topic}. Do as proposed?"), Some(true)).await?;
         for group in groups {
-            let text = format!("{}\nTake it back?", group_lines(group, &context.masks).join("\n"));
-            let is_mistake =
-                if agrees { group.is_likely } else { ask(&text, group.is_likely).await? };
+            let text = format!("{}\nRevert it?", group_lines(group, &context.masks).join("\n"));
+            let is_mistake = match group.proposal {
+                Some(proposal) if agrees => proposal,
+                proposal => ask(&text, proposal).await?,
+            };
             answers.add(&group.id, is_mistake);
         }
     }
     Ok(answers)
 }
 
-/// An empty answer is the `default`.
-async fn ask(question: &str, default: bool) -> Result<bool> {
-    let choices = if default { "[Y/n]" } else { "[y/N]" };
+/// An empty answer is the `default`. Without one, it ends the dialogue, as the end of input must.
+async fn ask(question: &str, default: Option<bool>) -> Result<bool> {
+    let choices = default.map_or("[y/n]", |is_yes| if is_yes { "[Y/n]" } else { "[y/N]" });
     loop {
         match terminal::ask(&format!("{question} {choices} ")).await?.trim().to_lowercase().as_str()
         {
-            "" => return Ok(default),
+            "" => return default.context("a question has no answer. Nothing was changed"),
             "y" | "yes" => return Ok(true),
             "n" | "no" => return Ok(false),
             _ => say("Type y or n."),

@@ -25,7 +25,7 @@ TURN = threading.Lock()
 class Effort:
     # None if the operator has not got as far as -yes.
     exit_code: int | None = None
-    # The plan's questions, and how many of their proposed answers were wrong.
+    # The plan's questions, and how many of them had a wrong proposal, or none.
     questions: int = 0
     wrong_proposals: int = 0
     # Groups with a wrong label, about which the plan has not asked.
@@ -109,7 +109,7 @@ class Operator:
                 truth = "mistake"
             if truth != group["label"]:
                 flags[truth].append(str(group["id"]))
-            if truth != proposed:
+            if truth != proposed or group.get("undecided"):
                 wrong.add(group["id"])
             self.note(
                 f"# {group['id']} ({group['label']}, proposed: {proposed}): {sum(members)} of"
@@ -138,12 +138,14 @@ class Operator:
         while True:
             tried.add(command)
             with TURN:
-                done = self._run(f"{command} -yes")
+                done = self._run(f"{command} -yes -v")
             self.note(done.stdout)
+            verdict = done.stdout.replace("\n      ", " ")
             self.effort.exit_code = done.returncode
-            printed = re.findall(r"^\s*(reparo rescue -live .*)$", done.stderr + done.stdout, re.M)
+            printed = re.findall(r"^\s*(reparo rescue -live .*)$", done.stderr + verdict, re.M)
+            printed = [_bare(line) for line in printed]
             offers = [line for line in printed if line not in tried and self._is_true(line)]
-            alters = re.findall(r"^NOT UNDONE: .*: (ALTER TABLE .*)$", done.stdout, re.M)
+            alters = re.findall(r"^NOT UNDONE: .*: (ALTER TABLE .*)$", verdict, re.M)
             if not (offers or alters) or self.effort.offers == MAX_OFFERS:
                 return
             for statement in alters:
@@ -184,10 +186,10 @@ def _likeness(accident: Accident, entry: Json) -> tuple[bool, bool]:
 
 
 def _command(printed: Json, *fields: str) -> str:
-    """The command in the first of these fields, if any, without -format and -yes."""
+    """The command in the first of these fields, if any, without -format, -yes and -v."""
     commands = (printed[field] for field in fields if printed.get(field))
     return _bare(next(commands, ""))
 
 
 def _bare(command: str) -> str:
-    return re.sub(r" (-format json|-yes)\b", "", command)
+    return re.sub(r" (-format json|-yes|-v)\b", "", command)

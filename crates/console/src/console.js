@@ -28,13 +28,19 @@ document.addEventListener("keydown", (event) => {
 const groups = document.querySelector("#groups");
 if (groups) {
   const boxes = [...groups.querySelectorAll("input")];
-  for (const box of boxes) box.disabled = false;
+  for (const box of boxes) {
+    box.disabled = false;
+    // An undecided group gets no answer until it is clicked.
+    box.indeterminate = "undecided" in box.dataset;
+  }
   groups.addEventListener("change", () => {
     const address = new URL(location);
     let command = groups.dataset.command;
     if (groups.dataset.asOf) address.searchParams.set("as-of", groups.dataset.asOf);
     for (const [flag, isChecked] of [["also", true], ["except", false]]) {
-      const answered = boxes.filter((box) => box.checked === isChecked && box.dataset.implied !== String(isChecked));
+      const answered = boxes.filter(
+        (box) => !box.indeterminate && box.checked === isChecked && box.dataset.implied !== String(isChecked),
+      );
       const ids = answered.map((box) => box.value).join(",");
       address.searchParams.set(flag, ids);
       if (ids) command += ` -${flag} ${ids}`;

@@ -128,15 +128,12 @@ async fn plan(
     let mut request = Request::rescue(cluster, listing, ids, context).await?;
     request.add_samples(cluster, context).await?;
     let groups = groups::table(&request, &context.masks);
-    if !request.proposal.questions().is_empty() {
-        cluster.set_answers(request.proposed_answers());
-        request = Request::rescue(cluster, listing, ids, context).await?;
-    }
+    let command = request.proposed_command();
     let preview = preview(cluster, &request, context).await?;
     let lines = |lines: &[String]| {
         html! {
             @for line in lines {
-                @if line.trim_start().starts_with(&request.command) {
+                @if line.trim_start().starts_with(&command) {
                     (parts::command(line.trim_start()))
                 } @else if line.starts_with(' ') {
                     div.detail { bdi { (line) } }
@@ -151,9 +148,9 @@ async fn plan(
         (groups)
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         p { "This command keeps TiKV from deleting old rows, shows the plan again, and asks:" }
-        (parts::command(&request.command))
+        (parts::command(&command))
         p #other-plan hidden { a.button { "Show the plan for this choice" } }
-        div.card #plan { (lines(&preview.steps)) }
+        div.card #plan { pre { (preview.summary.join("\n")) } (lines(&preview.steps)) }
     })
 }
 
@@ -179,6 +176,8 @@ fn settings(
     Ok(RescueSettings {
         has_selection: range.bounds.after != CommitTs::ZERO || range.bounds.through.is_some(),
         shown_groups: None,
+        is_verbose: true,
+        dismissed: None,
         answers: GroupAnswers { also, except, as_of: choice.as_of.map(CommitTs::new) },
         live: Destination::MySql(live),
         command: first_words,

@@ -29,7 +29,7 @@ mod verdict;
 mod write;
 
 pub use cluster::{Cluster, is_wrong_password};
-pub use group_text::{group_lines, reason_text};
+pub use group_text::{action_of, group_lines, time_of};
 pub use list::Listing;
 pub use preview::{Preview, preview};
 pub use proposal::{Proposal, Question};

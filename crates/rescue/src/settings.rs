@@ -63,6 +63,10 @@ pub struct RescueSettings {
     pub has_selection: bool,
     /// How many ordinary groups a list or a plan shows. `None`: a few.
     pub shown_groups: Option<usize>,
+    /// Whether to show every group and every step.
+    pub is_verbose: bool,
+    /// The digest of the findings that the user has checked, and accepts.
+    pub dismissed: Option<String>,
     /// `-also`, `-except` and `-as-of`.
     pub answers: GroupAnswers,
     /// The columns to which the application only adds, as `DB.TABLE.COLUMN`.

@@ -96,6 +96,11 @@ impl RescueTask {
                  command lists the incidents",
             );
         }
+        if incidents.is_empty() && reverts.is_empty() && !flags.dismiss.is_empty() {
+            return invalid(
+                "-dismiss closes one incident, so it needs the -incident of its verdict",
+            );
+        }
         if reverts.is_empty() {
             flags.select_live_database();
         }
@@ -134,6 +139,8 @@ impl RescueTask {
                 || range.bounds.after != CommitTs::ZERO
                 || range.bounds.through.is_some(),
             shown_groups: positive(flags.groups),
+            is_verbose: flags.v || flags.groups > 0,
+            dismissed: Some(flags.dismiss.trim().to_lowercase()).filter(|text| !text.is_empty()),
             answers,
             range,
             has_source: invocation.has_source(),
@@ -173,7 +180,8 @@ fn group_answers(flags: &Flags) -> Result<GroupAnswers, Error> {
 }
 
 /// The flags with a value that a printed command sets itself.
-const PRINTED: [&str; 7] = ["incident", "revert", "stop", "also", "except", "as-of", "groups"];
+const PRINTED: [&str; 8] =
+    ["dismiss", "incident", "revert", "stop", "also", "except", "as-of", "groups"];
 /// The flags that select rows, or answer for them.
 const CHOICES: [&str; 8] =
     ["find", "start", "db", "table", "where", "counters", "keep-newer", "new-ids"];

@@ -18,6 +18,6 @@ pub use manual::{Example, Manual, compare_output, installed_programs};
 pub use programs::program;
 pub use pull::pull_all;
 pub use row_ids::new_row_id;
-pub use shell::{Shell, printed_command};
+pub use shell::{Shell, printed_command, unwrapped};
 pub use source::{Committed, Source, StandIn, Tidb, with_row_ids};
 pub use system::{System, checkpoint, commit_ts_of};

@@ -54,3 +54,15 @@ pub fn printed_command<'a>(output: &'a str, beginning: &str, part: &str) -> Resu
     let command = commands.find(|command| command.contains(part));
     command.with_context(|| format!("no {beginning} with {part} in:\n{output}"))
 }
+
+/// Joins the lines that reparo has wrapped.
+pub fn unwrapped(output: &str) -> String {
+    let mut text = String::new();
+    for line in output.split_inclusive('\n') {
+        match line.strip_prefix("      ").filter(|rest| !rest.starts_with(' ')) {
+            Some(rest) if text.pop().is_some() => text.extend([" ", rest]),
+            _ => text += line,
+        }
+    }
+    text
+}

@@ -3,13 +3,13 @@
 use binlog_groups::{Group, Label, Reason};
 use binlog_inspect::incidents::{sample_text, summary_of};
 use binlog_monitor::page::Tone;
-use binlog_rescue::{GroupAnswers, Request, reason_text};
+use binlog_rescue::{GroupAnswers, Request, time_of};
 use binlog_task::output::masks::Masks;
 use maud::{Markup, html};
 
 use crate::text;
 
-/// An open question shows its proposed answer.
+/// An open question shows its proposed answer. An undecided one has none until the user clicks.
 pub(super) fn table(request: &Request, masks: &Masks) -> Markup {
     let as_of = request.answers.as_of;
     let command =
@@ -17,7 +17,7 @@ pub(super) fn table(request: &Request, masks: &Masks) -> Markup {
     html! {
         @for period in request.proposal.periods() { p.dim { (period) } }
         table.list #groups data-command=(command) data-as-of=[as_of] {
-            thead { tr { th { "Take back" } th { "Transactions" } th { "Changes" } th { "Why" } } }
+            thead { tr { th { "Revert" } th { "Time" } th { "Transactions" } th { "Changes" } th { "Why" } } }
             tbody { @for group in request.proposal.groups() { (row(group, masks)) } }
         }
     }
@@ -26,7 +26,8 @@ pub(super) fn table(request: &Request, masks: &Masks) -> Markup {
 fn row(group: &Group, masks: &Masks) -> Markup {
     let (tone, label, is_checked) = match group.label {
         Label::Mistake => (Tone::Bad, "mistake", true),
-        Label::Question => (Tone::Warning, "question", group.is_likely),
+        Label::Question if group.is_undecided() => (Tone::Warning, "undecided", false),
+        Label::Question => (Tone::Warning, "question", group.proposal == Some(true)),
         Label::Kept => (Tone::Plain, "kept", false),
     };
     // The state for which the command needs no answer.
@@ -40,10 +41,11 @@ fn row(group: &Group, masks: &Masks) -> Markup {
             td {
                 label {
                     input type="checkbox" value=(group.id) checked[is_checked] data-implied=[implied]
-                        autocomplete="off" disabled;
+                        data-undecided[group.is_undecided()] autocomplete="off" disabled;
                     span class={ "badge " (tone.class()) } { (label) }
                 }
             }
+            td { (time_of(group)) }
             td { (text::number(group.run.records.len() as u64)) }
             td {
                 bdi { (summary_of(&group.run)) }
@@ -52,7 +54,7 @@ fn row(group: &Group, masks: &Masks) -> Markup {
                     div.detail.dim title=(sample) { bdi { (sample) } }
                 }
             }
-            td { bdi { (reason_text(group)) } }
+            td { bdi { (group.evidence()) } }
         }
     }
 }

@@ -347,9 +347,16 @@ impl Listing {
         let listing = Listing::search_for(cluster, &[id.to_owned()], context).await?;
         let mut open =
             listing.entries.iter().filter(|entry| entry.is_open()).map(|entry| &entry.incident);
-        let grown =
-            open.find(|one| Some(one.first()) == Incident::first_in_id(id) && one.id() != id);
-        let grown = grown.filter(|one| !one.members().all(|member| decided.contains(&member)));
+        // A migration that has gone on may be listed by database now.
+        let continues = |one: &Incident| {
+            Some(one.first()) == Incident::first_in_id(id)
+                || !one.ddls.is_empty() && one.members().any(|member| decided.contains(&member))
+        };
+        let grown = open.find(|one| {
+            continues(one)
+                && one.id() != id
+                && !one.members().all(|member| decided.contains(&member))
+        });
         Ok(grown.map(|one| listing.command_for(&one.id())))
     }
 

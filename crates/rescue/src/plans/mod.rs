@@ -142,8 +142,10 @@ impl Plans {
         });
         let plan = &mut self.all[at];
         plan.transactions.extend(&new.transactions);
+        plan.inferred.clone_from(&new.inferred);
         if plan.is_reverted {
             plan.kept_groups.clear();
+            plan.dismissed = None;
         }
         plan.kept_groups.extend(new.kept_groups.clone());
         if plan.tables.is_empty() {

@@ -1,40 +1,56 @@
-//! Says what a request would do. Changes nothing.
+//! Says what the printed command of a request would do. Changes nothing.
+//!
+//! As in `terraform plan`, the `changes` come first, by table and with a total. The notes and the
+//! open questions follow. The figures assume the proposed answers, because that is the command
+//! which the plan prints.
+
+mod changes;
 
 use anyhow::Result;
 use binlog_accidents::incidents::HarmfulDdl;
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_cli::text::{TEXT_WIDTH, counted, truncated};
 use binlog_inspect::incidents::{details, statement_of, title};
 use binlog_task::Context;
 use binlog_task::advice::loss::ttl_warning;
 use binlog_task::output::masks::Masks;
+use binlog_undo_ddl::OldRowCount;
 use serde_json::{Value, json};
 
+use self::changes::Changes;
 use crate::cluster::Cluster;
+use crate::group_text::{self, action_of, transactions_of};
 use crate::list::warning_of_choice;
 use crate::plans::Plans;
-use crate::proposal::Question;
+use crate::reading;
 use crate::request::{Request, mistake_of};
 use crate::verdict::Questions;
-use crate::verdict::tally::{TableTally, Tally};
+use crate::verdict::tally::Tally;
 use crate::write::DEFINITIONS_STAY;
 use crate::write::ddls::{DdlUndos, dry_run, foresee_rows};
 use crate::write::rows::source_for;
-use crate::{group_text, reading};
+
+/// Without `-v`, a plan shows the steps of this many DDLs. Of more, it shows only the warnings.
+const SHOWN_DDLS: usize = 2;
 
 /// The lines of a plan.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Preview {
-    /// What the user has named.
+    /// What the user has selected.
     pub incidents: Vec<String>,
-    groups: Vec<String>,
-    /// What would be written.
+    /// The aligned table of the changes, with its heading and its total.
+    pub summary: Vec<String>,
+    /// The steps of the DDLs, the notes, and the conflicts.
     pub steps: Vec<String>,
+    groups: Vec<String>,
+    changes: Changes,
+    conflicts: Questions,
 }
 
 impl Preview {
     /// All of them.
     pub fn lines(&self) -> Vec<String> {
-        [&self.incidents[..], &self.groups, &self.steps].concat()
+        [&self.incidents[..], &self.summary, &self.steps, &self.groups].concat()
     }
 
     /// The report for scripts.
@@ -44,8 +60,11 @@ impl Preview {
             "rescue": format!("{} -yes", request.command),
             "command": request.command,
             "proposed_command": request.proposed_command(),
+            "changes": self.changes.to_json(),
             "groups": group_text::groups_json(request, masks),
             "questions": group_text::questions_json(request),
+            "counters": self.conflicts.columns.counters,
+            "keep_newer": self.conflicts.columns.keep_newer,
         })
     }
 }
@@ -59,62 +78,70 @@ pub async fn preview(
     request: &Request,
     context: &Context,
 ) -> Result<Preview> {
-    let mut incidents = Vec::new();
-    for (listed, selected) in request.listed.iter().zip(&request.incidents) {
-        if listed.ddls.is_empty() {
-            incidents.push(title(listed));
-            incidents.extend(details(listed, &context.masks).into_iter().map(indented));
-            incidents.extend(warning_of_choice(listed).map(indented));
-        } else {
-            incidents.push(title(selected));
-        }
+    let is_verbose = cluster.settings.is_verbose;
+    let mut plan = Preview {
+        incidents: incident_lines(request, &context.masks),
+        steps: request.proposal.notes.clone(),
+        conflicts: Questions::new(&request.proposed_command(), &cluster.settings),
+        ..Preview::default()
+    };
+    plan.steps.extend(request.proposal.limits.iter().map(|limit| format!("WARNING: {limit}")));
+    plan.add_steps(cluster, &request.as_proposed(), context).await?;
+    plan.changes.attribute(&request.proposal);
+    plan.summary = summary(request, &plan.changes, is_verbose);
+    // An undecided group may be the cause of a conflict.
+    if !request.proposal.groups().any(|group| group.is_undecided() && group.is_likely) {
+        plan.steps.extend(plan.conflicts.lines());
     }
-    let steps = steps(cluster, request, context).await?;
-    Ok(Preview { incidents, groups: group_text::lines(request, &context.masks), steps })
+    if is_verbose {
+        plan.steps.push(
+            "Later changes stay. No binlog shows a write that changed nothing, or a value that was \
+             computed from the damaged rows."
+                .to_owned(),
+        );
+        plan.groups = group_text::settled_lines(request, &context.masks);
+    }
+    plan.groups.extend(group_text::question_lines(request, &context.masks, is_verbose));
+    Ok(plan)
 }
 
-async fn steps(cluster: &mut Cluster, request: &Request, context: &Context) -> Result<Vec<String>> {
-    let mut lines = request.proposal.notes.clone();
-    lines.extend(request.proposal.limits.iter().map(|limit| format!("WARNING: {limit}")));
-    let open = request.proposal.questions();
-    for harmful in request.ddls().rev() {
-        lines.push(format!("The plan for {}:", statement_of(harmful)));
-        lines.extend(of_ddl(cluster, harmful, context).await.into_iter().map(indented));
-    }
-    let mut plans = Plans::read(&mut cluster.session).await?;
-    let waiting = DdlUndos::of(cluster, request, &plans).await?.all.into_iter();
-    let waiting = waiting.filter(|undo| undo.other_plan.is_some());
-    lines.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
-
-    let mut questions = Questions::new(&request.proposed_command(), &cluster.settings.counters);
-    let rows = match of_rows(cluster, request, &mut plans, &mut questions, context).await {
-        // The plans of the DDLs name their own obstacles, and their undos may need fewer binlogs.
-        Err(error) if request.ddls().next().is_some() => {
-            vec![format!("WARNING: this plan cannot say which rows are in the way: {error:#}")]
+fn incident_lines(request: &Request, masks: &Masks) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (listed, selected) in request.listed.iter().zip(&request.incidents) {
+        if listed.ddls.is_empty() {
+            lines.push(title(listed));
+            let details = details(listed, masks).into_iter().map(indented);
+            lines.extend(details.map(|line| truncated(&line, TEXT_WIDTH)));
+            lines.extend(warning_of_choice(listed).map(indented));
+        } else {
+            lines.push(title(selected));
         }
-        rows => rows?,
+    }
+    lines
+}
+
+fn summary(request: &Request, changes: &Changes, is_verbose: bool) -> Vec<String> {
+    let proposal = &request.proposal;
+    let has_proposals = proposal.questions().iter().any(|one| !one.groups[0].is_undecided());
+    let heading = match &request.plans[..] {
+        _ if request.is_revert() => "This revert repeats the mistake. It will change:".to_owned(),
+        [plan] if let Some(part) = &plan.part => {
+            format!("For {part}, with the children of these rows, this rescue will change:")
+        }
+        _ if has_proposals => "With the proposed answers, this rescue will change:".to_owned(),
+        _ => "This rescue will change:".to_owned(),
     };
-    if !rows.is_empty() || request.ddls().next().is_none() {
-        lines.push(match &request.plans[..] {
-            _ if request.is_revert() => "The plan, which repeats the mistake:".to_owned(),
-            [plan] if let Some(part) = &plan.part => {
-                format!("The plan for {part}, with the children of these rows:")
-            }
-            _ if !open.is_empty() => "The plan, without the open questions:".to_owned(),
-            _ => "The plan:".to_owned(),
-        });
-        lines.extend(rows.into_iter().map(indented));
+    let mut total = changes.total();
+    for (action, label) in [("keep", "Kept"), ("?", "Undecided")] {
+        let groups = proposal.groups().filter(|group| action_of(group) == action);
+        if let count @ 1.. = transactions_of(groups) {
+            total += &format!(" {label}: {}.", counted(count, "transaction"));
+        }
     }
-    lines.push(
-        "Later changes stay. No binlog shows a write that changed nothing, or a value that was \
-         computed from the damaged rows."
-            .to_owned(),
-    );
-    // An open group may be the cause of a conflict.
-    if !open.iter().any(Question::is_likely) {
-        lines.extend(questions.lines());
+    if !is_verbose {
+        total += " -v shows more.";
     }
-    Ok(lines)
+    [heading].into_iter().chain(changes.table(is_verbose)).chain([total]).collect()
 }
 
 fn indented(mut line: String) -> String {
@@ -122,66 +149,127 @@ fn indented(mut line: String) -> String {
     line
 }
 
-async fn of_rows(
-    cluster: &mut Cluster,
-    request: &Request,
-    plans: &mut Plans,
-    questions: &mut Questions,
-    context: &Context,
-) -> Result<Vec<String>> {
-    let own = request.apply_to(plans, &cluster.settings);
-    cluster.settings.range.source = source_for(cluster, plans, &own).await?;
-    let now = cluster.now().await?;
-    let ddls = Vec::from_iter(request.ddls().filter(|harmful| harmful.loses_data));
-    let mut collected = reading::collect(cluster, plans, &own, &ddls, now, context).await?;
-    let mut lines = Vec::new();
-    let history = &mut collected.history;
-    for harmful in &ddls {
-        if !history.has_only_mistaken_ddls()
-            && !foresee_rows(cluster, &mistake_of(harmful), history, context).await?
-        {
-            lines.push(format!(
-                "WARNING: only the rescue can read the old rows of {}, and see what is in their way",
-                statement_of(harmful)
-            ));
+impl Preview {
+    async fn add_steps(
+        &mut self,
+        cluster: &mut Cluster,
+        request: &Request,
+        context: &Context,
+    ) -> Result<()> {
+        let shows_all = cluster.settings.is_verbose || request.ddls().count() <= SHOWN_DDLS;
+        let mut old_rows = Vec::new();
+        for harmful in request.ddls().rev() {
+            let mut lines = of_ddl(cluster, harmful, &mut old_rows, context).await;
+            lines.retain(|line| shows_all || is_warning(line));
+            if !lines.is_empty() {
+                self.steps.push(truncated(&format!("Undo {}", statement_of(harmful)), TEXT_WIDTH));
+                self.steps.extend(lines.into_iter().map(indented));
+            }
         }
-    }
-    let mut reading = collected.into_reading(context)?;
-    let tally = Tally::of(&mut reading.targets, false, &context.masks)?;
-    for TableTally { table, inserts, updates, deletes, .. } in &tally.tables {
-        let name = QualifiedName::of(table);
-        // The plan of its DDL has counted the old rows.
-        if !ddls.is_empty() && inserts + updates + deletes == 0 {
-            continue;
+        if !shows_all {
+            self.steps.push(format!("It undoes {} DDLs. -v lists them.", request.ddls().count()));
         }
-        lines.push(format!(
-            "{name}: insert {inserts} rows again, reset {updates}, delete {deletes}"
-        ));
-        lines.extend(ttl_warning(table));
+        let mut plans = Plans::read(&mut cluster.session).await?;
+        let waiting = DdlUndos::of(cluster, request, &plans).await?.all.into_iter();
+        let waiting = waiting.filter(|undo| undo.other_plan.is_some());
+        self.steps.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
+
+        match self.add_rows(cluster, request, &mut plans, &mut old_rows, context).await {
+            // The plans of the DDLs name their own obstacles, and their undos may need fewer binlogs.
+            Err(error) if request.ddls().next().is_some() => self.steps.push(format!(
+                "WARNING: this plan cannot say which rows are in the way: {error:#}"
+            )),
+            result => result?,
+        }
+        old_rows.iter().for_each(|count| self.changes.add_old_rows(count));
+        Ok(())
     }
-    if request.is_revert() {
-        reading.check_revert()?;
-        let has_ddls = request.plans.iter().any(|plan| !plan.ddls.is_empty());
-        lines.extend(has_ddls.then(|| DEFINITIONS_STAY.to_owned()));
-    } else {
-        let remarks = reading.targets.remarks;
-        lines.extend(remarks.notes.into_iter().chain(remarks.doubts).chain(tally.notes()));
+
+    /// Removes the counts from `old_rows` that the targets replace.
+    async fn add_rows(
+        &mut self,
+        cluster: &mut Cluster,
+        request: &Request,
+        plans: &mut Plans,
+        old_rows: &mut Vec<OldRowCount>,
+        context: &Context,
+    ) -> Result<()> {
+        let own = request.apply_to(plans, &cluster.settings);
+        cluster.settings.range.source = source_for(cluster, plans, &own).await?;
+        let now = cluster.now().await?;
+        let ddls = Vec::from_iter(request.ddls().filter(|harmful| harmful.loses_data));
+        let mut collected = reading::collect(cluster, plans, &own, &ddls, now, context).await?;
+        let lines = &mut self.steps;
+        let history = &mut collected.history;
+        for harmful in &ddls {
+            if !history.has_only_mistaken_ddls()
+                && !foresee_rows(cluster, &mistake_of(harmful), history, context).await?
+            {
+                lines.push(format!(
+                    "WARNING: only the rescue can read the old rows of {}, and see what is in \
+                     their way",
+                    statement_of(harmful)
+                ));
+            }
+        }
+        let mut reading = collected.into_reading(context)?;
+        let tally = Tally::of(&mut reading.targets, false, &context.masks)?;
+        for rows in &tally.tables {
+            self.changes.add_targets(rows);
+            let name = QualifiedName::of(&rows.table);
+            old_rows.retain(|count| !rows.has_old_rows || count.table != name);
+            if tally.left > 0
+                && cluster.settings.new_ids.iter().any(|one| one.is_same_name(&name.to_string()))
+            {
+                self.changes.add_old_rows(&OldRowCount {
+                    table: name,
+                    rows: None,
+                    are_columns: false,
+                });
+            }
+            // The undo of a DDL has a warning of its own.
+            if ddls.is_empty() || rows.inserts + rows.updates + rows.deletes > 0 {
+                lines.extend(ttl_warning(&rows.table));
+            }
+        }
+        if request.is_revert() {
+            reading.check_revert()?;
+            let has_ddls = request.plans.iter().any(|plan| !plan.ddls.is_empty());
+            lines.extend(has_ddls.then(|| DEFINITIONS_STAY.to_owned()));
+        } else {
+            let remarks = reading.targets.remarks;
+            lines.extend(remarks.notes.into_iter().chain(remarks.doubts).chain(tally.notes()));
+        }
+        if let rows @ 1.. = tally.answered {
+            let rows = counted(rows, "row");
+            lines.push(format!("Your answers resolve the later changes of {rows}."));
+        }
+        if let rows @ 1.. = tally.left {
+            let rows = counted(rows, "row");
+            lines.push(format!("Conflicts: it will leave {rows}, and save the old values"));
+            lines.extend(tally.samples(cluster.settings.is_verbose).cloned().map(indented));
+            let extent = if tally.writes() > 0 { "only in part" } else { "no further" };
+            lines.extend(
+                ddls.is_empty().then(|| format!("  so its transactions would return {extent}")),
+            );
+        }
+        self.conflicts.columns = tally.questions;
+        self.conflicts.deletes_old_values = !ddls.is_empty();
+        Ok(())
     }
-    if let rows @ 1.. = tally.answered {
-        lines.push(format!("correct {rows} rows that have changed since, by your answers"));
-    }
-    if let rows @ 1.. = tally.left {
-        lines.push(format!("leave {rows} rows that have changed since, and save their values"));
-        lines.extend(tally.samples().cloned());
-        let extent = if tally.writes() > 0 { "only in part" } else { "no further" };
-        lines.extend(ddls.is_empty().then(|| format!("so its transactions would return {extent}")));
-    }
-    questions.columns = tally.questions;
-    questions.deletes_old_values = !ddls.is_empty();
-    Ok(lines)
 }
 
-async fn of_ddl(cluster: &Cluster, harmful: &HarmfulDdl, context: &Context) -> Vec<String> {
+fn is_warning(line: &str) -> bool {
+    ["NOT UNDONE", "NOTE", "ASSUMED", "WARNING"].iter().any(|marker| line.starts_with(marker))
+}
+
+/// Returns the steps of its undo, and adds its row counts to `old_rows`.
+async fn of_ddl(
+    cluster: &Cluster,
+    harmful: &HarmfulDdl,
+    old_rows: &mut Vec<OldRowCount>,
+    context: &Context,
+) -> Vec<String> {
     let loads = harmful.load.rows.iter().map(|(effect, rows)| {
         format!(
             "{}: would take the {rows} loaded rows back, but not their later changes",
@@ -190,13 +278,18 @@ async fn of_ddl(cluster: &Cluster, harmful: &HarmfulDdl, context: &Context) -> V
     });
     let mut lines = Vec::from_iter(loads);
     if harmful.sets_ttl {
+        let table = QualifiedName::of(&harmful.tables[0]);
+        old_rows.push(OldRowCount { table, rows: None, are_columns: false });
         lines.push(
             "would stop the TTL, and bring back the rows that its jobs have deleted".to_owned(),
         );
     }
     if harmful.loses_data {
         match dry_run(cluster, &mistake_of(harmful), context).await {
-            Ok(report) => lines.extend_from_slice(report.lines()),
+            Ok(report) => {
+                lines.extend_from_slice(report.lines());
+                old_rows.extend(report.old_rows);
+            }
             Err(error) => lines = vec![format!("NOT UNDONE: {error:#}")],
         }
     } else {

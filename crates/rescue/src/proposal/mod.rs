@@ -39,7 +39,9 @@ pub struct Proposal {
 
 #[derive(Debug)]
 struct Surveyed {
+    /// The incidents of `near` as one.
     incident: Incident,
+    near: Vec<Incident>,
     survey: Survey,
     source: CheckedRange,
     samples: Samples,
@@ -55,7 +57,7 @@ pub struct Question<'a> {
 }
 
 impl Question<'_> {
-    /// Whether the proposed answer takes any group back.
+    /// Whether any of its groups probably belongs to the incident.
     pub fn is_likely(&self) -> bool {
         self.groups.iter().any(|group| group.is_likely)
     }
@@ -241,11 +243,26 @@ impl Proposal {
         let decided = with_mistakes(near, &survey);
         self.surveys.push(Surveyed {
             incident: incident.clone(),
+            near: near.to_vec(),
             survey,
             source: window.source,
             samples: window.samples,
         });
         Ok(decided)
+    }
+
+    /// What [`Proposal::add`] would return with the proposed answers.
+    pub(crate) fn proposed_incidents(&self) -> BTreeMap<String, Incident> {
+        let each = self.surveys.iter().flat_map(|Surveyed { near, survey, .. }| {
+            let mut survey = survey.clone();
+            for group in &mut survey.groups {
+                if group.label == Label::Question && group.proposal == Some(true) {
+                    group.label = Label::Mistake;
+                }
+            }
+            near.iter().map(Incident::id).zip(with_mistakes(near, &survey))
+        });
+        each.collect()
     }
 
     fn add_remarks(&mut self, survey: &Survey, window: &Window, listed: &[Incident]) {
@@ -374,7 +391,7 @@ impl Proposal {
     pub fn periods(&self) -> impl Iterator<Item = String> {
         self.surveys.iter().map(|Surveyed { survey, .. }| {
             format!(
-                "All transactions {}, and within {} s of that. Tied ones within {} s.",
+                "Transactions {} (±{} s; related ones ±{} s):",
                 range_text(survey.period),
                 survey.margin_millis / 1000,
                 REACH_MILLIS / 1000

@@ -9,9 +9,10 @@ use anyhow::{Result, ensure};
 use binlog_accidents::incidents::{HarmfulDdl, Incident};
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::definitions;
+use binlog_groups::{Basis, Label};
 use binlog_targets::{DdlMistake, Part, Plan, Reference};
 use binlog_task::Context;
-use binlog_types::{CommitTs, Range};
+use binlog_types::{CommitTs, Range, RecordId};
 
 pub(crate) use self::answers::may_give_new_ids;
 use crate::cluster::Cluster;
@@ -81,8 +82,7 @@ impl Request {
         let whole = listed.iter().zip(&plans).filter(|(_, plan)| plan.part.is_none());
         let whole = whole.map(|(incident, _)| incident.clone()).collect();
         let mut decided = proposal.add(cluster, whole, &listed, context).await?;
-        for (incident, plan) in incidents.iter_mut().zip(&mut plans) {
-            let members = BTreeSet::from_iter(incident.transactions());
+        for ((incident, plan), listed) in incidents.iter_mut().zip(&mut plans).zip(&listed) {
             if let Some(mistakes) = decided.remove(&plan.incident) {
                 ensure!(
                     mistakes.members().next().is_some(),
@@ -91,10 +91,7 @@ impl Request {
                 );
                 *incident = mistakes;
             }
-            *plan = plan_of(incident, std::mem::take(plan));
-            if plan.transactions != members {
-                plan.add_transactions_to_id();
-            }
+            *plan = plan_of(incident, listed, plan.part.take(), &proposal);
             plan.kept_groups.clone_from(&cluster.settings.answers.except);
         }
         proposal.check_answers(&cluster.settings.answers)?;
@@ -146,13 +143,26 @@ impl Request {
         self.proposed_answers().command(&self.unanswered_command)
     }
 
-    /// The given answers, and the proposed ones to all open questions.
+    /// The given answers, and the proposed ones. Undecided groups get none.
     pub fn proposed_answers(&self) -> GroupAnswers {
         let mut answers = self.answers.clone();
         for group in self.proposal.groups().filter(|group| group.topic().is_some()) {
-            answers.add(&group.id, group.is_likely);
+            group.proposal.into_iter().for_each(|is_mistake| answers.add(&group.id, is_mistake));
         }
         answers
+    }
+
+    /// The incidents and plans of [`Request::proposed_command`], without any groups.
+    pub(crate) fn as_proposed(&self) -> Self {
+        let (mut incidents, mut plans) = (self.incidents.clone(), self.plans.clone());
+        let mut proposed = self.proposal.proposed_incidents();
+        for ((incident, plan), listed) in incidents.iter_mut().zip(&mut plans).zip(&self.listed) {
+            if let Some(mistakes) = proposed.remove(&plan.incident) {
+                *incident = mistakes;
+                *plan = plan_of(incident, listed, None, &self.proposal);
+            }
+        }
+        Request { incidents, plans, ..Request::default() }
     }
 
     /// Reads a sample for each group that a plan shows.
@@ -214,14 +224,34 @@ pub(crate) fn mistake_of(harmful: &HarmfulDdl) -> DdlMistake {
     DdlMistake { commit_ts: harmful.ddl.commit_ts, job: harmful.ddl.job_id, tables }
 }
 
-fn plan_of(incident: &Incident, empty: Plan) -> Plan {
-    Plan {
-        first: incident.transactions().map(|one| one.commit_ts).fold(empty.first, Ord::min),
+/// `incident` has the mistakes that the user's answers make of the `listed` one.
+fn plan_of(
+    incident: &Incident,
+    listed: &Incident,
+    part: Option<Part>,
+    proposal: &Proposal,
+) -> Plan {
+    // The survey splits unusual members off the selection.
+    let split_off = proposal
+        .groups()
+        .filter(|group| group.basis != Basis::Selected && group.label != Label::Kept);
+    let split_off = BTreeSet::from_iter(split_off.flat_map(|group| &group.run.records));
+    let is_selected = |record: &RecordId| {
+        listed.run.records.binary_search(record).is_ok() && !split_off.contains(record)
+    };
+    let is_narrowed = part.is_some();
+    let mut plan = Plan {
+        first: incident.transactions().map(|one| one.commit_ts).fold(listed.first(), Ord::min),
         tables: incident.tables(),
         transactions: incident.transactions().collect(),
+        inferred: incident.transactions().filter(|record| !is_selected(record)).collect(),
         ddls: incident.ddls.iter().filter(|harmful| harmful.loses_data).map(mistake_of).collect(),
-        ..empty
+        ..Plan::new(&listed.id(), listed.first(), part)
+    };
+    if !is_narrowed && plan.transactions != listed.transactions().collect() {
+        plan.add_transactions_to_id();
     }
+    plan
 }
 
 /// Applies `-table` to the DDLs. `None`: the flags select the whole incident.

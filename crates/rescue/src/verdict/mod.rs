@@ -1,24 +1,26 @@
 //! What a rescue has brought back, and what still differs.
 //!
 //! `tally` counts the targets, and `saved_rows` keeps the rows that are left. `orphans` asks the
-//! database, and `same_values` warns of what no binlog shows.
+//! database, `questions` asks the user, and `same_values` warns of what no binlog shows.
 
 pub(crate) mod orphans;
+mod questions;
 mod same_values;
 pub(crate) mod saved_rows;
 pub(crate) mod tally;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use binlog_catalog::internals::SqlName as _;
-use binlog_cli::shell_word;
-use binlog_database::names::backtick;
+use binlog_cli::text::{counted, wrapped};
+use binlog_groups::Basis;
 use binlog_targets::Remarks;
 use binlog_undo::UndoReport;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
-use self::tally::{ColumnQuestions, Tally};
+pub(crate) use self::questions::Questions;
+use self::tally::Tally;
 
 /// What a command was to take back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,150 +39,29 @@ pub struct Verdict {
     /// Whether `returned_rows` also counts deleted rows, which the incident had inserted.
     pub(crate) has_deleted_rows: bool,
     pub(crate) left_rows: u64,
+    /// See [`Tally::left_keys`].
+    left_keys: u64,
     pub(crate) notes: Vec<String>,
     pub(crate) differences: Vec<String>,
     pub(crate) questions: Questions,
     /// The open questions about groups, for scripts.
     pub(crate) open_groups: Option<(Value, String)>,
+    /// The incident has gone on, or has open questions. That cannot be dismissed.
+    pub(crate) needs_another_run: bool,
+    /// The reverted transactions. Empty: there are no groups.
+    pub(crate) basis: BTreeMap<Basis, usize>,
+    /// The differences that the user has dismissed.
+    dismissed: Vec<String>,
     subject: Subject,
-}
-
-/// What only the user knows.
-#[derive(Debug, Default)]
-pub(crate) struct Questions {
-    command: String,
-    /// The `-counters` of that command.
-    given_counters: Vec<String>,
-    pub(crate) columns: ColumnQuestions,
-    /// After a DDL, `-keep-newer` removes the old values from their side table.
-    pub(crate) deletes_old_values: bool,
-    pub(crate) new_ids: BTreeSet<String>,
-}
-
-/// Backticks keep a name whole that the flag would split or trim.
-fn flag_value(names: &BTreeSet<String>) -> String {
-    let quoted = names.iter().map(|name| {
-        if name.contains([',', '`']) || name.trim() != name { backtick(name) } else { name.clone() }
-    });
-    shell_word(&Vec::from_iter(quoted).join(","))
-}
-
-/// Whether `DB.TABLE.COLUMN` is named like `num_stars` or `comment_count`.
-fn is_named_like_a_count(name: &str) -> bool {
-    let column = name.rsplit('.').next().unwrap_or(name).to_lowercase();
-    column.split('_').any(|word| ["num", "count", "counter", "cnt", "total"].contains(&word))
-}
-
-impl Questions {
-    pub(crate) fn new(command: &str, given_counters: &[String]) -> Self {
-        Questions {
-            command: command.to_owned(),
-            given_counters: given_counters.to_vec(),
-            ..Questions::default()
-        }
-    }
-
-    fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
-        format!("    {} {flag} {}", self.command, flag_value(names))
-    }
-
-    /// One command for many columns, of whose `numbers` some are flags, times or percentages.
-    fn offer_by_names(
-        &self,
-        numbers: &BTreeSet<String>,
-        others: &BTreeSet<String>,
-    ) -> Option<[String; 2]> {
-        let counters =
-            BTreeSet::from_iter(numbers.iter().filter(|one| is_named_like_a_count(one)).cloned());
-        let rest = &(&(numbers - &counters) & &self.columns.keep_newer) | others;
-        if counters.is_empty() || counters == *numbers || rest.is_empty() {
-            return None;
-        }
-        let counted = self.command_with("-counters", &counters);
-        Some([
-            "If only the columns that are named like counts are counters, and the other newer \
-             values are right:"
-                .to_owned(),
-            format!("{counted} -keep-newer {}", flag_value(&rest)),
-        ])
-    }
-
-    pub(crate) fn lines(&self) -> Vec<String> {
-        let mut lines = Vec::new();
-        let ColumnQuestions { counters, keep_newer, of_deleted_rows } = &self.columns;
-        if counters.union(keep_newer).nth(1).is_some() {
-            lines.push("Answer for each of these columns. You can combine the flags.".to_owned());
-        }
-        // Each command answers one question, because a number need not be a counter.
-        for name in counters.union(keep_newer) {
-            let only = BTreeSet::from([name.clone()]);
-            if of_deleted_rows.contains(name) {
-                lines.push(format!(
-                    "Rows were deleted while their {name} was wrong. With any answer, they STAY \
-                     DELETED. To get them back, rescue that DELETE instead: -table lists it."
-                ));
-            }
-            if self.given_counters.iter().any(|given| given.is_same_name(name)) {
-                lines.push(format!(
-                    "Some changes of {name} are no difference, such as one to NULL. If their values \
-                     are right, run this once more, with -keep-newer in the place of -counters."
-                ));
-                continue;
-            }
-            if counters.contains(name) {
-                lines.push(format!(
-                    "Does your application only add to and subtract from {name}, and has nobody \
-                     repaired it by hand? Then this gives it now + before - after:"
-                ));
-                lines.push(self.command_with("-counters", &only));
-            }
-            if keep_newer.contains(name) {
-                let effect = if self.deletes_old_values {
-                    "DELETES the saved old values of these rows"
-                } else {
-                    "brings the rest of these rows back"
-                };
-                lines.push(format!(
-                    "Are the newer values of {name} right, and not computed from the damaged \
-                     ones? Then this keeps them, and {effect}:"
-                ));
-                lines.push(self.command_with("-keep-newer", &only));
-            }
-        }
-        let is_new =
-            |name: &&String| !self.given_counters.iter().any(|given| given.is_same_name(name));
-        let all_counters = BTreeSet::from_iter(counters.iter().filter(is_new).cloned());
-        let others = BTreeSet::from_iter(keep_newer.difference(counters).filter(is_new).cloned());
-        lines.extend(self.offer_by_names(&all_counters, &others).into_iter().flatten());
-        if all_counters.len() > 1 {
-            lines.push("If all of these numbers are such counters:".to_owned());
-            lines.push(self.command_with("-counters", &all_counters));
-        }
-        if !all_counters.is_empty() && !others.is_empty() {
-            lines.push(
-                "If the numbers are counters, and the other newer values are right:".to_owned(),
-            );
-            let counted = self.command_with("-counters", &all_counters);
-            lines.push(format!("{counted} -keep-newer {}", flag_value(&others)));
-        } else if others.len() > 1 {
-            lines.push("If the newer values of all these columns are right:".to_owned());
-            lines.push(self.command_with("-keep-newer", &others));
-        }
-        if !self.new_ids.is_empty() {
-            lines.push(
-                "May old rows get new ids where newer rows have taken theirs? References \
-                 without a foreign key would keep the old ids. Then run:"
-                    .to_owned(),
-            );
-            lines.push(self.command_with("-new-ids", &self.new_ids));
-        }
-        lines
-    }
 }
 
 impl Verdict {
     pub(crate) fn new(subject: Subject, questions: Questions) -> Self {
         Verdict { subject, questions, ..Verdict::default() }
+    }
+
+    pub(crate) fn is_verbose(&self) -> bool {
+        self.questions.is_verbose
     }
 
     pub(crate) fn add_written(&mut self, report: &UndoReport) {
@@ -231,6 +112,7 @@ impl Verdict {
             self.differences.extend(remarks.doubts.iter().cloned());
         }
         self.left_rows += tally.left;
+        self.left_keys = tally.left_keys;
         self.questions.columns.counters.extend(tally.questions.counters.clone());
         self.questions.columns.keep_newer.extend(tally.questions.keep_newer.clone());
         self.questions.columns.of_deleted_rows.extend(tally.questions.of_deleted_rows.clone());
@@ -240,14 +122,52 @@ impl Verdict {
                 "{rows} rows have changed since, or cannot return{}",
                 query.unwrap_or_default()
             );
-            self.differences
-                .push(tally.samples().fold(first, |text, sample| text + "\n  " + sample));
+            self.differences.push(
+                tally
+                    .samples(self.questions.is_verbose)
+                    .fold(first, |text, sample| text + "\n  " + sample),
+            );
         }
     }
 
-    /// Whether rows and definitions are as before the incident, besides later changes.
+    /// Whether rows and definitions are as before the incident, apart from later changes and from
+    /// the differences that the user has dismissed.
     pub fn is_complete(&self) -> bool {
-        self.left_rows == 0 && self.differences.is_empty()
+        (self.left_rows == 0 || !self.dismissed.is_empty()) && self.differences.is_empty()
+    }
+
+    /// What `-dismiss` takes. It covers these differences and the keys of the left rows, so it hides
+    /// no later one. Samples do not count, because the application keeps changing those rows.
+    fn digest(&self) -> Option<String> {
+        let first_lines = self.differences.iter().filter_map(|text| text.lines().next());
+        let text = Vec::from_iter(BTreeSet::from_iter(first_lines)).join("\n");
+        (!self.differences.is_empty() && !self.needs_another_run)
+            .then(|| format!("{:.8x}", Sha256::digest(format!("{} {text}", self.left_keys))))
+    }
+
+    /// Dismisses the differences if they have this digest. Returns whether they have.
+    pub(crate) fn dismiss(&mut self, digest: &str) -> bool {
+        let matches = self.digest().is_some_and(|own| own == digest);
+        if matches {
+            self.dismissed = std::mem::take(&mut self.differences);
+            self.questions = Questions::default();
+        }
+        matches
+    }
+
+    fn dismiss_command(&self) -> Option<String> {
+        Some(format!("{} -dismiss {}", self.questions.command, self.digest()?))
+    }
+
+    /// `None`: the user has selected everything that was reverted.
+    fn basis_line(&self) -> Option<String> {
+        self.basis.keys().find(|basis| **basis != Basis::Selected)?;
+        let parts = self.basis.iter().map(|(basis, count)| match basis {
+            Basis::Selected => format!("{count} selected by you"),
+            Basis::Declared => format!("{count} implied by foreign keys"),
+            Basis::Inferred => format!("{count} inferred"),
+        });
+        Some(format!("Reverted transactions: {}.", Vec::from_iter(parts).join(", ")))
     }
 
     fn last_line(&self) -> String {
@@ -264,6 +184,12 @@ impl Verdict {
         };
         let done = format!("{returned_rows} rows {fate} in this run");
         match left_rows {
+            _ if let count @ 1.. = self.dismissed.len() => {
+                format!("{what} is closed: {done}. You dismissed {}.", counted(count, "finding"))
+            }
+            _ if self.is_complete() && self.basis.contains_key(&Basis::Inferred) => {
+                format!("{what} is undone: {done}, partly by inference.")
+            }
             _ if self.is_complete() => format!("{what} is undone: {done}."),
             0 => format!("{what} is NOT fully undone: {done}, but see NOT UNDONE."),
             _ => format!("{what} is NOT fully undone: {done}, and {left_rows} are left."),
@@ -283,6 +209,9 @@ impl Verdict {
             "new_ids": self.questions.new_ids,
             "questions": self.open_groups.as_ref().map_or(&json!([]), |(questions, _)| questions),
             "proposed_command": self.open_groups.as_ref().map(|(_, command)| command),
+            "basis": BTreeMap::from_iter(self.basis.iter().map(|(basis, count)| (basis.to_string(), count))),
+            "dismissed": self.dismissed,
+            "dismiss_command": self.dismiss_command(),
             "verdict": self.last_line(),
         })
     }
@@ -291,11 +220,17 @@ impl Verdict {
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let differences = self.differences.iter().map(|text| format!("NOT UNDONE: {text}"));
+        let dismissed = self.dismissed.iter().map(|text| format!("DISMISSED: {text}"));
+        let dismissal = self.dismiss_command().map(|command| {
+            format!(
+                "Only after you have checked each of these findings, dismiss them with: {command}"
+            )
+        });
+        let notes = self.basis_line().into_iter().chain(self.notes.iter().cloned());
+        let findings = dismissed.chain(differences).chain(self.questions.lines()).chain(dismissal);
         let mut seen = BTreeSet::new();
-        for line in self.notes.iter().cloned().chain(differences).chain(self.questions.lines()) {
-            if seen.insert(line.clone()) {
-                writeln!(f, "{line}")?;
-            }
+        for line in notes.chain(findings).filter(|line| seen.insert(line.clone())) {
+            writeln!(f, "{}", wrapped(&line))?;
         }
         f.write_str(&self.last_line())
     }
@@ -306,12 +241,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_command_answers_for_counts_and_for_other_numbers() {
-        let names = |list: &str| list.split(' ').map(|column| format!("d.t.{column}")).collect();
-        let mut questions = Questions::new("R", &[]);
-        questions.columns.counters = names("num_open discount is_closed");
-        questions.columns.keep_newer = names("num_open discount title");
-        let offer = "    R -counters d.t.num_open -keep-newer d.t.discount,d.t.title";
-        assert!(questions.lines().contains(&offer.to_owned()), "{:#?}", questions.lines());
+    fn a_dismissal_covers_only_the_findings_that_were_shown() {
+        let with = |texts: &[&str]| Verdict {
+            differences: texts.iter().map(|text| (*text).to_owned()).collect(),
+            left_rows: 1,
+            ..Verdict::default()
+        };
+        let digest = with(&["1 rows\n  such as v = 1"]).digest().unwrap();
+        let mut same = with(&["1 rows\n  such as v = 2"]);
+        assert!(same.dismiss(&digest) && same.is_complete());
+        assert!(!same.to_string().contains("is undone"), "{same}");
+        let open = Verdict { needs_another_run: true, ..with(&["1 rows"]) };
+        let another_row = Verdict { left_keys: 1, ..with(&["1 rows"]) };
+        for mut other in [another_row, with(&["2 rows"]), with(&["1 rows", "a gap"]), open] {
+            assert!(!other.dismiss(&digest) && !other.is_complete());
+        }
     }
 }

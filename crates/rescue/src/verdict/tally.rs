@@ -8,10 +8,13 @@ use binlog_catalog::{ChangeKind, RowChange, TableRef};
 use binlog_targets::{Conflict, Fate, PlanSet, Removal, Target, Targets};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::values_text;
+use sha2::{Digest as _, Sha256};
 
 use super::same_values::SameValues;
 
 const MAX_SAMPLES: usize = 5;
+/// Without `-v`.
+const SHOWN_SAMPLES: usize = 2;
 const MAX_SAMPLE_CHARS: usize = 300;
 
 /// The columns for which each of these flags would bring more rows back.
@@ -29,6 +32,13 @@ pub(crate) struct TableTally {
     pub(crate) inserts: u64,
     pub(crate) updates: u64,
     pub(crate) deletes: u64,
+    /// The writes of these three that revert inferred transactions.
+    pub(crate) inferred: u64,
+    /// The old rows that the undo of a DDL moves back, whole or as values of some columns.
+    pub(crate) moved_rows: u64,
+    pub(crate) moved_values: u64,
+    /// Whether the targets cover the old rows of its DDLs.
+    pub(crate) has_old_rows: bool,
     pub(crate) removed: BTreeMap<Removal, u64>,
 }
 
@@ -41,6 +51,8 @@ pub(crate) struct Tally {
     /// The plans with labels in any of the rows.
     pub(crate) shared: PlanSet,
     pub(crate) left: u64,
+    /// The sum of the hashes of their keys.
+    pub(crate) left_keys: u64,
     /// The rows of `left` that also wait in a side table.
     pub(crate) left_in_side_tables: u64,
     pub(crate) has_old_rows: bool,
@@ -84,6 +96,10 @@ impl Tally {
                 inserts: 0,
                 updates: 0,
                 deletes: 0,
+                inferred: 0,
+                moved_rows: 0,
+                moved_values: 0,
+                has_old_rows: false,
                 removed: BTreeMap::new(),
             });
         }
@@ -96,9 +112,14 @@ impl Tally {
         self.questions.counters.extend(target.reset_numbers.iter().cloned());
         self.only_loaded += copies * u64::from(target.is_only_loaded);
         self.reset_by_others += u64::from(target.is_reset_by_others && target.fate == Fate::Stays);
+        rows.has_old_rows |= !target.old_rows.is_empty();
+        for row in target.old_rows.iter().filter(|_| target.fate == Fate::Move) {
+            *(if row.is_whole { &mut rows.moved_rows } else { &mut rows.moved_values }) += 1;
+        }
         if target.fate != Fate::Write {
             return;
         }
+        rows.inferred += copies * u64::from(target.is_inferred);
         match (&target.now, &target.wanted) {
             (None, _) => rows.inserts += copies,
             (_, None) => rows.deletes += copies,
@@ -114,6 +135,9 @@ impl Tally {
 
     fn add_left(&mut self, target: &Target, why: &str, masks: &Masks) {
         self.left += target.copies;
+        let hash = Sha256::digest(target.name(&Masks::default()));
+        let hash = u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes"));
+        self.left_keys = self.left_keys.wrapping_add(hash);
         self.left_in_side_tables += target.copies.min(target.old_rows.len() as u64);
         for question in target.questions() {
             if matches!(target.conflict, Some(Conflict::Deleted(_))) {
@@ -140,8 +164,9 @@ impl Tally {
         }
     }
 
-    pub(crate) fn samples(&self) -> impl Iterator<Item = &String> {
-        self.samples.iter().map(|(.., text)| text)
+    pub(crate) fn samples(&self, is_verbose: bool) -> impl Iterator<Item = &String> {
+        let count = if is_verbose { MAX_SAMPLES } else { SHOWN_SAMPLES };
+        self.samples.iter().take(count).map(|(.., text)| text)
     }
 
     /// Says which rows need no rescue, and why.

@@ -61,6 +61,7 @@ impl Writer<'_> {
                 "the incident went on after it was listed. Stop its cause, and run\n    {command}"
             ));
             self.verdict.questions = Default::default();
+            self.verdict.needs_another_run = true;
         }
         Ok(())
     }

@@ -15,6 +15,9 @@ use crate::verdict::{Questions, Verdict};
 pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
     let proposal = &request.proposal;
     verdict.notes.extend(proposal.notes.clone());
+    for group in proposal.groups().filter(|one| one.label == Label::Mistake) {
+        *verdict.basis.entry(group.basis).or_default() += group.run.records.len();
+    }
     for limit in proposal.limits.iter().filter(|_| !request.answers.keeps_others()) {
         verdict.differences.push(format!(
             "perhaps more of the incident: {limit}. If you know that there is no more, add \
@@ -40,8 +43,7 @@ pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
         .map(|groups| groups.iter().map(|one| one.run.records.len()).sum::<usize>());
     if in_tables + elsewhere > 0 {
         verdict.notes.push(format!(
-            "Kept {in_tables} transactions of that time in these tables, and {elsewhere} in others. \
-             The same command with -dry-run shows them."
+            "Kept transactions: {in_tables} in these tables, {elsewhere} in others. -dry-run -v lists them."
         ));
     }
     if request.is_partial() && !request.is_revert() {
@@ -54,11 +56,19 @@ pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
     if open.is_empty() {
         return;
     }
-    let lines = group_text::question_lines(request, masks).join("\n");
-    verdict
-        .differences
-        .push(format!("{} question(s) are open, and their groups were left.\n{lines}", open.len()));
-    verdict.open_groups = Some((group_text::questions_json(request), request.proposed_command()));
+    let mut lines = group_text::question_lines(request, masks, verdict.is_verbose());
+    let command = request.proposed_command();
+    lines.push(match command == request.command {
+        true => format!("Add your answers to: {command}"),
+        false => format!("This gives the proposed answers:\n    {command}"),
+    });
+    verdict.differences.push(format!(
+        "{} question(s) are open, and their groups were left.\n{}",
+        open.len(),
+        lines.join("\n")
+    ));
+    verdict.needs_another_run = true;
+    verdict.open_groups = Some((group_text::questions_json(request), command));
     // An open group may be the cause of a conflict.
     if open.iter().any(Question::is_likely) {
         verdict.questions = Questions::default();

@@ -53,10 +53,8 @@ pub async fn run(
         true => Subject::Part,
         false => Subject::Incident,
     };
-    let mut verdict = Verdict::new(
-        subject,
-        Questions::new(&request.proposed_command(), &cluster.settings.counters),
-    );
+    let mut verdict =
+        Verdict::new(subject, Questions::new(&request.proposed_command(), &cluster.settings));
     if cluster.session.is_sqlite() {
         return run_in_sqlite(cluster, request, context, verdict)
             .await
@@ -73,6 +71,9 @@ pub async fn run(
     {
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
         groups::add_to(&mut verdict, request, &context.masks);
+        if let Some(digest) = &cluster.settings.dismissed {
+            verdict.dismiss(digest);
+        }
         return Ok(verdict);
     }
     let is_done =
@@ -102,6 +103,9 @@ async fn run_in_sqlite(
     verdict.add_rows(&tally, &targets.remarks, None);
     groups::add_to(&mut verdict, request, &context.masks);
     verdict.returned_rows = sqlite::write(&mut cluster.session, targets).await?;
+    if let Some(digest) = &cluster.settings.dismissed {
+        verdict.dismiss(digest);
+    }
     Ok(verdict)
 }
 
@@ -130,9 +134,26 @@ impl Writer<'_> {
             definitions::compare_columns(cluster, &incident.ddls, verdict).await?;
         }
         self.name_doubtful_members().await?;
+        if request.plans.iter().any(|plan| !plan.inferred.is_empty()) {
+            let note = "Rows that were overwritten by inference are saved in tidb_binlog_reparo.undo_rows_1.";
+            self.verdict.notes.insert(0, note.to_owned());
+        }
         self.note_ways_back().await?;
+        self.apply_dismissal();
         self.close_answers().await?;
         self.save(self.verdict.is_complete()).await
+    }
+
+    /// The plans remember `-dismiss`, so that the command without it keeps the incident closed.
+    fn apply_dismissal(&mut self) {
+        let stored = self.own.iter().filter_map(|at| self.plans.all[*at].dismissed.clone());
+        let given = self.cluster.settings.dismissed.clone();
+        let digest = given.iter().cloned().chain(stored).find(|one| self.verdict.dismiss(one));
+        if given.is_some() && !self.verdict.is_complete() {
+            let note = "NOTE: nothing is dismissed, because the findings have changed since";
+            self.verdict.notes.push(note.to_owned());
+        }
+        self.own.iter().for_each(|at| self.plans.all[*at].dismissed.clone_from(&digest));
     }
 
     /// Ends the own plans and all open answers now. Returns the plans that had such answers.

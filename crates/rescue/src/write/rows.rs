@@ -9,7 +9,7 @@ use binlog_database::definitions::storage_ids;
 use binlog_range::Source;
 use binlog_targets::{Fate, Plan, Run, Target, Targets};
 use binlog_task::Context;
-use binlog_undo::{GivenChanges, GuardedRun, RunSettings, UndoReport};
+use binlog_undo::{GivenChange, GivenChanges, GuardedRun, RunSettings, UndoReport};
 
 use super::counters::{Corrections, correction};
 use super::side_tables;
@@ -223,7 +223,15 @@ impl Writer<'_> {
         };
         let plan = changes.plan(self.context, |each| {
             targets.for_each(|target| {
-                if is_skipped(&target) { Ok(()) } else { each(target.change(), &target.links) }
+                let Target { links, is_inferred, .. } = &target;
+                match is_skipped(&target) {
+                    true => Ok(()),
+                    false => each(GivenChange {
+                        change: target.change(),
+                        links,
+                        is_inferred: *is_inferred,
+                    }),
+                }
             })
         })?;
         if plan.report().changed_rows() == 0 {

@@ -1,6 +1,7 @@
 //! A user finds one click of an application, and takes all of it back.
 
 mod advice;
+mod proposals;
 
 use anyhow::{Context as _, Result};
 use binlog_e2e::{Shell, StandIn, printed_command, program};
@@ -95,7 +96,10 @@ fn a_name_leads_to_the_whole_click_and_an_open_question_is_no_success() -> Resul
     assert!(verdict.contains("are open") && !verdict.contains("s3cret"), "{verdict}");
     assert!(site.state()?.starts_with("29 ") && site.state()?.ends_with(" 29"), "{verdict}");
     let proposed = format!("{} -yes", printed_command(&verdict, "reparo rescue", "-also")?);
-    site.run(&proposed, 0)?;
+    site.run(&proposed, 1)?;
+    assert_eq!(site.state()?, "30 120 29", "only its time links the total to the click");
+    let total = ids(&site.json(&command, 1)?, "updated in site.totals");
+    site.run(&format!("{proposed} -also {total}"), 0)?;
     assert_eq!(site.state()?, WHOLE);
     let again = site.run(&format!("{command} -yes"), 0)?;
     assert!(again.contains("is undone: 0 rows"), "{again}");
@@ -130,7 +134,8 @@ fn a_released_id_takes_back_no_more_until_the_user_answers_on_a_terminal() -> Re
         &format!("printf 'n\\ny\\ny\\ny\\ny\\ny\\ny\\n' | script -qec '{command}' /dev/null"),
         0,
     )?;
-    assert!(dialogue.contains("refers to users.id]\r\nTake it back? [Y/n]"), "{dialogue}");
+    assert!(dialogue.contains("refers to users.id\r\nRevert it? [Y/n]"), "{dialogue}");
+    assert!(dialogue.contains("whether it is unusual\r\nRevert it? [y/n]"), "{dialogue}");
     assert_eq!(site.state()?, WHOLE);
     Ok(())
 }
@@ -190,9 +195,13 @@ fn the_check_boxes_of_the_console_make_the_command() -> Result<()> {
     browser.sees("posts.user_id refers to users.id");
     browser.sees("<img src=x>");
     assert!(!browser.text("main").contains("s3cret"));
-    assert!(browser.text("#plan").contains("site.totals"));
+    assert!(!browser.text("#plan").contains("site.totals"), "it is undecided");
 
-    browser.click("//tr[contains(., 'updated in site.totals')]//input");
+    let total = "//tr[contains(., 'updated in site.totals')]//input";
+    browser.click(total);
+    browser.choose("Show the plan for this choice");
+    assert!(browser.text("#plan").contains("site.totals"));
+    browser.click(total);
     let command = browser.command("-except");
     browser.choose("Show the plan for this choice");
     assert!(!browser.text("#plan").contains("site.totals"));
@@ -212,7 +221,9 @@ fn two_clicks_in_one_command_each_bring_their_children_back() -> Result<()> {
     let list = site.json(&site.rescue("-find @example"), 0)?;
     let ids = [0, 1].map(|at| list["incidents"][at]["id"].as_str().unwrap());
     assert!(ids[1].starts_with(&first.to_string()), "{list}");
-    let plan = site.run(&site.rescue(&format!("-find @example -incident {}", ids.join(","))), 1)?;
+    let command = site.rescue(&format!("-find @example -incident {}", ids.join(",")));
+    let total = self::ids(&site.json(&command, 1)?, "updated in site.totals");
+    let plan = site.run(&format!("{command} -also {total}"), 1)?;
     site.run(printed_command(&plan, "reparo rescue", "-yes")?, 0)?;
     assert_eq!(site.state()?, WHOLE);
     Ok(())

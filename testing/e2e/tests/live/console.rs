@@ -146,14 +146,10 @@ impl User<'_> {
         self.finds(&console, "150 updates in shop.customers");
         browser.choose("Show the plan");
         browser.sees("'7' => '1007'");
-        let plan =
-            self.shell.run(&format!("{} -dry-run", browser.text("#answer > .command code")), 0)?;
+        let command = browser.text("#answer > .command code");
+        let plan = binlog_e2e::unwrapped(&self.shell.run(&format!("{command} -dry-run -v"), 0)?);
         let lines = plan.lines().skip_while(|line| !line.contains("6 similar transactions"));
-        let mut lines: Vec<&str> = lines.take_while(|line| !line.contains("-counters")).collect();
-        // The page has the groups in a table.
-        let [groups, steps] = ["Mistakes", "The plan"]
-            .map(|title| lines.iter().position(|line| line.starts_with(title)));
-        lines.drain(groups.zip(steps).map_or(0..0, |(start, end)| start..end));
+        let lines: Vec<&str> = lines.take_while(|line| !line.contains("-counters")).collect();
         ensure!(lines.len() > 5, plan.clone());
         lines
             .iter()

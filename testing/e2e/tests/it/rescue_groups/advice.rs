@@ -8,7 +8,7 @@ const TABLE: &str = "
     CREATE TABLE d.t (id INT PRIMARY KEY, `a, b` INT);
     INSERT INTO d.t SELECT seq, 5 FROM d.seq_1_to_100";
 
-fn source(tidb: &StandIn) -> String {
+pub(super) fn source(tidb: &StandIn) -> String {
     format!("-from={}", tidb.pd_url().replace("http://", "pd://"))
 }
 

@@ -9,6 +9,7 @@ mod clean_ups;
 mod dead_ends;
 mod findings;
 mod ledger;
+mod proposals;
 mod repeats;
 mod several;
 mod strangers;
@@ -40,7 +41,11 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 77] = [
+pub(crate) const TESTS: [(&str, Test); 81] = [
+    ("rescue_asks_before_it_overwrites_new_rows", proposals::rows_in_a_new_table),
+    ("rescue_keeps_an_insert_before_a_truncate", proposals::insert_before_a_truncate),
+    ("rescue_restores_the_newest_objects_of_a_database", proposals::newest_objects),
+    ("rescue_repeats_no_id_inside_a_composite_key", proposals::composite_key),
     ("rescue_plans_the_blocked_rows_of_ddls", several::blocked_old_rows),
     ("rescue_finds_the_whole_accident", whole_actions::all),
     ("rescue_of_three_incidents_as_one", several::three_as_one),
@@ -218,10 +223,7 @@ fn judge(site: &mut Site, templates: &[&str], rng: &mut SmallRng) -> Result<usiz
         rescue_all(&mut user, commands, rng)
     });
     if let Some((_, rest)) = user.transcript.split_once("their groups were left.") {
-        eprintln!(
-            "the next seed has a question:{}",
-            rest.split("-also takes").next().unwrap_or(rest)
-        );
+        eprintln!("the next seed has a question:{}", rest.split("-also").next().unwrap_or(rest));
     }
     let result =
         ending.and_then(|ending| check_ending(site, &shop.ledger, &before, &mut user, &ending));

@@ -28,7 +28,7 @@ pub(super) fn three_as_one(site: &mut Site) -> Result<()> {
         anyhow::bail!(case.user.transcript)
     };
     let all = format!("{ddl},{},{}", id_in(delete)?, id_in(update)?);
-    case.run(&all, 1, "shop.t: insert 90 rows again")?;
+    case.run(&all, 1, "  shop.t       90       10        -  selected\nTotal: 100 rows")?;
     case.run(&format!("{all} -yes"), 0, "The incident is undone: 100 rows")?;
     case.expect(&format!("SHOW TABLES; {SUMS}"), "t 100 100")?;
     ensure!(case.user.list("")?.is_empty(), case.user.transcript);

@@ -1,8 +1,9 @@
 //! A person who knows only TiDB's address, and runs what reparo prints.
 
-use anyhow::{Result, ensure};
-use binlog_e2e::Shell;
+use anyhow::{Context as _, Result, ensure};
+use binlog_e2e::{Shell, unwrapped};
 use binlog_types::Ts;
+use serde_json::Value;
 
 use crate::site::Site;
 
@@ -34,6 +35,7 @@ impl User {
 
     pub(super) fn run(&mut self, command: &str) -> Result<Answer> {
         let (code, text) = self.shell.try_run(&format!("{command} 2>&1"))?;
+        let text = unwrapped(&text);
         self.transcript += &format!("$ {command}\n{text}");
         Ok(Answer { code, text })
     }
@@ -76,9 +78,33 @@ impl User {
             let mut offers = lines.filter(|line| line.starts_with("reparo rescue -live"));
             match offers.find(|next| next != command && is_true(next)) {
                 Some(next) => next.clone_into(command),
+                None if answer.text.contains("-v has a command") => *command += " -v",
+                None if answer.text.contains("For each ?") => self.decide(command)?,
                 None => return Ok(answer),
             }
         }
+    }
+
+    /// Answers the undecided groups. The shop's own work never stops, so what the plan has not seen
+    /// before belongs to the accident.
+    fn decide(&mut self, command: &mut String) -> Result<()> {
+        let text = self.run(&format!("{command} -dry-run -format json"))?.text;
+        let json = text.lines().find(|line| line.starts_with('{')).context("no JSON")?;
+        let plan: Value = serde_json::from_str(json)?;
+        *command =
+            plan["proposed_command"].as_str().context("no command")?.replace(" -format json", "");
+        let groups = plan["groups"].as_array().into_iter().flatten();
+        for group in groups.filter(|group| group["undecided"] == true) {
+            let reason = group["reason"].to_string();
+            let is_new = ["too little history", "after the incident emptied"]
+                .map(|text| reason.contains(text));
+            *command += &format!(
+                " -{} {}",
+                if is_new.contains(&true) { "also" } else { "except" },
+                group["id"]
+            );
+        }
+        Ok(())
     }
 }
 
