@@ -146,6 +146,10 @@ impl Group {
             (Reason::Rare | Reason::InStep, _) if self.proposal.is_none() && self.is_likely => {
                 "timing only: there is too little history to tell whether it is unusual".to_owned()
             }
+            (Reason::Rare, _) if self.proposal.is_none() => {
+                "timing only: it ran near the incident, and is not known from other times"
+                    .to_owned()
+            }
             _ => reason.to_string(),
         };
         if self.usual > 0 {

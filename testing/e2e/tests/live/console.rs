@@ -151,10 +151,13 @@ impl User<'_> {
         let lines = plan.lines().skip_while(|line| !line.contains("6 similar transactions"));
         let lines: Vec<&str> = lines.take_while(|line| !line.contains("-counters")).collect();
         ensure!(lines.len() > 5, plan.clone());
-        lines
-            .iter()
-            .for_each(|line| browser.sees(&Vec::from_iter(line.split_whitespace()).join(" ")));
-        self.shell.run(&format!("{} -yes", browser.command("-counters")), 0)?;
+        let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+        let page = words(&browser.text("main"));
+        for line in lines {
+            ensure!(page.contains(&words(line)), "{line:?} is not in:\n{page}");
+        }
+        // Without a history, the customer's own update is undecided.
+        self.shell.run(&format!("{} -except others -yes", browser.command("-counters")), 0)?;
         let url = console.url(&format!("/?start={}", self.start));
         browser.reload_while(&url, |page| page.contains("Show the plan"));
         client.sql(&format!("{add} 30 WHERE id = 7")).map(drop)

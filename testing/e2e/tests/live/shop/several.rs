@@ -249,9 +249,10 @@ pub(super) fn blocked_old_rows(site: &mut Site) -> Result<()> {
     )?;
     let command = case.newest("")?;
     for flag in ["-dry-run", "-yes"] {
-        let text = case.user.run(&format!("{command} {flag}"))?.text;
+        let text = case.user.run(&format!("{command} {flag} -v"))?.text;
         for part in [
-            " 4 rows ",
+            ": 295 rows ",
+            " 4 rows",
             "shop.users (id = 1): another row has its key",
             "shop.users (id = 2): shop.users (id = 200) has its value",
             "shop.bids (id = 3): its foreign key",
