@@ -150,6 +150,9 @@ impl Group {
                 "timing only: it ran near the incident, and is not known from other times"
                     .to_owned()
             }
+            (Reason::Rare, _) if self.proposal == Some(false) => {
+                "timing only: it ran near the incident, but also runs at other times".to_owned()
+            }
             _ => reason.to_string(),
         };
         if self.usual > 0 {

@@ -97,10 +97,14 @@ impl User {
         for group in groups.filter(|group| group["undecided"] == true) {
             let reason = group["reason"].to_string();
             let is_new = ["too little history", "after the incident emptied"]
-                .map(|text| reason.contains(text));
+                .iter()
+                .any(|text| reason.contains(text));
+            // A DDL in the middle of an order gives it a new shape, but it still writes the log.
+            let summary = group["summary"].to_string();
+            let is_order = summary.contains("inserted into shop.log") && summary.contains(';');
             *command += &format!(
                 " -{} {}",
-                if is_new.contains(&true) { "also" } else { "except" },
+                if is_new && !is_order { "also" } else { "except" },
                 group["id"]
             );
         }
