@@ -124,3 +124,14 @@ fn only_a_later_insert_can_refill_a_truncated_table_and_the_user_decides() {
     let group = ending.first.iter().find(|group| group.run.records == [earlier]).unwrap();
     assert_eq!((group.label, &group.reason), (Label::Kept, &Reason::Usual));
 }
+
+#[test]
+fn transactions_that_share_a_commit_ts_are_found_in_any_order() {
+    let (world, records) = with_accident(10, (1..=8).map(|id| vec![Delete((TAGS, id, 0))]));
+    let mut timeline = world.timeline(LIMITS, range());
+    timeline.entries.reverse();
+    timeline.entries.iter_mut().for_each(|entry| entry.record.commit_ts = records[7].commit_ts);
+    for (entry, id) in timeline.entries.iter().zip(0..) {
+        assert_eq!(timeline.find(entry.record), Some(id));
+    }
+}

@@ -286,8 +286,11 @@ impl Timeline {
     }
 
     pub(crate) fn find(&self, record: RecordId) -> Option<EntryId> {
-        let position = self.entries.binary_search_by_key(&record, |entry| entry.record);
-        position.ok().map(|at| at as EntryId)
+        // Only the commit order is given, and several transactions may share a commit_ts.
+        let start = self.entries.partition_point(|one| one.record.commit_ts < record.commit_ts);
+        let records = self.entries[start..].iter().map(|entry| entry.record);
+        let mut alike = records.take_while(|one| one.commit_ts == record.commit_ts);
+        alike.position(|one| one == record).map(|at| (start + at) as EntryId)
     }
 
     pub(crate) fn time(&self, id: EntryId) -> i64 {
