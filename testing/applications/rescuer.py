@@ -17,29 +17,25 @@ Json = dict[str, Any]
 ROUGHLY = 30
 BULK_ROWS = 5
 MAX_OFFERS = 8
+# An answer can raise further questions.
+MAX_PLANS = 4
 # A cluster runs one rescue at a time.
 TURN = threading.Lock()
 
 
 @dataclass
 class Effort:
-    # None if the operator has not got as far as -yes.
+    # Of the last command with -yes. None if the operator has not got that far.
     exit_code: int | None = None
-    # The plan's questions, and how many of them had a wrong proposal, or none.
+    # The questions of the first plan.
     questions: int = 0
-    wrong_proposals: int = 0
-    # Groups with a wrong label, about which the plan has not asked.
-    overruled: int = 0
+    # The lines of the first plan, and of the verdict of its proposed command.
+    plan_lines: int = 0
+    verdict_lines: int = 0
+    # The most columns of any of these lines that has no command.
+    width: int = 0
     # Commands from a verdict, with -counters, -keep-newer or -new-ids, or its ALTERs.
     offers: int = 0
-
-    @property
-    def answers(self) -> int:
-        return self.questions + self.overruled + self.offers
-
-    @property
-    def followed_proposals(self) -> bool:
-        return not self.wrong_proposals and not self.overruled
 
 
 class Operator:
@@ -49,6 +45,10 @@ class Operator:
         self._app = app
         self._transcript = transcript
         self.effort = Effort()
+        # The last command that has written, and its output.
+        self._command = ""
+        self._verdict = ""
+        self._reverted: set[str] = set()
 
     def note(self, text: str) -> None:
         with self._transcript.open("a") as file:
@@ -93,15 +93,58 @@ class Operator:
         own = [line for line in counts if re.search(rf"{re.escape(table)}\b", line)]
         return any(f" {accident.verb} " in line for line in own or counts)
 
-    def answer(self, command: str, commits: set[int], tables: set[str]) -> str:
-        """Reads the plan, and returns the command with the answers. `tables` are the usual ones."""
+    def read_plan(self, command: str) -> Json:
+        """Reads the first plan, as text and as JSON."""
+        done = self._run(command)
+        self.note(done.stdout)
+        self.effort.plan_lines = self._measure(done.stdout)
         plan = self._json(command)
-        asked = [set(question["groups"]) for question in plan.get("questions", [])]
+        self.effort.questions = len(plan.get("questions", []))
+        return plan
+
+    def accept(self, plan: Json) -> str:
+        """Runs the proposed command, and each that its verdict proposes. Returns the last."""
+        command = _command(plan, "proposed_command")
+        groups = plan.get("groups", [])
+        self._reverted = {one["id"] for one in groups if one["proposed"] == "mistake"}
+        for attempt in range(MAX_PLANS):
+            self._write(command)
+            if not attempt:
+                self.effort.verdict_lines = self._measure(self._verdict)
+            proposed = re.search(r"gives the proposed answers:\s+(reparo .*)", self._verdict)
+            if not proposed:
+                break
+            command = _bare(proposed[1])
+        return command
+
+    def correct(self, plan: Json, commits: set[int], tables: set[str]) -> None:
+        """Goes on from the accepted proposals with true answers. `tables` are the usual ones."""
+        for _ in range(MAX_PLANS):
+            command, kept = self._answer(plan, commits, tables)
+            revert = re.search(r"reparo rescue .* -revert \S+", self._verdict)
+            if kept & self._reverted and revert:
+                self.confirm(_bare(revert[0]))
+            self._reverted = set()
+            self.confirm(command)
+            if "question(s) are open" not in self._verdict:
+                break
+            plan = self._json(command)
+        if visitors := self._visitors_in_groups(plan, commits):
+            self.confirm(f"{self._command} -except {','.join(visitors)}")
+
+    def _visitors_in_groups(self, plan: Json, commits: set[int]) -> list[str]:
+        """The operator looks into a group only if the verdict names it."""
+        verdict = self._verdict.replace("\n      ", " ")
+        named = re.findall(r"of the application, in the group (\w+)", verdict)
+        groups = (group for group in plan.get("groups", []) if group["id"] in named)
+        return [ts for group in groups for ts in group["commit_ts"] if int(ts) not in commits]
+
+    def _answer(self, plan: Json, commits: set[int], tables: set[str]) -> tuple[str, set[str]]:
+        """The command with true answers, and the groups that it keeps."""
         flags: dict[str, list[str]] = {"mistake": [], "kept": []}
-        wrong = set()
         for group in plan.get("groups", []):
             members = [int(ts) in commits for ts in group.get("commit_ts", [])]
-            proposed = group.get("proposed") or group["label"]
+            proposed = group["proposed"]
             majority = "mistake" if 2 * sum(members) > len(members) else "kept"
             truth = majority if members and not self._is_harmless(group, tables) else proposed
             # A row that should not exist goes with all that visitors have written into it.
@@ -109,22 +152,22 @@ class Operator:
                 truth = "mistake"
             if truth != group["label"]:
                 flags[truth].append(str(group["id"]))
-            if truth != proposed or group.get("undecided"):
-                wrong.add(group["id"])
-            self.note(
-                f"# {group['id']} ({group['label']}, proposed: {proposed}): {sum(members)} of"
-                f" {len(members)} are the accident's. {group.get('summary', '')}"
-            )
-        self.effort.questions = len(asked)
-        self.effort.wrong_proposals = sum(bool(groups & wrong) for groups in asked)
-        self.effort.overruled = len(wrong.difference(*asked))
-        if not wrong and (agreed := _command(plan, "proposed_command")):
-            return agreed
-        command = _command(plan, "command", "rescue") or command
+            if any(members) or group["label"] != "kept":
+                action = "undecided" if group["undecided"] else proposed
+                self.note(
+                    f"# {group['id']} ({group['label']}, proposed: {action}): {sum(members)} of"
+                    f" {len(members)} are the accident's. {group['summary']} [{group['reason']}]"
+                )
+        command = _command(plan, "command", "rescue")
         for flag, ids in (("-also", flags["mistake"]), ("-except", flags["kept"])):
             if ids:
                 command += f" {flag} {shlex.quote(','.join(ids))}"
-        return command
+        return command, set(flags["kept"])
+
+    def dismiss(self) -> bool:
+        """Runs the verdict's command with -dismiss. Returns whether the incident is then closed."""
+        command = re.search(r"reparo rescue .* -dismiss \w+", self._verdict)
+        return command is not None and self._run_in_turn(_bare(command[0])).returncode == 0
 
     def _is_harmless(self, group: Json, tables: set[str]) -> bool:
         """It only adds to an audit log, or to a table that the accident has made."""
@@ -137,13 +180,11 @@ class Operator:
         tried = set()
         while True:
             tried.add(command)
-            with TURN:
-                done = self._run(f"{command} -yes -v")
-            self.note(done.stdout)
-            verdict = done.stdout.replace("\n      ", " ")
-            self.effort.exit_code = done.returncode
-            printed = re.findall(r"^\s*(reparo rescue -live .*)$", done.stderr + verdict, re.M)
+            self._write(f"{command} -v")
+            verdict = self._verdict.replace("\n      ", " ")
+            printed = re.findall(r"^\s*(reparo rescue -live .*)$", verdict, re.M)
             printed = [_bare(line) for line in printed]
+            printed = [line for line in printed if ("-revert" in line) == ("-revert" in command)]
             offers = [line for line in printed if line not in tried and self._is_true(line)]
             alters = re.findall(r"^NOT UNDONE: .*: (ALTER TABLE .*)$", verdict, re.M)
             if not (offers or alters) or self.effort.offers == MAX_OFFERS:
@@ -154,6 +195,24 @@ class Operator:
             command = max(offers, key=len, default=command)
             self.effort.offers += 1
 
+    def _write(self, command: str) -> None:
+        done = self._run_in_turn(command)
+        self._command = _bare(command)
+        self._verdict, self.effort.exit_code = done.stdout, done.returncode
+
+    def _run_in_turn(self, command: str) -> "subprocess.CompletedProcess[str]":
+        with TURN:
+            done = self._run(f"{command} -yes")
+        self.note(done.stdout)
+        return done
+
+    def _measure(self, text: str) -> int:
+        """Returns the number of lines, and records their width."""
+        lines = text.splitlines()
+        prose = (line for line in lines if not re.search(r"reparo |SELECT |ALTER ", line))
+        self.effort.width = max([self.effort.width, *map(len, prose)])
+        return len(lines)
+
     def _is_true(self, offer: str) -> bool:
         words = shlex.split(offer)
         claims = [
@@ -162,12 +221,12 @@ class Operator:
             if flag in ("-counters", "-keep-newer", "-new-ids")
             for name in names.split(",")
         ]
-        return "-revert" not in words and bool(claims) and all(claims)
+        return "-dismiss" not in words and bool(claims) and all(claims)
 
     def _json(self, command: str) -> Json:
         output = self._run(f"{command} -format json").stdout
         result: Json = json.loads(output or "{}")
-        brief = {field: value for field, value in result.items() if field != "groups"}
+        brief = {name: value for name, value in result.items() if name not in ("groups", "plan")}
         self.note(json.dumps(brief, indent=1, ensure_ascii=False))
         return result
 

@@ -10,6 +10,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
+from secrets import token_hex
 
 from application import Accident, Application
 from apps import APPLICATIONS
@@ -56,7 +57,7 @@ class Run:
     def _test(self, kind: type[Application], cleanup: ExitStack) -> None:
         arguments, work = self._arguments, self.folder / kind.name
         work.mkdir(parents=True)
-        app = kind(self._cache, work, f"{kind.name}_{self._id}", cleanup)
+        app = kind(self._cache, work, f"{kind.name}_{token_hex(2)}", cleanup)
         started = time.monotonic()
         # Do not resolve the path: in a package it is a link, whose name chooses the program.
         trial = Trial(app, arguments.live, arguments.reparo.absolute(), cleanup)

@@ -6,12 +6,12 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from application import Accident, Application
-from database import Server, Session, Snapshot
+from database import Server, Session, Snapshot, Table
 from history import Transaction, read_history
 from oracle import differences, replay
 from recording import record
 from rescuer import Operator
-from score import Result
+from score import Outcome, Result
 from tap import Tap
 from visitors import Visitors
 
@@ -59,21 +59,38 @@ class Trial:
         if not 0 < len(commits) < len(history):
             raise RuntimeError(f"{accident.name} or the visitors have written nothing")
         operator.note(f"The accident has the commits {sorted(commits)}")
-        command = None
+        plan = None
         if record_in:
             record(record_in, app, accident, history)
         elif command := operator.find(accident, commits):
-            command = operator.answer(command, commits, set(before.tables))
+            plan = operator.read_plan(command)
         # A visitor who counts half-rescued rows would leave no single right answer.
         with self._visitors.paused():
             _wait(SETTLING)
-            damaged = self._sql.snapshot(app.db)
-            if command:
+            expected = self._expected(before, self._sql.snapshot(app.db))
+
+            def outcome(step: str) -> Outcome:
+                found = differences(expected, self._sql.snapshot(app.db).tables, app.audit_logs)
+                wrong = "\n".join(f"# WRONG after {step}: {line}" for line in found)
+                operator.note(wrong or f"# All is right after {step}.")
+                return Outcome(operator.effort.exit_code, found)
+
+            name = f"{app.name}-{accident.name}"
+            if not plan:
+                damaged = outcome("no rescue")
+                return Result(name, operator.effort, damaged, damaged, damaged)
+            command = operator.accept(plan)
+            accepted = offered = corrected = outcome("the proposals")
+            if not accepted.is_success:
                 operator.confirm(command)
-            rescued = self._sql.snapshot(app.db) if command else damaged
-        found = self._judge(before, damaged, rescued)
-        operator.note("\n".join(f"# WRONG: {line}" for line in found) or "# All is right.")
-        return Result(f"{app.name}-{accident.name}", operator.effort, found)
+                offered = corrected = outcome("the offers")
+            if not offered.is_success:
+                operator.correct(plan, commits, set(before.tables))
+                corrected = outcome("the answers")
+            result = Result(name, operator.effort, accepted, offered, corrected)
+            if corrected.exit_code and not corrected.differences:
+                result.is_dismissed = operator.dismiss()
+            return result
 
     def quiet(self, minutes: float) -> tuple[bool, str]:
         """Whether the plain list has nothing of this application after a time of visitors."""
@@ -86,7 +103,8 @@ class Trial:
         count = sum(self._app.db in str(entry["tables"]) for entry in entries)
         return not count, f"{self._app.name}: {count} incidents in {len(history)} transactions"
 
-    def _judge(self, before: Snapshot, damaged: Snapshot, rescued: Snapshot) -> list[str]:
+    def _expected(self, before: Snapshot, damaged: Snapshot) -> dict[str, Table]:
+        """The tables as they would be without the accident."""
         history, counters = self._history(before.ts, damaged.ts), self._app.counters
         # The changes come from reparo, so SQL must confirm them. The model plays no DDLs.
         if not any(txn.ddl for txn in history):
@@ -96,7 +114,7 @@ class Trial:
         self._app.recount(expected)
         if not differences(expected, damaged.tables, self._app.audit_logs):
             raise RuntimeError("the oracle sees no damage before the rescue")
-        return differences(expected, rescued.tables, self._app.audit_logs)
+        return expected
 
     def _history(self, after: int, through: int) -> list[Transaction]:
         tapped = self._tap.start_ts
