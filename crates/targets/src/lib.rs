@@ -26,5 +26,5 @@ pub use facts::{Facts, PlanSet};
 pub use history::History;
 pub use labels::Remarks;
 pub use plan::{Answer, DdlMistake, Part, Plan, Reference, Resolution, Run};
-pub use target::{Conflict, Fate, Obstacle, OldRow, Question, Removal, Target};
+pub use target::{Conflict, Fate, Obstacle, OldRow, Question, Removal, Target, whole_rows_of};
 pub use targets::Targets;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, Table, TableRef};
 use binlog_types::{CommitTs, local_time};
 use binlog_undo::building_blocks::Link;
@@ -43,6 +44,10 @@ pub struct Target {
     pub is_reset_by_others: bool,
     /// The columns in which that may be a counter's chance, as `DB.TABLE.COLUMN`.
     pub reset_numbers: BTreeSet<String>,
+    /// Why a column may be wrong although the row has its target. Each completes "These rows…".
+    pub stale_columns: Vec<String>,
+    /// A referential action has changed `wanted`.
+    pub follows_parent: bool,
     /// A load has inserted the row, and the old table lacked it.
     pub is_only_loaded: bool,
     /// One of its mistakes is among [`Plan::inferred`](crate::Plan::inferred).
@@ -118,7 +123,7 @@ pub enum Conflict {
     KeyTaken,
     InsertInUse,
     Moved,
-    EqualRow,
+    EqualRow(Question),
 }
 
 /// A column with a conflict that an answer would resolve.
@@ -128,6 +133,12 @@ pub struct Question {
     pub column: String,
     /// Otherwise only `-keep-newer` helps.
     pub may_be_counter: bool,
+}
+
+/// Stands for a column in the question about equal rows of a table without a key. The number of
+/// copies is a counter, unless somebody has repaired it.
+pub fn whole_rows_of(table: &QualifiedName) -> String {
+    format!("{table}.*")
 }
 
 /// A kept change that would have removed a row.
@@ -170,6 +181,8 @@ impl Target {
             counters: Vec::new(),
             is_reset_by_others: false,
             reset_numbers: BTreeSet::new(),
+            stale_columns: Vec::new(),
+            follows_parent: false,
             is_only_loaded: false,
             is_inferred: false,
             links: Vec::new(),
@@ -204,10 +217,25 @@ impl Target {
         }
     }
 
+    /// Whether no mistake has touched the row, so that it only follows its parent's key.
+    pub fn is_only_a_child(&self) -> bool {
+        self.follows_parent && self.original.is_none() && self.damaged.is_none()
+    }
+
+    /// Why the row may be wrong even at its target. Each text completes "These rows…".
+    pub fn suspicions(&self) -> impl Iterator<Item = String> {
+        let numbers = self
+            .reset_numbers
+            .iter()
+            .map(|column| format!("may have the old {column} again by chance"));
+        numbers.chain(self.stale_columns.iter().cloned()).filter(|_| self.wanted.is_some())
+    }
+
     /// The columns about which only the user can decide.
     pub fn questions(&self) -> &[Question] {
         match &self.conflict {
             Some(Conflict::Written(questions) | Conflict::Deleted(questions)) => questions,
+            Some(Conflict::EqualRow(question)) => std::slice::from_ref(question),
             _ => &[],
         }
     }
@@ -272,7 +300,9 @@ impl fmt::Display for Conflict {
             Conflict::KeyTaken => "another row has its key",
             Conflict::InsertInUse => "it would not exist, but another transaction has updated it",
             Conflict::Moved => "another transaction may have made another row of it",
-            Conflict::EqualRow => "an equal row was inserted since, which may be a repair by hand",
+            Conflict::EqualRow(_) => {
+                "an equal row was inserted since, which may be a repair by hand"
+            }
         })
     }
 }

@@ -5,12 +5,20 @@ use binlog_types::CommitTs;
 use binlog_undo::building_blocks::integer_of;
 use num_bigint::{BigInt, Sign};
 
-/// Whether a number is the Unix time of its commit, within a minute, in seconds or milliseconds.
+/// Whether a number is the Unix time of its commit, within a minute, in any unit from seconds to
+/// nanoseconds.
 pub(super) fn is_time_of(value: Option<&Value>, commit_ts: CommitTs) -> bool {
     let now = i128::from(commit_ts.ts().physical());
-    let is_now =
-        |number: i128| [number, number * 1000].iter().any(|time| (time - now).abs() <= 60_000);
+    let is_now = |number: i128| {
+        let millis = [number * 1000, number, number / 1000, number / 1_000_000];
+        millis.iter().any(|time| (time - now).abs() <= 60_000)
+    };
     value.and_then(integer_of).is_some_and(is_now)
+}
+
+/// Whether the type is BOOL, which is `TINYINT(1)`.
+pub(super) fn is_flag(ty: &ColumnType) -> bool {
+    ty.tp == tp::TINY && ty.flen == 1
 }
 
 /// Returns `target + new - old`. `None`: these are no exact numbers. An integer beyond 64 bits, or
@@ -70,8 +78,8 @@ mod tests {
     #[test]
     fn only_the_present_time_is_no_counter() {
         let now = Ts::compose(1_800_000_000_000, 0).into();
-        let found = [1_799_999_940, 1_800_000_000_500, 1_799_999_939, 7]
+        let found = [1_799_999_940, 1_800_000_000_500, 1_800_000_000_500_000, 1_799_999_939, 7]
             .map(|number| is_time_of(Some(&Value::Int(number)), now));
-        assert_eq!(found, [true, true, false, false]);
+        assert_eq!(found, [true, true, true, false, false]);
     }
 }

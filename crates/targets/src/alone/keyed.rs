@@ -3,6 +3,7 @@
 use binlog_catalog::Row;
 use binlog_undo::building_blocks::Link;
 
+use super::actions::Actions;
 use super::life::{Life, Scope};
 use crate::facts::PlanSet;
 use crate::labels::change::{Change, Role};
@@ -22,6 +23,7 @@ pub(super) struct KeyedRow<'a> {
     is_torn: bool,
     /// A mistake may have given this key to another row, as `SET id = id + 1` does.
     may_have_other_row: bool,
+    actions: Actions,
     changes: u64,
 }
 
@@ -39,14 +41,22 @@ impl<'a> KeyedRow<'a> {
             links: Vec::new(),
             is_torn: false,
             may_have_other_row: false,
+            actions: Actions::default(),
             changes: 0,
         }
     }
 
     /// Adds the net change of a transaction. `links` tie it to its other halves, of which some are
-    /// kept if it `is_torn`.
-    pub(super) fn add(&mut self, mut change: Change, links: Vec<Link>, is_torn: bool) {
+    /// kept if it `is_torn`. If its transaction `shifts_keys`, an update replaces the row by another.
+    pub(super) fn add(
+        &mut self,
+        mut change: Change,
+        links: Vec<Link>,
+        is_torn: bool,
+        shifts_keys: bool,
+    ) {
         self.changes += 1;
+        self.actions.catch_up(self.scope, &mut self.life, self.now.as_ref(), change.position);
         match change.role {
             Role::Removal => return self.remove(&change),
             Role::Harm => return self.add_harm(&change),
@@ -57,7 +67,7 @@ impl<'a> KeyedRow<'a> {
         let after = change.after.take().map(|after| self.completed(change.before.as_ref(), after));
         let may_move = !links.is_empty();
         // One row has left the key, and another has come. Capture shows that as a plain update.
-        let is_shift = links.len() > 1;
+        let is_shift = links.len() > 1 || shifts_keys;
         let may_be_shift = is_shift || may_move && self.scope.facts.is_captured;
         self.may_have_other_row |= may_be_shift && change.role == Role::Mistake;
         if change.role != Role::SettledRescue && (change.is_copied || !change.plans.is_empty()) {
@@ -73,7 +83,27 @@ impl<'a> KeyedRow<'a> {
                 self.keep(&change, None, true);
                 self.keep(&change, after, true);
             }
+            _ if self.scope.references().next().is_some() => {
+                self.keep_child(&change, after, may_move)
+            }
             _ => self.keep(&change, after, may_move),
+        }
+    }
+
+    /// Keeps a change of a row whose foreign keys have actions.
+    fn keep_child(&mut self, change: &Change, after: Option<Row>, may_move: bool) {
+        let KeyedRow { scope, life, now, .. } = self;
+        if let (Some(target), Some(now), Some(after)) = (&life.target, now, &after) {
+            Actions::skip_misdirected(*scope, target, now, after, change.position);
+        }
+        let before = self.now.clone();
+        self.keep(change, after, may_move);
+        let images = [before.as_ref(), self.now.as_ref()];
+        let plans =
+            self.actions.follow_misnamed(self.scope, &mut self.life, images, change.position);
+        if !plans.is_empty() {
+            self.life.past.wrong.get_or_insert(change.time()..=u64::MAX);
+            self.plans.extend(plans);
         }
     }
 
@@ -372,6 +402,7 @@ impl<'a> KeyedRow<'a> {
 
     pub(super) fn finish(mut self, targets: &mut Vec<Target>) {
         let table = self.scope.table();
+        self.actions.catch_up(self.scope, &mut self.life, self.now.as_ref(), u64::MAX);
         let mut wanted = self.life.take_wanted(table);
         if let Some((wanted, now)) = wanted.as_mut().zip(self.now.as_ref()) {
             for (at, value) in wanted.iter_mut().enumerate() {
@@ -392,7 +423,9 @@ impl<'a> KeyedRow<'a> {
         }
         self.life.past.is_torn = self.is_torn;
         let mut target = self.life.into_target(self.scope, self.now, wanted);
-        if self.changes == 1 && target.old_rows.iter().any(|row| row.is_untried) {
+        target.follows_parent = self.actions.has_acted;
+        let is_untouched = self.changes == 1 && !target.follows_parent;
+        if is_untouched && target.old_rows.iter().any(|row| row.is_untried) {
             target.fate = Fate::Move;
         }
         targets.push(Target { plans: self.plans, links: self.links, ..target });

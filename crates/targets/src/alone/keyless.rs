@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Row, Table};
 use binlog_changes::codec::put_value;
 use binlog_undo::building_blocks::Link;
@@ -9,7 +10,12 @@ use binlog_undo::building_blocks::Link;
 use super::life::Scope;
 use crate::facts::PlanSet;
 use crate::labels::change::{Change, Role};
-use crate::target::{Conflict, Fate, OldRow, Past, Removal, Target};
+use crate::plan::{Answer, Resolution};
+use crate::target::{Conflict, Fate, OldRow, Past, Question, Removal, Target, whole_rows_of};
+
+fn copies_name(scope: Scope<'_>) -> String {
+    whole_rows_of(&QualifiedName::of(&scope.lineage.present().table))
+}
 
 #[derive(Default)]
 pub(super) struct Copies {
@@ -70,7 +76,14 @@ impl Copies {
     }
 
     /// Adds a transaction that has `added` so many copies.
-    pub(super) fn add(&mut self, change: &Change, added: i64, links: Vec<Link>, is_torn: bool) {
+    pub(super) fn add(
+        &mut self,
+        scope: Scope<'_>,
+        change: &Change,
+        added: i64,
+        links: Vec<Link>,
+        is_torn: bool,
+    ) {
         let may_move = !links.is_empty();
         if change.role != Role::SettledRescue && (change.is_copied || !change.plans.is_empty()) {
             self.plans.extend(&change.plans);
@@ -100,7 +113,12 @@ impl Copies {
             }
             Role::Kept => {
                 self.past.written_at = change.time();
-                self.keep(added, may_move);
+                let name = (added > 0 && self.missing > 0).then(|| copies_name(scope));
+                let answer = name.and_then(|name| {
+                    let fits = |answer: &Answer| answer.column.is_same_name(&name);
+                    scope.facts.resolution(&self.plans, change.record.commit_ts, fits)
+                });
+                self.keep(added, may_move, answer);
             }
             Role::Repair | Role::Rescue | Role::SettledRescue => {
                 let repaired = added.clamp(self.missing.min(0), self.missing.max(0));
@@ -119,11 +137,16 @@ impl Copies {
         self.past.wrong = Some(start..=if self.missing == 0 { change.time() } else { u64::MAX });
     }
 
-    fn keep(&mut self, added: i64, may_move: bool) {
+    fn keep(&mut self, added: i64, may_move: bool, answer: Option<Resolution>) {
         if added > 0 {
             self.has_kept_inserts = true;
             // Nobody else has the rows that a DDL has removed.
-            self.doubtful += added.min(self.missing - self.copied - self.doubtful).max(0);
+            let equal = added.min(self.missing - self.copied - self.doubtful).max(0);
+            match answer {
+                None => self.doubtful += equal,
+                Some(Resolution::KeepNewer) => self.missing -= equal,
+                Some(Resolution::Counter) => {}
+            }
             return;
         }
         self.doubtful = (self.doubtful + added).max(0);
@@ -184,7 +207,9 @@ impl Copies {
         }
         let own = |conflict| scope.facts.has_own(&self.plans).then_some(conflict);
         if self.doubtful > 0 {
-            targets.push(Target { conflict: own(Conflict::EqualRow), ..absent(self.doubtful) });
+            let question = Question { column: copies_name(scope), may_be_counter: true };
+            let conflict = own(Conflict::EqualRow(question));
+            targets.push(Target { conflict, ..absent(self.doubtful) });
         }
         if self.moved > 0 {
             targets.push(Target { conflict: own(Conflict::Moved), ..some(self.moved, [false; 2]) });

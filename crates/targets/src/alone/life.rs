@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use binlog_catalog::{Row, Table, Value};
 use binlog_types::CommitTs;
 
-use super::counter::{add_difference, is_time_of};
+use super::counter::{add_difference, is_flag, is_time_of};
 use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::Lineage;
 use crate::labels::change::{Change, Role};
+use crate::labels::key_changes::ActiveReference;
 use crate::plan::Resolution;
 use crate::target::{Conflict, OldRow, Past, Question, Removal, Target, differences};
 
@@ -17,11 +18,19 @@ use crate::target::{Conflict, OldRow, Past, Question, Removal, Target, differenc
 pub(super) struct Scope<'a> {
     pub(super) facts: &'a Facts,
     pub(super) lineage: &'a Lineage,
+    /// The position of `lineage` among all.
+    pub(super) number: usize,
+    pub(super) all_references: &'a [ActiveReference],
 }
 
 impl<'a> Scope<'a> {
     pub(super) fn table(self) -> &'a Table {
         &self.lineage.present().table.table
+    }
+
+    /// The foreign keys of the table whose actions change its rows.
+    pub(super) fn references(self) -> impl Iterator<Item = &'a ActiveReference> {
+        self.all_references.iter().filter(move |reference| reference.child == self.number)
     }
 }
 
@@ -194,7 +203,8 @@ impl Life {
                     after.clone()
                 }
                 (_, sum) if is_reset => {
-                    let question = sum.and_then(|_| self.question(scope, offset, true));
+                    let may_count = sum.is_some() && !is_flag(&column.ty);
+                    let question = self.question(scope, offset, true).filter(|_| may_count);
                     self.reset_numbers.extend(question.map(|one| one.column));
                     self.is_reset_by_others = true;
                     self.conflicts.remove(&offset);

@@ -1,14 +1,15 @@
 //! Replays each row alone: skips the mistakes and what rescues have written, and applies the rest.
 //!
 //! `keyed` follows the rows that have a key in turn, and `life` the columns of each, also as a
-//! `counter`. `keyless` counts copies.
+//! `counter`. `actions` applies what foreign keys do to a child. `keyless` counts copies.
 
+mod actions;
 mod counter;
 mod keyed;
 mod keyless;
 mod life;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
@@ -21,6 +22,7 @@ use self::keyless::Copies;
 use self::life::Scope;
 use crate::labels::LabelledChanges;
 use crate::labels::change::{Change, Role};
+use crate::labels::derived::{DerivedColumn, Staleness};
 use crate::labels::halves::Halves;
 use crate::target::{Fate, Obstacle, Target};
 
@@ -29,18 +31,31 @@ pub(crate) fn for_each_target(
     labelled: &mut LabelledChanges,
     mut each: impl FnMut(Target) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let LabelledChanges { facts, lineages, altered, changes, halves, reasons } = labelled;
+    let LabelledChanges {
+        facts,
+        lineages,
+        altered,
+        changes,
+        halves,
+        references,
+        derived,
+        shifts,
+        reasons,
+    } = labelled;
     let mut targets = Vec::new();
     let mut open: Option<OpenRow<'_>> = None;
     changes.for_each(|change, is_first| {
         if let Some(row) = open.take_if(|_| is_first) {
             row.finish(&mut targets);
         }
-        let scope = Scope { facts, lineage: &lineages[change.lineage] };
+        let number = change.lineage;
+        let scope = Scope { facts, lineage: &lineages[number], number, all_references: references };
         if change.role == Role::Untraceable {
             targets.push(untraceable(scope, change, reasons));
         } else {
-            let new = || OpenRow::new(scope, &change, halves, &altered[change.lineage]);
+            let table =
+                TableFacts { halves, shifts, altered: &altered[number], derived: &derived[number] };
+            let new = || OpenRow::new(scope, &change, table);
             open.get_or_insert_with(new).add(change);
         }
         targets.drain(..).try_for_each(&mut each)
@@ -74,38 +89,47 @@ struct NetChange {
     links: Vec<Link>,
 }
 
+/// The parts of [`LabelledChanges`] that concern the rows of one table.
+#[derive(Clone, Copy)]
+struct TableFacts<'a> {
+    halves: &'a Halves,
+    shifts: &'a HashSet<(usize, u64)>,
+    altered: &'a BTreeSet<usize>,
+    derived: &'a [DerivedColumn],
+}
+
 /// The row whose changes are arriving.
 struct OpenRow<'a> {
     scope: Scope<'a>,
-    halves: &'a Halves,
-    altered: &'a BTreeSet<usize>,
+    table: TableFacts<'a>,
+    /// For each derived column.
+    staleness: Vec<Staleness>,
     replay: Replay<'a>,
     last: Option<NetChange>,
     is_inferred: bool,
 }
 
 impl<'a> OpenRow<'a> {
-    fn new(
-        scope: Scope<'a>,
-        first: &Change,
-        halves: &'a Halves,
-        altered: &'a BTreeSet<usize>,
-    ) -> Self {
+    fn new(scope: Scope<'a>, first: &Change, table: TableFacts<'a>) -> Self {
         let replay = match key_index(scope.table()) {
             Some(_) => Replay::Keyed(KeyedRow::new(scope, first)),
             None => Replay::Keyless(Copies::new(scope)),
         };
-        OpenRow { scope, halves, altered, replay, last: None, is_inferred: false }
+        let staleness = vec![Staleness::Fresh; table.derived.len()];
+        OpenRow { scope, table, staleness, replay, last: None, is_inferred: false }
     }
 
     fn add(&mut self, change: Change) {
         let mut plans = change.plans.iter().map(|at| &self.scope.facts.plans[*at]);
         self.is_inferred |= plans.any(|plan| plan.inferred.contains(&change.record));
+        for (state, column) in self.staleness.iter_mut().zip(self.table.derived) {
+            *state = column.next(*state, &change, self.scope.facts.has_own(&change.plans));
+        }
         if let Replay::Keyless(copies) = &mut self.replay {
             copies.note(&change);
         }
         let added_copies = i64::from(change.after.is_some()) - i64::from(change.before.is_some());
-        let links = self.halves.links(&change);
+        let links = self.table.halves.links(&change);
         match &mut self.last {
             Some(last)
                 if (last.change.position, last.change.role) == (change.position, change.role) =>
@@ -126,10 +150,13 @@ impl<'a> OpenRow<'a> {
     fn end_transaction(&mut self) {
         let Some(NetChange { change, added_copies, mut links }) = self.last.take() else { return };
         links.dedup();
-        let is_torn = self.halves.are_partly_labelled(&links);
+        let is_torn = self.table.halves.are_partly_labelled(&links);
+        let shifts_keys = self.table.shifts.contains(&(change.lineage, change.position));
         match &mut self.replay {
-            Replay::Keyed(row) => row.add(change, links, is_torn),
-            Replay::Keyless(copies) => copies.add(&change, added_copies, links, is_torn),
+            Replay::Keyed(row) => row.add(change, links, is_torn, shifts_keys),
+            Replay::Keyless(copies) => {
+                copies.add(self.scope, &change, added_copies, links, is_torn)
+            }
         }
     }
 
@@ -139,9 +166,14 @@ impl<'a> OpenRow<'a> {
             Replay::Keyed(row) => row.finish(targets),
             Replay::Keyless(copies) => copies.finish(self.scope, targets),
         }
+        for (state, column) in self.staleness.iter().zip(self.table.derived) {
+            for target in targets.iter_mut().filter(|_| *state != Staleness::Fresh) {
+                target.stale_columns.push(column.finding.clone());
+            }
+        }
         for target in targets.iter_mut().filter(|target| target.fate != Fate::Stays) {
             target.is_inferred = self.is_inferred;
-            if let Err(reason) = fit(self.scope, self.altered, target) {
+            if let Err(reason) = fit(self.scope, self.table.altered, target) {
                 target.fate = Fate::Left(Obstacle::Definition(reason));
             }
         }

@@ -31,6 +31,8 @@ pub(crate) struct Lineage {
     pub(super) is_new_and_empty: bool,
     /// The tables that have made way for what is taken as their copy.
     pub(crate) originals: Vec<QualifiedName>,
+    /// The lineage that a FLASHBACK has split this one from, and the position of that DDL.
+    pub(crate) recovered: Option<(usize, u64)>,
 }
 
 /// A definition, and the DDL that has made it.
@@ -89,6 +91,7 @@ impl Lineage {
             last_label: None,
             is_new_and_empty: false,
             originals: Vec::new(),
+            recovered: None,
         };
         lineage.add_version(table, &[], Step::default());
         lineage
@@ -124,18 +127,41 @@ impl Lineage {
         })
     }
 
-    /// A FLASHBACK has brought the table `id` back beside its successor, with the mistakes in its
-    /// rows. So the kept DDL that has removed these rows no longer settles them.
-    fn doubt_removal_of(&mut self, id: TableId) {
-        for at in 1..self.versions.len() {
-            let had_id = self.versions[at - 1].table.table.id == id;
-            let step = &mut self.versions[at].step;
-            let is_kept = step.plans.is_empty() && !step.is_mistake;
-            if had_id && is_kept && matches!(step.effect, Effect::RemovesAll) {
-                step.effect =
-                    Effect::Unknown("was emptied, and FLASHBACK has brought its rows back");
-            }
+    /// The present position of a column, or else of a column that was added after it.
+    pub(crate) fn last_successor(&self, number: ColumnNumber) -> Option<usize> {
+        let mut columns = (number..self.column_names.len()).map(|one| self.present().column(one));
+        columns.find_map(|column| Some(column?.offset))
+    }
+
+    /// The version that a kept DROP or TRUNCATE of the table `id` has made.
+    fn kept_removal_of(&self, id: TableId) -> Option<usize> {
+        (1..self.versions.len()).find(|at| {
+            let step = &self.versions[*at].step;
+            self.versions[at - 1].table.table.id == id
+                && step.plans.is_empty()
+                && !step.is_mistake
+                && matches!(step.effect, Effect::RemovesAll)
+        })
+    }
+
+    /// Makes another lineage of the versions from `at` on.
+    fn split_off(&mut self, at: usize) -> Self {
+        let versions = self.versions.split_off(at);
+        let successor = Lineage {
+            column_names: self.column_names.clone(),
+            first_own: self.first_own.map(|first| first.saturating_sub(at)),
+            last_label: self.last_label.filter(|last| *last > versions[0].step.position),
+            is_new_and_empty: self.is_new_and_empty,
+            originals: Vec::new(),
+            recovered: None,
+            versions,
+        };
+        self.first_own.take_if(|first| *first >= at);
+        let Version { table, numbers, .. } = &self.versions[at - 1];
+        for (column, number) in table.table.columns.iter().zip(numbers) {
+            number.iter().for_each(|number| self.column_names[*number].clone_from(&column.name));
         }
+        successor
     }
 
     pub(crate) fn has_own_labels(&self) -> bool {
@@ -206,6 +232,16 @@ pub(crate) struct Lineages {
     renames: Vec<[QualifiedName; 2]>,
     /// The folded names of tables that have taken another one's place, and may have been empty.
     unknown_copies: Vec<QualifiedName>,
+    /// The caller moves its layouts accordingly, and clears this.
+    pub(super) splits: Vec<Split>,
+}
+
+/// The versions of the lineage `old` from `version` on are now the lineage `new`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Split {
+    pub(super) old: usize,
+    pub(super) version: usize,
+    pub(super) new: usize,
 }
 
 /// A DDL at its position in the history.
@@ -409,12 +445,31 @@ impl Lineages {
         self.by_id.remove(&table.table.id);
         let is_same = |lineage: &Lineage| lineage.present().table.table.id == table.table.id;
         let Some(at) = self.all.iter().rposition(is_same) else {
-            return self.all.iter_mut().for_each(|one| one.doubt_removal_of(table.table.id));
+            return self.recover_beside_successor(table, ddl);
         };
         if let Some(last) = self.all[at].versions.last_mut() {
             last.step = Step::default();
         }
         self.vacated.retain(|_, (lineage, _)| *lineage != at);
         self.continue_as(at, table, Effect::KeepsRows, ddl);
+    }
+
+    /// The earlier rows live on in the recovered table, with their mistakes. The table that has
+    /// taken its place is another one from now on.
+    fn recover_beside_successor(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
+        let mut removals = self.all.iter().map(|one| one.kept_removal_of(table.table.id)).zip(0..);
+        let Some((version, old)) = removals.find_map(|(version, at)| Some((version?, at))) else {
+            return;
+        };
+        let new = self.all.len();
+        let successor = self.all[old].split_off(version);
+        self.all.push(Lineage { recovered: Some((old, ddl.position)), ..successor });
+        let known = self.by_id.values_mut().flatten();
+        for at in known.chain(self.vacated.values_mut().map(|(at, _)| at)).filter(|at| **at == old)
+        {
+            *at = new;
+        }
+        self.splits.push(Split { old, version, new });
+        self.continue_as(old, table, Effect::KeepsRows, ddl);
     }
 }

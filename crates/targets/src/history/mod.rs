@@ -2,8 +2,10 @@
 //!
 //! `lineage` follows the tables through DDLs, and `old_rows` learns what these have removed. The
 //! row changes that pass the `sieve` wait in the `spool`, until the present columns are known.
-//! `forecast` adds what the undo of a DDL has yet to write.
+//! `bulk_updates` looks at whole transactions. `forecast` adds what the undo of a DDL has yet to
+//! write.
 
+pub(crate) mod bulk_updates;
 mod forecast;
 pub(crate) mod lineage;
 pub(crate) mod old_rows;
@@ -22,7 +24,8 @@ use binlog_task::reading::uncertain_tables::UncertainTables;
 use binlog_types::{CommitTs, Doubt, RecordId};
 use binlog_undo_ddl::DDL_UNDO_COPYING;
 
-use self::lineage::Lineages;
+use self::bulk_updates::BulkUpdates;
+use self::lineage::{Lineages, Split};
 use self::old_rows::{OldRows, Writer};
 use self::sieve::Sieve;
 use self::spool::{Author, Origin, Spool};
@@ -38,6 +41,9 @@ pub struct History {
     pub(crate) spool: Spool,
     pub(crate) old_rows: OldRows,
     pub(crate) runs: Vec<KnownRun>,
+    pub(crate) bulk_updates: BulkUpdates,
+    /// A rescue has written rows of an own plan, so later migrations have seen them.
+    has_own_run: bool,
     /// The position of the last transaction of any undo of a DDL.
     pub(crate) last_ddl_undo: u64,
     /// The position of the first one of each, by the id in its marks.
@@ -85,6 +91,8 @@ impl History {
             spool: Spool::new(&facts.memory),
             old_rows: OldRows::new(&facts),
             runs: known_runs(&facts),
+            bulk_updates: BulkUpdates::default(),
+            has_own_run: false,
             last_ddl_undo: 0,
             ddl_undos: HashMap::new(),
             layouts_of: HashMap::new(),
@@ -108,6 +116,9 @@ impl History {
             Event::Ddl(ddl) => {
                 self.origin = Origin { position: self.origin.position + 1, ..Origin::default() };
                 self.lineages.add_ddl(ddl, self.origin.position, &self.facts);
+                std::mem::take(&mut self.lineages.splits)
+                    .into_iter()
+                    .for_each(|one| self.split(one));
                 self.old_rows.add_ddl(ddl);
                 Ok(())
             }
@@ -151,12 +162,23 @@ impl History {
         self.ddl_undos.get(&id).copied().unwrap_or(u64::MAX)
     }
 
+    fn split(&mut self, Split { old, version, new }: Split) {
+        let known = self.layouts_of.entry(old).or_default();
+        let later = Vec::from_iter(known.extract_if(.., |at| self.layouts[*at].version >= version));
+        for at in &later {
+            self.layouts[*at].lineage = new;
+            self.layouts[*at].version -= version;
+        }
+        self.layouts_of.insert(new, later);
+    }
+
     fn begin(&mut self, txn: &Transaction) {
         let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
         if record == self.origin.record {
             return;
         }
         let position = self.origin.position + 1;
+        self.bulk_updates.begin(position);
         self.missing.remove(&record);
         self.plans = self.facts.plans_with(record);
         self.side_writer = Writer::User;
@@ -194,6 +216,7 @@ impl History {
         lineage.add_labels(&self.plans, self.origin.position, &self.facts);
         lineage.is_new_and_empty = false;
         let version = lineage.versions.len() - 1;
+        let is_original = version == 0 && lineage.recovered.is_none();
 
         let known = self.layouts_of.entry(at).or_default();
         let is_same = |layout: &usize| {
@@ -211,7 +234,19 @@ impl History {
                 first_commit_ts,
             });
         }
-        let is_first_layout = version == 0 && known.len() == 1;
+        let is_first_layout = is_original && known.len() == 1;
+        match self.origin.author {
+            Author::Run(run) => self.has_own_run |= self.facts.has_own(&self.runs[run].shared),
+            Author::Application if self.plans.is_empty() => {
+                if !self.has_own_run {
+                    self.bulk_updates.look_for_backfill(layout, change);
+                }
+                if self.facts.is_captured {
+                    self.bulk_updates.look_for_shift(layout, change);
+                }
+            }
+            _ => {}
+        }
         if is_first_layout && !self.sieve.passes(layout, change, has_label, &self.facts) {
             return Ok(());
         }

@@ -43,6 +43,9 @@ pub(super) struct Replacement {
     pub(super) offset: usize,
     pub(super) dropped: String,
     pub(super) added: String,
+    pub(super) added_number: ColumnNumber,
+    /// The position of the DROP COLUMN.
+    pub(super) position: u64,
 }
 
 /// The versions through which images go.
@@ -202,13 +205,16 @@ impl<'a> Route<'a> {
             let numbers = versions[at - 1].numbers.iter().flatten().copied();
             let dropped = numbers.clone().filter(|number| versions[at].column(*number).is_none());
             let added = numbers.filter(|number| first.column(*number).is_none());
-            let added = added.filter_map(|number| versions[at].column(number));
+            let added = added.filter_map(|number| Some((number, versions[at].column(number)?)));
             for old in dropped.filter_map(|number| find(first.column(number)?)) {
-                let successors = added.clone().filter(|new| old.is_writable() && new.is_writable());
-                replacements.extend(successors.map(|new| Replacement {
+                let successors =
+                    added.clone().filter(|(_, new)| old.is_writable() && new.is_writable());
+                replacements.extend(successors.map(|(added_number, new)| Replacement {
                     offset: old.offset,
                     dropped: old.name.clone(),
                     added: new.name.clone(),
+                    added_number,
+                    position: versions[at].step.position,
                 }));
             }
         }

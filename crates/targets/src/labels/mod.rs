@@ -2,27 +2,32 @@
 //!
 //! `parts` chooses the changes of `-table` and `-where`, also by `likely_keys`. `conversion` gives
 //! the images their present columns. `sorting` files each `change` under its key, and `halves`
-//! notes which of them may be one update.
+//! notes which of them may be one update. `key_changes` records the referential actions, and
+//! `derived` finds the columns that migrations have filled.
 
 pub(crate) mod change;
 mod conversion;
+pub(crate) mod derived;
 pub(crate) mod halves;
+pub(crate) mod key_changes;
 mod likely_keys;
 pub(crate) mod parts;
 mod sorting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, Column};
 use binlog_task::Error;
-use binlog_types::RecordId;
+use binlog_types::{CommitTs, RecordId};
 use binlog_undo::building_blocks::Identity;
 
 use self::change::{Change, Role, SortedChanges};
 use self::conversion::{Conversion, Replacement, Route};
+use self::derived::DerivedColumn;
 use self::halves::Halves;
+use self::key_changes::ActiveReference;
 use self::parts::Choice;
 use self::sorting::{Place, Sorting, why_untraceable};
 use crate::facts::{Facts, PlanSet};
@@ -41,6 +46,8 @@ pub struct Remarks {
     pub doubts: BTreeSet<String>,
     /// The tables whose old rows the binlogs lack. Only the undo of their DDL can judge these.
     pub unjudged: BTreeSet<QualifiedName>,
+    /// For each of them, the transactions in which that undo has written the table.
+    pub returns: BTreeMap<QualifiedName, BTreeSet<CommitTs>>,
     /// The tables in whose foreign keys the targets may miss an orphan, because of a kept DDL.
     pub unchecked: BTreeSet<QualifiedName>,
     /// `-table` and `-where` select no change of an own plan.
@@ -56,6 +63,11 @@ pub(crate) struct LabelledChanges {
     pub(crate) altered: Vec<BTreeSet<usize>>,
     pub(crate) changes: SortedChanges,
     pub(crate) halves: Halves,
+    pub(crate) references: Vec<ActiveReference>,
+    /// For each lineage.
+    pub(crate) derived: Vec<Vec<DerivedColumn>>,
+    /// The kept transactions that have shifted the keys of a lineage, by their positions.
+    pub(crate) shifts: HashSet<(usize, u64)>,
     /// Why changes are untraceable.
     pub(crate) reasons: Vec<String>,
 }
@@ -84,6 +96,9 @@ struct Labeller<'a> {
     own_layouts: BTreeMap<usize, Option<u64>>,
     /// The replaced columns in which own mistakes have removed a value, each with its lineage.
     harmed_replacements: BTreeSet<(usize, Replacement)>,
+    references: Vec<ActiveReference>,
+    /// The lineages that have got rows since a FLASHBACK recovered their predecessors.
+    refilled: BTreeSet<usize>,
 }
 
 pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), Error> {
@@ -99,7 +114,17 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
     let (readers, unjudged) = loss_readers(&history);
     let conversions = history.layouts.iter().map(|one| conversion_of(&history, one)).collect();
 
-    let History { lineages, layouts, runs, mut spool, mut old_rows, last_ddl_undo, .. } = history;
+    history.bulk_updates.begin(u64::MAX);
+    let History {
+        lineages,
+        layouts,
+        runs,
+        mut spool,
+        mut old_rows,
+        last_ddl_undo,
+        bulk_updates,
+        ..
+    } = history;
     let lineages = lineages.all;
     let identity = |one: &Lineage| Identity::new(&one.present().table.table, facts.compares_bytes);
     let mut labeller = Labeller {
@@ -118,13 +143,22 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         members: Default::default(),
         own_layouts: BTreeMap::new(),
         harmed_replacements: BTreeSet::new(),
+        references: ActiveReference::all(&facts, &lineages),
+        refilled: BTreeSet::new(),
     };
     // First, so that each comes before all else at the position of its DDL.
     old_rows.for_each(|row| match readers.get(&row.place.copy) {
         Some(reader) => labeller.add_loss(reader, &row),
         None => Ok(()),
     })?;
-    spool.for_each(|change| labeller.add(&change))?;
+    spool.for_each(|change| {
+        let lineage = layouts[change.layout].lineage;
+        if change.origin.author == Author::DdlUndo && unjudged.contains(&lineage) {
+            let name = QualifiedName::of(&lineages[lineage].present().table);
+            remarks.returns.entry(name).or_default().insert(change.origin.record.commit_ts);
+        }
+        labeller.add(&change)
+    })?;
     labeller.add_remarks(&unjudged, last_ddl_undo, &mut remarks);
 
     let mut altered = vec![BTreeSet::new(); lineages.len()];
@@ -134,9 +168,27 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
     {
         altered[lineage].extend(&conversion.altered);
     }
-    let Sorting { changes, mut halves, reasons, .. } = labeller.sorting;
+    let Labeller { sorting, own_layouts, harmed_replacements, mut references, .. } = labeller;
+    let Sorting { changes, mut halves, reasons, .. } = sorting;
     halves.finish();
-    Ok((LabelledChanges { facts, lineages, altered, changes, halves, reasons }, remarks))
+    references.iter_mut().for_each(|reference| reference.end_transaction(&facts));
+    let own_layouts = own_layouts.into_keys().collect();
+    let derived =
+        derived::find(&lineages, &layouts, &own_layouts, &bulk_updates, &harmed_replacements);
+    let shifts = bulk_updates.shifts.iter().map(|(at, position)| (layouts[*at].lineage, *position));
+    let shifts = shifts.collect();
+    let labelled = LabelledChanges {
+        facts,
+        lineages,
+        altered,
+        changes,
+        halves,
+        references,
+        derived,
+        shifts,
+        reasons,
+    };
+    Ok((labelled, remarks))
 }
 
 fn choose_parts(
@@ -296,6 +348,12 @@ impl Labeller<'_> {
             after: after.map(|after| conversion.apply(after, true)),
             ..Change::default()
         };
+        let lineages = self.sorting.lineages;
+        self.references.iter_mut().for_each(|reference| reference.add(&change, lineages, facts));
+        let recovered = lineages[layout.lineage].recovered;
+        if before.is_none() && recovered.is_some_and(|(_, position)| position < origin.position) {
+            self.refilled.insert(layout.lineage);
+        }
         self.sorting.add(change, Place { version: layout.version, conversion, is_left_out, before })
     }
 
@@ -332,14 +390,16 @@ impl Labeller<'_> {
         remarks.unjudged.extend(own.map(|one| QualifiedName::of(&one.present().table)));
         let unchecked = lineages.iter().filter(|one| one.may_hide_orphans());
         remarks.unchecked.extend(unchecked.map(|one| QualifiedName::of(&one.present().table)));
-        for (lineage, Replacement { dropped, added, .. }) in &self.harmed_replacements {
-            let name = QualifiedName::of(&lineages[*lineage].present().table);
-            remarks.doubts.insert(format!(
-                "a later migration has added {added} to {name}, and then dropped {dropped}. If it \
-                 has filled the new column from the old one, do that again for the rows of this \
-                 incident: `reparo look` shows their old values. Reparo cannot check that, so \
-                 each run repeats this line"
-            ));
+        for successor in self.refilled.iter().map(|at| &lineages[*at]) {
+            let recovered = successor.recovered.map(|(at, _)| &lineages[at]);
+            remarks.doubts.extend(recovered.filter(|one| one.has_own_labels()).map(|recovered| {
+                let [old, new] =
+                    [recovered, successor].map(|one| QualifiedName::of(&one.present().table));
+                format!(
+                    "FLASHBACK has brought the damaged rows back as {old}, and only that table is \
+                     repaired. If you have copied rows from it into {new}, copy them again"
+                )
+            }));
         }
         for (at, first_delete) in &self.own_layouts {
             let Layout { table, lineage, version, .. } = &self.layouts[*at];

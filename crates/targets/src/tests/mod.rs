@@ -1,93 +1,27 @@
-//! Kept DDLs after which a target tells less than it seems to. The oracle of histories in
-//! `testing/e2e` has all other cases.
+//! Kept changes after which a target tells less than it seems to. `actions` has those of foreign
+//! keys. The oracle of histories in `testing/e2e` has all other cases.
 
-use std::sync::Arc;
+mod actions;
+mod story;
 
-use binlog_catalog::{
-    ChangeKind, Chunk, Column, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, Table,
-    TableRef, Transaction, Value,
-};
-use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, RecordId, StartTs, TableId};
+use binlog_catalog::SchemaChange;
+use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-use crate::{Facts, History, Plan, Targets};
+use self::story::{Story, table};
+use crate::{Answer, Resolution, Targets};
 
-/// The table `d.NAME`. The only letter of a column's name is also its id.
-fn table(id: i64, name: &str, columns: &str) -> TableRef {
-    let columns = columns.chars().enumerate().map(|(offset, letter)| Column {
-        id: letter as i64,
-        name: letter.to_string(),
-        offset,
-        ty: ColumnType { flag: 0, ..ColumnType::bigint() },
-        public: true,
-        ..Column::default()
-    });
-    let table = Table {
-        id: TableId(id),
-        name: name.to_owned(),
-        columns: columns.collect(),
-        ..Table::default()
-    };
-    TableRef { schema: "d".into(), table: Arc::new(table) }
+fn story(columns: &str) -> Story {
+    Story::new([table(1, "t", columns)])
 }
 
-fn alter(before: &str, after: &str) -> SchemaChange {
-    SchemaChange::AlterTable { before: table(1, "t", before), after: table(1, "t", after) }
-}
-
-fn row(values: [i64; 2]) -> Row {
-    values.map(|value| Some(Value::Int(value))).into()
-}
-
-fn delete() -> ChangeKind {
-    ChangeKind::Delete(row([1, 2]))
-}
-
-/// A mistake changes a row of `d.t (a, b)`, and these DDLs follow.
-fn targets_after(kind: ChangeKind, ddls: Vec<SchemaChange>) -> Targets {
-    Targets::of(history_of(kind, ddls), &Default::default()).unwrap()
-}
-
-/// The mistake commits at 10, and the DDLs at 20, 30 and so on.
-fn history_of(kind: ChangeKind, ddls: Vec<SchemaChange>) -> History {
-    let record = |ts| RecordId { commit_ts: CommitTs::new(ts), start_ts: StartTs::new(ts - 1) };
-    let RecordId { commit_ts, start_ts } = record(10);
-    let mut plan = Plan::new("mistake", commit_ts, None);
-    plan.transactions.insert(record(10));
-    let mut facts = Facts { plans: vec![plan], ..Facts::default() };
-    facts.own.extend([0]);
-    let mut history = History::new(facts);
-    let mistake = Transaction {
-        start_ts,
-        commit_ts,
-        schema_version: Default::default(),
-        chunk: Chunk::WHOLE,
-        changes: vec![RowChange { table: table(1, "t", "ab"), kind }],
-    };
-    history.add_event(&Event::Transaction(mistake)).unwrap();
-    for (change, ts) in ddls.into_iter().zip((20..).step_by(10)) {
-        let RecordId { commit_ts, start_ts } = record(ts);
-        let ddl = Ddl {
-            start_ts,
-            commit_ts,
-            job_id: JobId(ts.cast_signed()),
-            job_type: 0,
-            schema: "d".to_owned(),
-            schema_version: Default::default(),
-            query: String::new(),
-            user_query: String::new(),
-            zone: None,
-            changes: vec![change],
-            early_index_drop: false,
-        };
-        history.add_event(&Event::Ddl(ddl)).unwrap();
-    }
-    history
+fn suspicions(story: Story) -> Vec<String> {
+    story.each(|target| target.suspicions().next())
 }
 
 #[test]
 fn a_mistake_whose_effect_during_a_ddl_is_unknown_is_reported() {
     let is_reported = |table, since| {
-        let mut history = history_of(delete(), Vec::new());
+        let mut history = story("a b").mistake("t 1,2>").history();
         let cause = DoubtCause::DdlUnderWrites;
         history.add_doubt(&Doubt::new(("d", table), CommitTs::new(since), cause, "no partition"));
         let doubts = Targets::of(history, &Default::default()).unwrap().remarks.doubts;
@@ -100,49 +34,98 @@ fn a_mistake_whose_effect_during_a_ddl_is_unknown_is_reported() {
 }
 
 #[test]
-fn a_column_that_may_have_been_filled_from_a_dropped_one_is_a_doubt() {
-    let doubts = |ddls| Vec::from_iter(targets_after(delete(), ddls).remarks.doubts);
-    let replaced = doubts(vec![alter("ab", "abc"), alter("abc", "ac")]);
-    assert!(matches!(&*replaced, [one] if one.contains("added c to d.t, and then dropped b")));
-    let twice = [("ab", "abc"), ("abc", "ac"), ("ac", "acd"), ("acd", "ad")];
-    assert_eq!(doubts(twice.map(|(before, after)| alter(before, after)).into()), replaced);
-
-    let never_together = [
-        vec![alter("ab", "abc")],
-        vec![alter("ab", "ac")],
-        vec![alter("ab", "a"), alter("a", "ac")],
-    ];
-    for ddls in never_together {
-        assert_eq!(doubts(ddls), [""; 0]);
+fn a_column_that_may_have_been_filled_from_a_dropped_one_is_suspect() {
+    let after = |versions: &[&str]| {
+        let deleted = story("a b").mistake("t 1,2>");
+        suspicions(versions.iter().fold(deleted, |story, columns| story.alter(columns)))
+    };
+    for versions in [&["a b c", "a c"][..], &["a b c", "a c", "a c d", "a d"]] {
+        let found = after(versions);
+        assert!(
+            matches!(&*found, [one] if one.contains("added c to d.t, and then dropped b")),
+            "{found:?}"
+        );
+    }
+    for never_together in [&["a b c"][..], &["a c"], &["a", "a c"]] {
+        assert_eq!(after(never_together), [""; 0]);
     }
 }
 
 #[test]
-fn a_replaced_column_is_no_doubt_if_the_mistake_has_left_it_alone() {
-    let doubts = [[1, 0], [0, 2]].map(|wrong| {
-        let update = ChangeKind::Update { before: row([1, 2]), after: row(wrong) };
-        targets_after(update, vec![alter("ab", "abc"), alter("abc", "ac")]).remarks.doubts.len()
-    });
-    assert_eq!(doubts, [1, 0]);
+fn a_replaced_column_is_suspect_until_it_is_filled_unless_the_mistake_has_left_it_alone() {
+    let replaced = |mistake| story("id a b").mistake(mistake).alter("id a b c").alter("id a c");
+    assert_eq!(suspicions(replaced("t 1,1,2>1,1,0")).len(), 1);
+    assert_eq!(suspicions(replaced("t 1,1,2>1,1,0").kept("t 1,1,->1,1,200")).len(), 0);
+    assert_eq!(suspicions(replaced("t 1,1,2>1,0,2")).len(), 0);
 }
 
 #[test]
-fn a_truncate_settles_no_row_that_a_flashback_has_brought_back() {
-    let reasons = |ddls| {
-        let mut reasons = Vec::new();
-        let mut targets = targets_after(delete(), ddls);
-        targets
-            .for_each(|target| {
-                reasons.extend(target.why_left());
-                Ok(())
-            })
-            .unwrap();
-        reasons
+fn a_backfill_makes_the_rows_suspect_whose_source_was_wrong_or_missing() {
+    let copied = |mistake, backfill| suspicions(story("id a b").mistake(mistake).kept(backfill));
+    let found = copied("t 1,5,9>1,0,9", "t 1,0,9>1,0,0; t 2,6,9>2,6,6");
+    assert!(matches!(&*found, [one] if one.contains("wrong d.t.b: a later UPDATE has copied a")));
+    assert_eq!(copied("t 1,5,9>", "t 2,6,9>2,6,6; t 3,7,9>3,7,7").len(), 1);
+    assert_eq!(copied("t 1,5,9>", "t 2,6,9>2,6,6; t 3,6,9>3,6,6").len(), 0, "a constant");
+    assert_eq!(copied("t 1,5,9>", "t 2,6,9>2,6,6; t 3,7,9>3,7,8").len(), 0, "no copy");
+    assert_eq!(copied("t >1,5,9", "t 2,6,9>2,6,6; t 3,7,9>3,7,7").len(), 0, "the row goes");
+
+    let added = || story("id a").mistake("t 1,5>1,0").alter("id a c");
+    assert_eq!(suspicions(added()).len(), 0);
+    assert_eq!(suspicions(added().kept("t 2,6,->2,6,600")).len(), 1);
+}
+
+#[test]
+fn a_number_that_is_back_by_a_later_write_is_suspect_until_the_user_answers() {
+    let back = || story("id n").mistake("t 1,5>1,4").kept("t 1,4>1,5");
+    assert_eq!(suspicions(back()), ["may have the old d.t.n again by chance"]);
+    assert_eq!(suspicions(answered(back(), "d.t.n", Resolution::KeepNewer)), [""; 0]);
+    assert_eq!(answered(back(), "d.t.n", Resolution::Counter).writes(), "t 1,5>1,6");
+}
+
+fn answered(mut story: Story, column: &str, resolution: Resolution) -> Story {
+    let plan = &mut story.facts.plans[0];
+    let (column, counted) = (column.to_owned(), [plan.id.clone()].into());
+    plan.answers.push(Answer { column, resolution, counted, through: None });
+    story
+}
+
+#[test]
+fn an_equal_later_row_without_a_key_is_a_new_row_or_a_repair_as_the_user_says() {
+    let equal = || story("a b").mistake("t 1,2>").kept("t >1,2");
+    assert_eq!(equal().each(|target| Some(target.questions().first()?.column.clone())), ["d.t.*"]);
+    assert_eq!(answered(equal(), "d.t.*", Resolution::Counter).writes(), "t >1,2");
+    assert_eq!(answered(equal(), "d.t.*", Resolution::KeepNewer).writes(), "");
+}
+
+#[test]
+fn a_captured_shift_of_keys_gives_no_row_the_values_of_its_neighbour() {
+    let writes = |later| {
+        let mut story = story("id v w");
+        story.facts.is_captured = true;
+        story.mistake("t 2,20,2>2,0,2; t 3,30,3>3,0,3").kept(later).writes()
     };
-    let truncate =
-        || SchemaChange::TruncateTable { before: table(1, "t", "ab"), after: table(2, "t", "ab") };
-    let flashback = |id| SchemaChange::RecoverTable(table(id, "old", "ab"));
-    assert_eq!(reasons(vec![truncate(), flashback(3)]), [""; 0]);
-    let left = reasons(vec![truncate(), flashback(1)]);
-    assert!(matches!(&*left, [one] if one.contains("FLASHBACK")), "{left:?}");
+    let shift = writes("t 1,0,1>; t 2,0,2>2,0,1; t 3,0,3>3,0,2; t >4,0,3");
+    assert_eq!(shift, "t left; t left");
+    let other_work = writes("t 1,0,1>; t 2,0,2>2,0,1; t >4,0,9");
+    assert_eq!(other_work, "t 2,0,1>2,20,1; t 3,0,3>3,30,3");
+}
+
+#[test]
+fn the_rows_of_a_truncated_table_are_rescued_where_a_flashback_has_put_them() {
+    let recovered = |id| {
+        let [before, after] = [1, 2].map(|id| table(id, "t", "id v"));
+        story("id v")
+            .mistake("t 1,5>1,0")
+            .ddl(SchemaChange::TruncateTable { before, after })
+            .kept("t >1,7")
+            .ddl(SchemaChange::RecoverTable(table(id, "old", "id v")))
+    };
+    assert_eq!(recovered(3).writes(), "");
+    assert_eq!(recovered(1).writes(), "old 1,0>1,5");
+    assert!(recovered(1).targets().remarks.doubts.is_empty());
+    let doubts = Vec::from_iter(recovered(1).kept("t >2,0").targets().remarks.doubts);
+    assert!(
+        matches!(&*doubts, [one] if one.contains("copied rows from it into d.t")),
+        "{doubts:?}"
+    );
 }

@@ -1,0 +1,115 @@
+//! Replays the referential actions of one child row against its target.
+
+use binlog_catalog::{Row, Table};
+
+use super::life::{Life, Scope};
+use crate::facts::PlanSet;
+use crate::labels::key_changes::{ActiveReference, KeyEventKind, KeyValues};
+
+/// How far the actions have been applied to a row.
+#[derive(Default)]
+pub(super) struct Actions {
+    /// The first position whose actions are still to come.
+    next: u64,
+    /// An action has changed the target.
+    pub(super) has_acted: bool,
+}
+
+impl Actions {
+    /// Applies the actions before `end` that have missed the row, because it was wrong.
+    pub(super) fn catch_up(
+        &mut self,
+        scope: Scope<'_>,
+        life: &mut Life,
+        now: Option<&Row>,
+        end: u64,
+    ) {
+        let start = std::mem::replace(&mut self.next, end);
+        let (Some(target), Some(wrong)) = (&mut life.target, &life.past.wrong) else { return };
+        for reference in scope.references() {
+            let mut next = start;
+            loop {
+                let is_elsewhere = now.is_none_or(|now| !refer_alike(reference, now, target));
+                let events = reference.events_of(scope.table(), target).iter();
+                let missed = events.filter(|event| {
+                    // A transaction that began before the row returned has not seen it either.
+                    let was_open = (event.start_ts..u64::MAX).contains(wrong.end());
+                    (next..end).contains(&event.position) && (is_elsewhere || was_open)
+                });
+                let mut actions = missed.filter_map(|event| match &event.kind {
+                    KeyEventKind::Replaced(values) => Some((event.position, values)),
+                    _ => None,
+                });
+                let Some((position, values)) = actions.next() else { break };
+                assign(scope.table(), reference, target, values);
+                self.has_acted = true;
+                next = position + 1;
+            }
+        }
+    }
+
+    /// An action that has matched only a wrong reference is no change of the target. So this moves
+    /// it from the kept update into `now`.
+    pub(super) fn skip_misdirected(
+        scope: Scope<'_>,
+        target: &Row,
+        now: &mut Row,
+        after: &Row,
+        position: u64,
+    ) {
+        for reference in scope.references() {
+            let offsets = || reference.child_offsets.iter().copied();
+            let is_action = reference.events_of(scope.table(), now).iter().any(|event| {
+                event.position == position
+                    && matches!(&event.kind, KeyEventKind::Replaced(values)
+                        if offsets().map(|at| &after[at]).eq(values))
+            });
+            if is_action && !refer_alike(reference, now, target) {
+                offsets().for_each(|at| now[at].clone_from(&after[at]));
+            }
+        }
+    }
+
+    /// A kept change that refers to a parent by a mistaken key means that parent. Returns the plans
+    /// of these mistakes.
+    pub(super) fn follow_misnamed(
+        &mut self,
+        scope: Scope<'_>,
+        life: &mut Life,
+        [before, after]: [Option<&Row>; 2],
+        position: u64,
+    ) -> PlanSet {
+        let mut all = PlanSet::new();
+        let Some(after) = after else { return all };
+        for reference in scope.references() {
+            if before.is_some_and(|before| refer_alike(reference, before, after)) {
+                continue;
+            }
+            let events = reference.events_of(scope.table(), after);
+            let mut counts = true;
+            for (old, _, plans) in reference.misnamings(events, position) {
+                all.extend(plans);
+                life.add_labels(plans, Some(&reference.child_offsets));
+                counts &= scope.facts.any_counts(plans);
+                if let Some(target) = life.target.as_mut().filter(|_| counts) {
+                    assign(scope.table(), reference, target, old);
+                    self.has_acted = true;
+                }
+            }
+        }
+        all
+    }
+}
+
+fn refer_alike(reference: &ActiveReference, one: &Row, other: &Row) -> bool {
+    reference.child_offsets.iter().all(|at| one[*at] == other[*at])
+}
+
+fn assign(table: &Table, reference: &ActiveReference, row: &mut Row, values: &KeyValues) {
+    for (value, column) in row.iter_mut().zip(&table.columns) {
+        value.take_if(|_| column.is_generated());
+    }
+    for (at, value) in reference.child_offsets.iter().zip(values) {
+        row[*at].clone_from(value);
+    }
+}

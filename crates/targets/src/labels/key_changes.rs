@@ -1,0 +1,263 @@
+//! Records how the referenced keys of parents have changed, for `ON DELETE SET NULL`,
+//! `ON UPDATE CASCADE` and `ON UPDATE SET NULL`.
+//!
+//! A referential action is a write with a predicate: `UPDATE child SET fk = new WHERE fk = old`.
+//! The binlogs have only the rows that it matched, and a mistake changes which rows those are. So
+//! the replay of each child applies the action itself, and looks it up here.
+
+use std::collections::HashMap;
+
+use binlog_catalog::{Row, Table, Value};
+use binlog_changes::codec::put_value;
+use binlog_changes::equal_values::key_index;
+
+use super::change::{Change, Role};
+use super::parts::{comparable_values, is_named};
+use crate::facts::{Facts, PlanSet};
+use crate::history::lineage::Lineage;
+use crate::plan::Reference;
+
+/// Limits the memory for each foreign key. The children of further parents are left, and named.
+const MAX_KEYS: usize = 200_000;
+
+/// The values of the columns of a key.
+pub(crate) type KeyValues = Vec<Option<Value>>;
+
+/// Something that has happened to one value of a referenced key.
+#[derive(Debug)]
+pub(crate) struct KeyEvent {
+    pub(crate) position: u64,
+    pub(crate) start_ts: u64,
+    pub(crate) kind: KeyEventKind,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum KeyEventKind {
+    /// A kept change has given these values to all children.
+    Replaced(KeyValues),
+    /// A mistake of these plans has moved a parent here from the `old` key, with its children.
+    Misnamed { old: KeyValues, old_key: Vec<u8>, plans: PlanSet },
+    /// No parent has the value any more, and no action follows.
+    Released,
+}
+
+/// A referenced key in one image of a parent.
+#[derive(Debug)]
+struct Key {
+    comparable: Vec<u8>,
+    values: KeyValues,
+}
+
+/// The deletes and inserts of parents in one transaction. TiDB logs an update of a clustered key
+/// that way.
+#[derive(Debug, Default)]
+struct OpenTransaction {
+    /// Without its images.
+    change: Change,
+    /// By the other values of the row: the deleted keys, and the inserted ones.
+    halves: HashMap<Vec<u8>, [Vec<Key>; 2]>,
+    count: usize,
+}
+
+/// A foreign key with an action that changes the child.
+#[derive(Debug)]
+pub(crate) struct ActiveReference {
+    /// Positions among the lineages.
+    parent: usize,
+    pub(crate) child: usize,
+    columns: Reference,
+    pub(crate) child_offsets: Vec<usize>,
+    sets_null_on_delete: bool,
+    on_update: String,
+    /// In the order of the history.
+    events: HashMap<Vec<u8>, Vec<KeyEvent>>,
+    open: OpenTransaction,
+}
+
+impl ActiveReference {
+    /// Leaves out a child whose own key has one of the columns, or that has no key: there an action
+    /// makes another row.
+    pub(super) fn all(facts: &Facts, lineages: &[Lineage]) -> Vec<Self> {
+        let find = |name| lineages.iter().rposition(|one| is_named(&one.present().table, name));
+        let references = facts.foreign_keys.iter().filter_map(|actions| {
+            let columns = Reference::from(&actions.key);
+            let (parent, child) = (find(&actions.key.parent)?, find(&actions.key.child)?);
+            let table = &lineages[child].present().table.table;
+            let child_offsets = offsets(table, &columns.child_columns)?;
+            let sets_null_on_delete = actions.on_delete == "SET NULL";
+            let is_active =
+                sets_null_on_delete || ["CASCADE", "SET NULL"].contains(&&*actions.on_update);
+            let mut key = key_index(table)?.columns.iter();
+            (is_active && !key.any(|part| child_offsets.contains(&part.offset))).then(|| Self {
+                parent,
+                child,
+                columns,
+                child_offsets,
+                sets_null_on_delete,
+                on_update: actions.on_update.clone(),
+                events: HashMap::new(),
+                open: OpenTransaction::default(),
+            })
+        });
+        references.collect()
+    }
+
+    /// The events of the key to which a row of the child table refers.
+    pub(crate) fn events_of(&self, child: &Table, row: &Row) -> &[KeyEvent] {
+        let key = (!self.events.is_empty())
+            .then(|| comparable_values(child, row, &self.columns.child_columns));
+        self.events_at(key.flatten().as_deref())
+    }
+
+    fn events_at(&self, key: Option<&[u8]>) -> &[KeyEvent] {
+        key.and_then(|key| self.events.get(key)).map_or(&[], Vec::as_slice)
+    }
+
+    /// The mistakes that have led a parent to the key of these `events`, newest first.
+    pub(crate) fn misnamings<'a>(
+        &'a self,
+        events: &'a [KeyEvent],
+        before: u64,
+    ) -> impl Iterator<Item = (&'a KeyValues, &'a [u8], &'a PlanSet)> {
+        let mut next = (events, before);
+        std::iter::from_fn(move || {
+            let last = next.0.iter().rfind(|event| event.position < next.1)?;
+            let KeyEventKind::Misnamed { old, old_key, plans } = &last.kind else { return None };
+            next = (self.events_at(Some(old_key)), last.position);
+            Some((old, old_key.as_slice(), plans))
+        })
+    }
+
+    /// Takes every change, in the order of the history, with the present columns.
+    pub(super) fn add(&mut self, change: &Change, lineages: &[Lineage], facts: &Facts) {
+        if change.lineage != self.parent {
+            return;
+        }
+        if (self.open.change.position, self.open.change.role) != (change.position, change.role) {
+            self.end_transaction(facts);
+            let Change { position, record, role, ref plans, .. } = *change;
+            self.open.change =
+                Change { position, record, role, plans: plans.clone(), ..Change::default() };
+        }
+        let table = &*lineages[self.parent].present().table.table;
+        let names = &self.columns.parent_columns;
+        let Some(offsets) = offsets(table, names) else { return };
+        let key = |row: &Option<Row>| {
+            let row = row.as_ref()?;
+            let values = offsets.iter().map(|at| row[*at].clone()).collect();
+            Some(Key { comparable: comparable_values(table, row, names)?, values })
+        };
+        let is_update = change.before.is_some() && change.after.is_some();
+        let can_act = change.role == Role::Kept
+            || change.role == Role::Mistake && self.on_update == "CASCADE";
+        match (key(&change.before), key(&change.after)) {
+            (Some(old), Some(new)) => self.add_update(old, new, facts),
+            (Some(old), None) if is_update || !can_act => self.release(&old),
+            (old, new) if can_act && !is_update => {
+                self.open.count += 1;
+                let Some(row) = change.before.as_ref().or(change.after.as_ref()) else { return };
+                if self.open.count <= MAX_KEYS {
+                    let halves = self.open.halves.entry(other_values(table, row, &offsets));
+                    let [deleted, inserted] = halves.or_default();
+                    deleted.extend(old);
+                    inserted.extend(new);
+                } else if let Some(old) = old {
+                    self.release(&old);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A delete and an insert are an update if they alone have their other values. Other deletes
+    /// count only in a transaction without further inserts, because they may be updates, too.
+    pub(super) fn end_transaction(&mut self, facts: &Facts) {
+        let is_whole = std::mem::take(&mut self.open.count) <= MAX_KEYS;
+        let mut deletes = Vec::new();
+        let mut are_deletes = is_whole;
+        for [mut deleted, mut inserted] in std::mem::take(&mut self.open.halves).into_values() {
+            if is_whole && deleted.len() == 1 && inserted.len() == 1 {
+                self.add_update(deleted.remove(0), inserted.remove(0), facts);
+            }
+            are_deletes &= inserted.is_empty();
+            deletes.append(&mut deleted);
+        }
+        for old in deletes {
+            match are_deletes && self.sets_null_on_delete && self.open.change.role == Role::Kept {
+                true => self.replace(&old, nulls(&old), facts),
+                false => self.release(&old),
+            }
+        }
+    }
+
+    fn add_update(&mut self, old: Key, new: Key, facts: &Facts) {
+        if old.comparable == new.comparable {
+            return;
+        }
+        match (self.open.change.role, &*self.on_update) {
+            (Role::Kept, "CASCADE") => self.replace(&old, new.values, facts),
+            (Role::Kept, "SET NULL") => self.replace(&old, nulls(&old), facts),
+            _ => self.release(&old),
+        }
+        // After a revert the change is kept, but still labels the children.
+        let Change { role, ref plans, .. } = self.open.change;
+        if self.on_update == "CASCADE" && role != Role::SettledRescue && !plans.is_empty() {
+            let plans = plans.clone();
+            let kind = KeyEventKind::Misnamed { old: old.values, old_key: old.comparable, plans };
+            self.push(new.comparable, kind);
+        }
+    }
+
+    /// The action also reaches the children that would still have an earlier key of this parent.
+    fn replace(&mut self, old: &Key, values: KeyValues, facts: &Facts) {
+        let events = self.events_at(Some(&old.comparable));
+        let earlier = self.misnamings(events, self.open.change.position);
+        let earlier = earlier.take_while(|(.., plans)| facts.any_counts(plans));
+        let mut keys = Vec::from_iter(earlier.map(|(_, key, _)| key.to_vec()));
+        keys.push(old.comparable.clone());
+        for key in keys {
+            self.push(key, KeyEventKind::Replaced(values.clone()));
+        }
+    }
+
+    fn release(&mut self, old: &Key) {
+        if self.events.contains_key(&old.comparable) {
+            self.push(old.comparable.clone(), KeyEventKind::Released);
+        }
+    }
+
+    fn push(&mut self, key: Vec<u8>, kind: KeyEventKind) {
+        if self.events.len() >= MAX_KEYS && !self.events.contains_key(&key) {
+            return;
+        }
+        let Change { position, record, .. } = self.open.change;
+        let events = self.events.entry(key).or_default();
+        events.push(KeyEvent { position, start_ts: record.start_ts.raw(), kind });
+        // Where keys shift, one parent leaves a value before the next one arrives.
+        if let [.., arrival, last] = &mut events[..]
+            && arrival.position == position
+            && matches!(arrival.kind, KeyEventKind::Misnamed { .. })
+        {
+            std::mem::swap(arrival, last);
+        }
+    }
+}
+
+fn offsets(table: &Table, names: &[String]) -> Option<Vec<usize>> {
+    names.iter().map(|name| Some(table.column(name)?.offset)).collect()
+}
+
+fn nulls(key: &Key) -> KeyValues {
+    vec![Some(Value::Null); key.values.len()]
+}
+
+/// Encodes the values that an update of the columns at `key` leaves as they are.
+pub(crate) fn other_values(table: &Table, row: &Row, key: &[usize]) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    for (value, column) in row.iter().zip(&table.columns) {
+        if column.is_writable() && !column.updates_itself() && !key.contains(&column.offset) {
+            put_value(&mut encoded, value.as_ref().unwrap_or(&Value::Null));
+        }
+    }
+    encoded
+}

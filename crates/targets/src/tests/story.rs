@@ -1,0 +1,171 @@
+//! Builds a history from short texts, and describes its targets.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, TableBuilder,
+    TableRef, Transaction, Value,
+};
+use binlog_database::definitions::{ForeignKey, ForeignKeyActions, Reference};
+use binlog_types::{CommitTs, JobId, RecordId, SchemaVersion, StartTs, TableId};
+
+use crate::{Facts, Fate, History, Plan, Target, Targets};
+
+/// A table of the database `d` with integers. A first column `id` is its primary key.
+pub(super) fn table(id: i64, name: &str, columns: &str) -> TableRef {
+    let mut builder = TableBuilder::new(TableId(id), name, SchemaVersion(1));
+    for column in columns.split(' ') {
+        builder = builder.column(column, ColumnType::int());
+    }
+    if columns.starts_with("id ") {
+        builder = builder.primary_key(&["id"]);
+    }
+    let mut table = builder.build();
+    for column in &mut table.columns {
+        column.id = column.name.bytes().map(i64::from).sum();
+    }
+    TableRef { schema: "d".into(), table: Arc::new(table) }
+}
+
+pub(super) struct Story {
+    pub(super) facts: Facts,
+    tables: BTreeMap<String, TableRef>,
+    events: Vec<Event>,
+}
+
+impl Story {
+    pub(super) fn new(tables: impl IntoIterator<Item = TableRef>) -> Self {
+        let tables =
+            BTreeMap::from_iter(tables.into_iter().map(|one| (one.table.name.clone(), one)));
+        let facts = Facts {
+            plans: vec![Plan::new("mistake", CommitTs::new(10), None)],
+            own: [0].into(),
+            tables: tables.values().map(QualifiedName::of).collect(),
+            ..Facts::default()
+        };
+        Story { facts, tables, events: Vec::new() }
+    }
+
+    /// Adds the foreign key from `c.p` to a column of `p`.
+    pub(super) fn with_key(mut self, column: &str, on_delete: &str, on_update: &str) -> Self {
+        let [child, parent] = ["c", "p"].map(|name| QualifiedName::new("d", name));
+        let columns = vec![Reference { child: "p".to_owned(), parent: column.to_owned() }];
+        self.facts.foreign_keys.push(ForeignKeyActions {
+            key: ForeignKey { name: "fk".to_owned(), child, parent, columns },
+            on_delete: on_delete.to_owned(),
+            on_update: on_update.to_owned(),
+        });
+        self
+    }
+
+    fn next_record(&self) -> RecordId {
+        let ts = 10 * (self.events.len() as u64 + 1);
+        RecordId { commit_ts: CommitTs::new(ts), start_ts: StartTs::new(ts - 1) }
+    }
+
+    /// A transaction such as `t 1,2>1,3; t >2,-; t 3,4>`: an update, an insert with a NULL, and a
+    /// delete.
+    pub(super) fn kept(mut self, changes: &str) -> Self {
+        let row = |text: &str| -> Option<Row> {
+            let value = |one: &str| Some(one.parse().map_or(Value::Null, Value::Int));
+            (!text.is_empty()).then(|| text.split(',').map(value).collect())
+        };
+        let change = |text: &str| {
+            let (name, images) = text.split_once(' ').unwrap();
+            let (before, after) = images.split_once('>').unwrap();
+            let kind = match (row(before), row(after)) {
+                (Some(before), Some(after)) => ChangeKind::Update { before, after },
+                (Some(before), None) => ChangeKind::Delete(before),
+                (None, after) => ChangeKind::Insert(after.unwrap()),
+            };
+            RowChange { table: self.tables[name].clone(), kind }
+        };
+        let changes = changes.split("; ").map(change).collect();
+        let RecordId { commit_ts, start_ts } = self.next_record();
+        let (schema_version, chunk) = (Default::default(), Chunk::WHOLE);
+        self.events.push(Event::Transaction(Transaction {
+            start_ts,
+            commit_ts,
+            schema_version,
+            chunk,
+            changes,
+        }));
+        self
+    }
+
+    pub(super) fn mistake(mut self, changes: &str) -> Self {
+        let record = self.next_record();
+        self.facts.plans[0].transactions.insert(record);
+        self.kept(changes)
+    }
+
+    pub(super) fn ddl(mut self, change: SchemaChange) -> Self {
+        if let Some(table) = change.tables().into_iter().last() {
+            self.tables.insert(table.table.name.clone(), table.clone());
+        }
+        let RecordId { commit_ts, start_ts } = self.next_record();
+        self.events.push(Event::Ddl(Ddl {
+            start_ts,
+            commit_ts,
+            job_id: JobId(commit_ts.raw().cast_signed()),
+            job_type: 0,
+            schema: "d".to_owned(),
+            schema_version: Default::default(),
+            query: String::new(),
+            user_query: String::new(),
+            zone: None,
+            changes: vec![change],
+            early_index_drop: false,
+        }));
+        self
+    }
+
+    /// Gives `t` these columns.
+    pub(super) fn alter(self, columns: &str) -> Self {
+        let before = self.tables["t"].clone();
+        let after = table(before.table.id.0, "t", columns);
+        self.ddl(SchemaChange::AlterTable { before, after })
+    }
+
+    pub(super) fn history(self) -> History {
+        let mut history = History::new(self.facts);
+        self.events.iter().for_each(|event| history.add_event(event).unwrap());
+        history
+    }
+
+    pub(super) fn targets(self) -> Targets {
+        Targets::of(self.history(), &Default::default()).unwrap()
+    }
+
+    pub(super) fn each<T>(self, mut describe: impl FnMut(Target) -> Option<T>) -> Vec<T> {
+        let mut found = Vec::new();
+        let add = |target| {
+            found.extend(describe(target));
+            Ok(())
+        };
+        self.targets().for_each(add).unwrap();
+        found
+    }
+
+    /// The writes of a rescue, in the notation of [`Story::kept`]. A row that is left reads `t left`.
+    pub(super) fn writes(self) -> String {
+        let image = |row: &Option<Row>| {
+            let value = |one: &Option<Value>| match one {
+                Some(Value::Int(number)) => number.to_string(),
+                _ => "-".to_owned(),
+            };
+            Vec::from_iter(row.iter().flatten().map(value)).join(",")
+        };
+        let writes = self.each(|target| {
+            let name = &target.table.table.name;
+            match target.why_left() {
+                Some(_) => Some(format!("{name} left")),
+                None if target.fate == Fate::Stays => None,
+                None => Some(format!("{name} {}>{}", image(&target.now), image(&target.wanted))),
+            }
+        });
+        writes.join("; ")
+    }
+}
