@@ -70,7 +70,8 @@ binlog_cli::settings! {
             /// These groups of the plan are mistakes, too.
             also: Vec<String> = list("GROUP,…").repeatable(),
             /// Keep these groups of the plan. `others` answers all open questions: it takes the
-            /// incident back as it is listed, and keeps the rest.
+            /// incident back as it is listed, and keeps the rest. A commit_ts keeps that
+            /// transaction, even if the rest of its group is reverted.
             except: Vec<String> = list("GROUP,…").repeatable(),
             /// Make the groups from the binlogs up to here. A plan prints it, so that its groups
             /// stay as you have seen them.

@@ -7,7 +7,8 @@ pub const TEXT_WIDTH: usize = 100;
 /// The indentation of continuation lines. No other line has exactly this one, so the wrapping is reversible.
 const CONTINUATION: &str = "      ";
 /// Users paste these commands, so each stays on one line.
-const COMMANDS: [&str; 4] = ["reparo rescue -", "reparo undo -", "SELECT ", "ALTER TABLE `"];
+const COMMANDS: [&str; 6] =
+    ["reparo rescue -", "reparo undo -", "reparo look -", "SELECT ", "DELETE c ", "ALTER TABLE `"];
 
 /// A number with a noun: `1 pump`, `2 pumps`.
 pub fn counted<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
@@ -20,6 +21,11 @@ pub fn truncated(text: &str, width: usize) -> String {
         Some(_) => text.chars().take(width.saturating_sub(1)).chain(['…']).collect(),
         None => text.to_owned(),
     }
+}
+
+/// The number of lines that [`wrapped`] makes of these texts.
+pub fn height<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
+    texts.into_iter().map(|text| wrapped(text).lines().count()).sum()
 }
 
 /// Wraps each line at [`TEXT_WIDTH`]. A command at the end of a long line gets a line of its own.

@@ -102,6 +102,8 @@ pub enum Reason {
     Rescued,
     /// It has no tie, and the list has it as an incident of its own. Only the caller knows that.
     OtherIncident,
+    /// The user has kept it by its commit_ts.
+    Excepted,
     /// No tie stands out, and it is as frequent before and after.
     Usual,
 }
@@ -192,6 +194,7 @@ impl fmt::Display for Reason {
             Reason::PossibleEnd => "perhaps the last rows of the loop or the dump",
             Reason::Unchecked => "too many rows to search for references",
             Reason::Rescued => "already reverted by another rescue",
+            Reason::Excepted => "kept by you",
             Reason::Usual => "no link to the incident",
         })
     }

@@ -91,7 +91,8 @@ pub(crate) async fn add_lost_parts(
                 part.name
             ));
         } else {
-            verdict.notes.push(format!(
+            verdict.restored_parts += 1;
+            verdict.add_detail(format!(
                 "{} has {} again.",
                 QualifiedName::of(&part.table),
                 part.name

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use crate::proposal::Question;
 use crate::request::Request;
 
-/// Without `-v`, each question shows this many groups with a proposal. Undecided ones all appear.
-const SHOWN_PROPOSALS: usize = 3;
+/// Without `-v`, a question shows at most this many groups.
+const SHOWN_GROUPS: usize = 8;
 const MAX_COMMITS_IN_JSON: usize = 10_000;
 
 /// What the printed command does with a group.
@@ -59,31 +59,46 @@ pub(crate) fn transactions_of<'a>(groups: impl IntoIterator<Item = &'a Group>) -
     groups.into_iter().map(|group| group.run.records.len()).sum()
 }
 
-/// The open questions, and how to answer them.
-pub(crate) fn question_lines(request: &Request, masks: &Masks, is_verbose: bool) -> Vec<String> {
+/// The open questions in ever shorter forms. The first has every group, and the last only counts.
+pub(crate) fn question_forms(request: &Request, masks: &Masks) -> Vec<Vec<String>> {
+    // Undecided groups need an answer, so proposals make room first.
+    let limits = (1..=SHOWN_GROUPS).rev().map(|proposed| [proposed, SHOWN_GROUPS]);
+    let limits = limits.chain((1..SHOWN_GROUPS).rev().map(|undecided| [1, undecided]));
+    let limits = [[usize::MAX; 2]].into_iter().chain(limits).chain([[0, 1], [0, 0]]);
+    limits.map(|limits| question_lines(request, masks, limits)).collect()
+}
+
+/// The open questions, and how to answer them. Each shows up to `proposed` or `undecided` groups.
+fn question_lines(
+    request: &Request,
+    masks: &Masks,
+    [proposed, undecided]: [usize; 2],
+) -> Vec<String> {
     let mut lines = Vec::new();
     for (Question { topic, mut groups }, number) in
         request.proposal.questions().into_iter().zip(1..)
     {
         lines.push(format!("Question {number}: {topic}."));
-        let shows_all =
-            is_verbose || groups[0].is_undecided() || groups.len() <= SHOWN_PROPOSALS + 1;
+        let is_undecided = groups[0].is_undecided();
         groups.sort_by_key(|group| Reverse(group.run.rows.values().sum::<u64>()));
-        let others = groups.split_off(if shows_all { groups.len() } else { SHOWN_PROPOSALS });
+        let others =
+            groups.split_off(groups.len().min(if is_undecided { undecided } else { proposed }));
         lines.extend(groups.iter().flat_map(|group| group_lines(group, masks)));
-        if !others.is_empty() {
-            let reverted = others.iter().filter(|group| group.proposal == Some(true)).count();
-            lines.push(format!(
-                "  and {} smaller groups: {reverted} to revert, {} to keep. -v lists them.",
-                others.len(),
-                others.len() - reverted
-            ));
+        let count =
+            counted(others.len(), if groups.is_empty() { "group" } else { "smaller group" });
+        let reverted = others.iter().filter(|group| group.proposal == Some(true)).count();
+        match others.len() {
+            0 => {}
+            _ if is_undecided => lines.push(format!("  {count}, which -v lists.")),
+            all => lines.push(format!(
+                "  {count}, which -v lists: {reverted} to revert, {} to keep.",
+                all - reverted
+            )),
         }
     }
     if request.proposal.groups().any(Group::is_undecided) {
         lines.push(
-            "For each ?, add -also GROUP to revert it, or -except GROUP to keep it. Until then, the \
-             exit code is 1."
+            "For each ?, add -also GROUP to revert it or -except GROUP to keep it, or the exit code stays 1."
                 .to_owned(),
         );
     } else if !lines.is_empty() {

@@ -15,12 +15,17 @@ pub const DEFAULT_BATCH_ROWS: usize = 2000;
 /// In `-except`, this word answers all open questions: only listed members are mistakes.
 pub(crate) const OTHER_GROUPS: &str = "others";
 
+/// The transaction that a value of `-except` names. The id of a group has only eight characters.
+pub(crate) fn excepted_transaction(word: &str) -> Option<CommitTs> {
+    word.parse().ok().filter(|_| word.len() > 8).map(CommitTs::new)
+}
+
 /// What the user says about the groups of a plan.
 #[derive(Clone, Debug, Default)]
 pub struct GroupAnswers {
     /// The ids of the groups that are mistakes.
     pub also: BTreeSet<String>,
-    /// The ids of the groups to keep.
+    /// The ids of the groups to keep, and the commit_ts of single transactions to keep.
     pub except: BTreeSet<String>,
     /// The end of the binlogs from which the groups were made.
     pub as_of: Option<CommitTs>,

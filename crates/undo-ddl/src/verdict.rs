@@ -4,10 +4,11 @@ use binlog_accidents::damage::Damage;
 use binlog_database::shown_table::{Kind, ShownTable};
 use binlog_task::Error;
 
-use super::columns::is_only_wider;
+use super::columns::{definition_of, is_only_wider};
 use super::described;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
+use super::server::quoted;
 use super::side_table::RowState;
 
 /// Adds the result for `table` to the report. Drops the side table if it is empty.
@@ -23,7 +24,7 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
             false => table.problems.push("it existed before the DDL, but is missing".to_owned()),
         }
     }
-    name_narrowed_columns(table);
+    name_narrowed_columns(table)?;
     let name = table.name();
     for problem in &table.problems {
         run.report.problem(format!("{name}: {problem}"));
@@ -87,16 +88,22 @@ async fn name_omissions(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), 
 }
 
 /// See [`TableUndo::leave_narrow`].
-fn name_narrowed_columns(table: &mut TableUndo) {
+fn name_narrowed_columns(table: &mut TableUndo) -> Result<(), Error> {
     for column in &table.lineage.narrowed {
         if !table.damage.columns().contains(column) {
+            let widening = definition_of(table, column)?.map(|text| {
+                let name = quoted(&table.lineage.table);
+                format!(". This restores its type: ALTER TABLE {name} MODIFY COLUMN {text}")
+            });
             table.problems.push(format!(
-                "the same ALTER has narrowed {}. `reparo restore -live` copies the table with \
-                 its old values",
-                column.name
+                "the same ALTER has narrowed {}. If that has rounded values, `reparo restore -live` \
+                 copies the table with the old ones{}",
+                column.name,
+                widening.unwrap_or_default()
             ));
         }
     }
+    Ok(())
 }
 
 /// Returns the number of rows in the side table.

@@ -1,8 +1,13 @@
 //! Finds the application's own transactions in a named group. A list cuts its groups by time, so a
 //! loop has all the daily work of its shape that ran meanwhile.
 
+use std::collections::BTreeSet;
+
+use binlog_types::RecordId;
+
 use super::classes::Shapes;
-use super::evidence::{Finding, Weight};
+use super::evidence::{FEW, Finding, Weight};
+use super::period::{REACH_MILLIS, length};
 use crate::group::Reason;
 use crate::timeline::fields::Trace;
 use crate::timeline::{EntryId, Timeline};
@@ -13,9 +18,11 @@ const TRIED_VALUES: usize = 32;
 
 /// Takes out of `named` the transactions that lack the *mark* of the loop: a value, such as an
 /// author, that most of it has, and most other work lacks. Estimates how many others remain.
+/// After a search by text, only the `found` transactions can have got into the group.
 pub(super) fn split_off(
     shapes: &Shapes<'_>,
     open: &[Vec<EntryId>],
+    found: Option<&BTreeSet<RecordId>>,
     named: &mut Finding,
 ) -> Option<Finding> {
     let timeline = shapes.timeline;
@@ -24,12 +31,26 @@ pub(super) fn split_off(
     let sizes = sizes().min()?..=sizes().max()?;
     let mut others = open[timeline.entry(first).shape as usize].clone();
     others.retain(|id| sizes.contains(&timeline.rows(*id)));
+    others.retain(|id| found.is_none_or(|found| found.contains(&timeline.entry(*id).record)));
     others.first()?;
     let span = timeline.time(first)..=timeline.time(last);
-    named.usual = shapes.times_of(&others).steady_rate(&span)?.expected_in(&span);
-
-    let (mark, of_others) = mark_of(timeline, &named.entries, &others)?;
-    named.usual *= of_others;
+    let mut expected = match shapes.times_of(&others).steady_rate(&span) {
+        Some(rate) => rate.expected_in(&span),
+        None => {
+            let near = timeline
+                .within(&others, &(span.start() - REACH_MILLIS..=span.end() + REACH_MILLIS));
+            near.len() as f64 * length(&span) as f64 / (2 * REACH_MILLIS) as f64
+        }
+    };
+    if expected < FEW {
+        return None;
+    }
+    let mark = mark_of(timeline, &named.entries, &others);
+    expected *= mark.map_or(1.0, |(_, of_others)| of_others);
+    if expected >= FEW {
+        named.usual = named.usual.max(expected).max(1.0);
+    }
+    let (mark, _) = mark?;
     let entries = named.entries.extract_if(.., |id| !has(timeline, *id, mark)).collect();
     Some(Finding { entries, weight: Weight::Doubtful, reason: Reason::OtherValues, usual: 0.0 })
 }

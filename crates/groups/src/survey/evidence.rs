@@ -15,7 +15,7 @@ use crate::group::Reason;
 use crate::timeline::{EntryId, Timeline};
 
 /// If fewer would be usual, even one transaction is worth a question.
-const FEW: f64 = 0.2;
+pub(super) const FEW: f64 = 0.2;
 /// So is any number with at most this chance.
 const SMALL_CHANCE: f64 = 0.02;
 /// So many members tell the pace of the mistake.

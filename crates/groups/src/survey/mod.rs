@@ -22,13 +22,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_accidents::incidents::Incident;
-use binlog_types::{Range, RecordId, Ts};
+use binlog_types::{CommitTs, Range, RecordId, Ts};
 
 use self::classes::Shapes;
 use self::evidence::{Finding, Weight};
 use self::habits::Habits;
 pub use self::period::REACH_MILLIS;
-use self::period::{Period, slack_of};
+use self::period::{MIN_MARGIN_MILLIS, Period, median_pause, slack_of};
 use self::proposals::Proposer;
 use self::rates::MIN_BURST;
 use self::strangers::Strangers;
@@ -53,8 +53,27 @@ pub struct Named<'a> {
     pub may_grow: bool,
     /// A list has chosen the transactions by their shape and time alone.
     pub may_have_bystanders: bool,
+    /// With `-find`, the transactions that have its text. The list has chosen among these.
+    pub found: Option<&'a BTreeSet<RecordId>>,
     /// The transactions that other incidents of the same command account for.
     pub taken: &'a BTreeSet<RecordId>,
+    /// The user keeps these transactions, whatever the answer for their groups is.
+    pub excepted: &'a BTreeSet<CommitTs>,
+}
+
+impl<'a> Named<'a> {
+    /// A survey of one incident, which reverts nothing else without a question.
+    pub fn only(incident: &'a Incident) -> Self {
+        Named {
+            incident,
+            entries: std::slice::from_ref(incident),
+            may_grow: false,
+            may_have_bystanders: false,
+            found: None,
+            taken: const { &BTreeSet::new() },
+            excepted: const { &BTreeSet::new() },
+        }
+    }
 }
 
 /// The groups around a mistake.
@@ -68,6 +87,9 @@ pub struct Survey {
     pub margin_millis: u64,
     /// The mistake still grew in the last round.
     pub is_unfinished: bool,
+    /// The mistake has several kinds of steps, which are further apart than any action that timing
+    /// can delimit. So some steps may be in no group.
+    pub is_slow: bool,
 }
 
 /// Labels the groups around `named`. `known` is the range of `timeline`. `answer` says whether the
@@ -99,7 +121,9 @@ pub fn survey(
             if group.label == Label::Kept {
                 group.id.replace_range(..2, &format!("k{stage}"));
             }
+            let excepted = take_excepted(timeline, &finding, named, &mut group);
             match answer(&group) {
+                _ if group.reason == Reason::Excepted => {}
                 None if group.label == Label::Kept => {
                     kept.push(group);
                     continue;
@@ -112,6 +136,7 @@ pub fn survey(
             let lets_it_grow = !group.is_likely && group.reason != Reason::UsesInserts;
             accepted.extend((group.label == Label::Mistake && lets_it_grow).then_some(finding));
             groups.push(group);
+            groups.extend(excepted);
         }
         if accepted.is_empty() {
             kept.sort_by_key(|group| Reverse(group.run.records.len()));
@@ -170,6 +195,31 @@ fn group_of(timeline: &Timeline, finding: &Finding, may_grow: bool) -> Group {
         basis: if finding.reason == Reason::Named { Basis::Selected } else { Basis::Inferred },
         label,
     }
+}
+
+/// Moves the transactions that the user keeps into a group of their own. `group` keeps its id, so
+/// that earlier answers stay valid.
+fn take_excepted(
+    timeline: &Timeline,
+    finding: &Finding,
+    named: Named<'_>,
+    group: &mut Group,
+) -> Option<Group> {
+    let is_excepted =
+        |id: &&EntryId| named.excepted.contains(&timeline.entry(**id).record.commit_ts);
+    if group.label == Label::Kept || !finding.entries.iter().any(|id| is_excepted(&id)) {
+        return None;
+    }
+    let (entries, rest): (_, Vec<EntryId>) = finding.entries.iter().partition(is_excepted);
+    let usual = group.usual.saturating_sub(Vec::len(&entries) as u64);
+    let kept = Finding { entries, weight: Weight::None, reason: Reason::Excepted, usual: 0.0 };
+    let kept = group_of(timeline, &kept, false);
+    if rest.is_empty() {
+        *group = kept;
+        return None;
+    }
+    *group = Group { run: timeline.run_of(&rest), usual, ..group.clone() };
+    Some(kept)
 }
 
 struct Growth<'a> {
@@ -231,7 +281,10 @@ impl<'a> Growth<'a> {
     }
 
     /// Returns the findings for the members of the incident, and for its possible ends.
-    fn begin(&mut self, Named { entries, may_have_bystanders, .. }: Named<'_>) -> Vec<Finding> {
+    fn begin(
+        &mut self,
+        Named { entries, may_have_bystanders, found, .. }: Named<'_>,
+    ) -> Vec<Finding> {
         let named = self.entries_of(&self.incident.run.records);
         self.shapes
             .named
@@ -239,17 +292,21 @@ impl<'a> Growth<'a> {
         let mut findings = Vec::new();
         for entry in entries {
             for alike in self.entries_of(&entry.run.records).values() {
+                let first = findings.len();
                 findings.extend(odd_ones::split(self.timeline, alike));
                 self.close(alike);
+                if may_have_bystanders && findings[first].entries.len() > 1 {
+                    findings[first].usual = self.strangers().repetitions(alike, 1) as f64;
+                }
             }
         }
 
         if may_have_bystanders {
             let whole = findings.iter_mut().filter(|one| one.reason == Reason::Named);
-            let found =
-                whole.filter_map(|one| bystanders::split_off(&self.shapes, &self.open, one));
-            let found = Vec::from_iter(found);
-            findings.extend(found);
+            let unmarked =
+                whole.filter_map(|one| bystanders::split_off(&self.shapes, &self.open, found, one));
+            let unmarked = Vec::from_iter(unmarked);
+            findings.extend(unmarked);
         }
 
         // A dump drops, creates and fills one table after the other. With a single table, the
@@ -419,7 +476,14 @@ impl<'a> Growth<'a> {
         let Growth { timeline, incident, ref shapes, ref ties, period, .. } = self;
         Proposer::new(timeline, incident, shapes, ties, period).propose(&mut groups);
         let before = |millis: i64| Ts::compose(millis.max(0).cast_unsigned(), 0).prev().into();
+        let steps = groups.iter().filter(|group| group.label == Label::Mistake || group.is_likely);
+        let steps =
+            steps.flat_map(|group| &group.run.records).filter_map(|one| timeline.find(*one));
+        let steps = BTreeSet::from_iter(steps);
+        let shapes = BTreeSet::from_iter(steps.iter().map(|id| timeline.entry(*id).shape));
+        let times = Vec::from_iter(steps.iter().map(|id| timeline.time(*id)));
         Survey {
+            is_slow: shapes.len() > 1 && median_pause(&times) > MIN_MARGIN_MILLIS,
             groups,
             period: Range {
                 after: before(self.period.first),

@@ -52,7 +52,16 @@ pub(super) fn length(span: &Span) -> i64 {
 
 /// Three times the pause that nine in ten of these sorted `times` keep.
 pub(super) fn slack_of(times: &[i64]) -> i64 {
+    (3 * pause_at(times, 90)).clamp(MIN_SLACK_MILLIS, REACH_MILLIS)
+}
+
+pub(super) fn median_pause(times: &[i64]) -> i64 {
+    pause_at(times, 50)
+}
+
+/// A percentile of the pauses between sorted `times`, or 0 if there is none.
+fn pause_at(times: &[i64], percent: usize) -> i64 {
     let mut pauses = Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0]));
-    let Some(last) = pauses.len().checked_sub(1) else { return MIN_SLACK_MILLIS };
-    (3 * *pauses.select_nth_unstable(last * 9 / 10).1).clamp(MIN_SLACK_MILLIS, REACH_MILLIS)
+    let Some(last) = pauses.len().checked_sub(1) else { return 0 };
+    *pauses.select_nth_unstable(last * percent / 100).1
 }

@@ -88,6 +88,7 @@ impl<'a> Proposer<'a> {
             | Reason::OtherValues
             | Reason::OtherClient
             | Reason::UsesInserts
+            | Reason::Excepted
             | Reason::Usual => Some(group.is_likely),
             Reason::PossibleEnd | Reason::Unchecked => None,
             // Nothing tells a reloaded dump from the rows that the application has inserted since.

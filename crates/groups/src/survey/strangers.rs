@@ -67,7 +67,7 @@ impl Strangers<'_> {
         let mut strangers = Vec::new();
         for finding in others {
             strangers.extend(take_steps(finding));
-            finding.usual = finding.usual.max(self.repetitions(&finding.entries) as f64);
+            finding.usual = finding.usual.max(self.repetitions(&finding.entries, RARITY) as f64);
         }
         let (updates, mut rest): (Vec<_>, Vec<_>) =
             counters.into_iter().partition(|one| self.only_updates(one.entries[0]));
@@ -111,10 +111,10 @@ impl Strangers<'_> {
     }
 
     /// If daily work updates most rows once and a few twice, one of the two may be a visitor's.
-    /// Nothing tells which, so they are only counted.
-    fn repetitions(&self, entries: &[EntryId]) -> usize {
+    /// Nothing tells which, so they are only counted. Daily work has `min_others` further transactions.
+    pub(super) fn repetitions(&self, entries: &[EntryId], min_others: usize) -> usize {
         let timeline = self.timeline;
-        if !self.only_updates(entries[0]) || self.others_like(entries).len() < RARITY {
+        if !self.only_updates(entries[0]) || self.others_like(entries).len() < min_others {
             return 0;
         }
         let is_key = |trace: &&Trace| timeline.fields.all[trace.field()].is_key;

@@ -135,13 +135,7 @@ fn document_with_details() -> (World, Incident) {
 fn deleted_children_are_mistakes_but_for_a_released_id_only_a_question() {
     let (world, incident) = document_with_details();
     for (may_grow, label) in [(true, Label::Mistake), (false, Label::Question)] {
-        let named = Named {
-            incident: &incident,
-            entries: std::slice::from_ref(&incident),
-            may_grow,
-            may_have_bystanders: false,
-            taken: &BTreeSet::new(),
-        };
+        let named = Named { may_grow, ..Named::only(&incident) };
         let groups = survey(&world.timeline(LIMITS, range()), range(), named, |_| None).groups;
         assert_eq!((groups[1].label, groups[1].run.records.len()), (label, 5));
         assert_eq!(groups[1].reason.to_string(), "x_details.document_id refers to x_documents.id");
@@ -343,13 +337,7 @@ fn work_with_a_short_past_that_ends_with_the_mistake_is_proposed_to_keep() {
     }
     let known = Range { after: first.commit_ts, ..range() };
     let incident = &incident_of(records);
-    let named = Named {
-        incident,
-        entries: std::slice::from_ref(incident),
-        may_grow: true,
-        may_have_bystanders: false,
-        taken: &BTreeSet::new(),
-    };
+    let named = Named { may_grow: true, ..Named::only(incident) };
     let groups = survey(&world.timeline(LIMITS, known), known, named, |_| None).groups;
     let likely = Vec::from_iter(groups.iter().filter(|one| one.is_likely).map(|one| &one.reason));
     assert_eq!(likely, [&Reason::Named]);

@@ -53,6 +53,8 @@ fn a_click_is_found_among_its_neighbours_at_any_pace() {
         };
         let accident = without_tags(&world.accident);
         let is_found = accident.is_subset(&ending.pointed_out());
+        assert!(is_found || ending.is_slow, "a part of the click is kept in silence in {text}");
+        assert!(is_slow || !ending.is_slow, "a false warning in {text}");
         let is_right = without_tags(&ending.taken_back()) == accident;
         let score = if is_slow { &mut slow } else { &mut fast };
         score.all += 1;

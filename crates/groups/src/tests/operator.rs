@@ -6,13 +6,15 @@ use binlog_accidents::incidents::Incident;
 use binlog_types::RecordId;
 
 use super::world::range;
-use crate::{Group, Label, Named, Reason, Timeline, survey};
+use crate::{Group, Label, Named, Reason, Survey, Timeline, survey};
 
 pub(super) struct Ending {
     /// As the first plan shows them, and after all answers.
     pub(super) first: Vec<Group>,
     pub(super) last: Vec<Group>,
     pub(super) plans: usize,
+    /// The last plan warns that steps may be missing.
+    pub(super) is_slow: bool,
 }
 
 pub(super) fn records_of(
@@ -32,18 +34,12 @@ pub(super) fn answer_all(
     incident: &Incident,
     accident: &BTreeSet<RecordId>,
 ) -> Ending {
-    let named = Named {
-        incident,
-        entries: std::slice::from_ref(incident),
-        may_grow: true,
-        may_have_bystanders: true,
-        taken: &BTreeSet::new(),
-    };
+    let named = Named { may_grow: true, may_have_bystanders: true, ..Named::only(incident) };
     let mut answers = BTreeMap::new();
     let mut plans = Vec::new();
     loop {
-        let groups =
-            survey(timeline, range(), named, |group| answers.get(&group.id).copied()).groups;
+        let Survey { groups, is_slow, .. } =
+            survey(timeline, range(), named, |group| answers.get(&group.id).copied());
         assert!(
             answers.keys().all(|id| groups.iter().any(|group| group.id == *id)),
             "an answer has changed a group"
@@ -56,7 +52,7 @@ pub(super) fn answer_all(
         );
         if groups.iter().all(|group| group.label != Label::Question) {
             let first = plans.first().unwrap_or(&groups).clone();
-            return Ending { first, last: groups, plans: plans.len().max(1) };
+            return Ending { first, last: groups, plans: plans.len().max(1), is_slow };
         }
         for Group { id, run, .. } in groups.iter().filter(|group| group.label == Label::Question) {
             let guilty = run.records.iter().filter(|record| accident.contains(record)).count();

@@ -2,10 +2,11 @@
 
 mod text;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use binlog_accidents::incidents::{Finder, Incident, Verb};
 use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{Event, SchemaChange};
 use binlog_range::{CheckedRange, Counting, ReadBytes};
 use binlog_task::reading::read_events::read_and_count;
 use binlog_task::{Context, Error};
@@ -33,6 +34,8 @@ pub struct Search {
     pub finder: Finder,
     /// The gaps that were found while reading.
     pub gaps: Vec<SourceGap>,
+    /// When each table of the range was last created.
+    pub created: HashMap<QualifiedName, CommitTs>,
     /// How many transactions the pumps have only counted.
     pub counted_transactions: u64,
     /// What the last pass has read and skipped.
@@ -98,8 +101,17 @@ async fn read(
     let counting = Counting { interval_millis: 60_000, top: 1, uncounted: times.to_vec() };
     let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await?;
     let mut counted_transactions = 0;
+    let mut created = HashMap::new();
     read_and_count(range.range, &mut reader, "searching", context, |batch, minutes| {
-        batch.events.iter().for_each(|event| finder.add_event(event));
+        for event in &batch.events {
+            finder.add_event(event);
+            let Event::Ddl(ddl) = event else { continue };
+            for change in &ddl.changes {
+                if let SchemaChange::CreateTable(table) = change {
+                    created.insert(QualifiedName::of(table), ddl.commit_ts);
+                }
+            }
+        }
         for (millis, counted) in minutes {
             counted_transactions += counted.transactions;
             for ((database, table), rows) in counted.tables {
@@ -116,5 +128,5 @@ async fn read(
     finder.end_transaction();
     let bytes = reader.read_bytes();
     tracing::debug!(read_bytes = bytes.read, skipped_bytes = bytes.skipped, "done searching");
-    Ok(Search { finder, gaps: reader.gaps().to_vec(), counted_transactions, bytes })
+    Ok(Search { finder, gaps: reader.gaps().to_vec(), created, counted_transactions, bytes })
 }

@@ -15,6 +15,7 @@ use binlog_task::Context;
 use binlog_types::local_time;
 
 use super::matching::Matches;
+use super::restores::Restores;
 use crate::cluster::Cluster;
 
 /// Half of a larger table stands out anyway.
@@ -46,6 +47,7 @@ impl IncidentSearch<'_> {
             }
         }
         incidents.sort_by_key(|incident| Reverse(incident.first()));
+        self.hide_restores(&mut incidents, &found).await;
         let finder = &found.finder;
         let settings = &self.cluster.settings;
         let allows =
@@ -92,6 +94,19 @@ impl IncidentSearch<'_> {
             self.apply_condition(finder, &mut incidents).await?;
         }
         Ok((incidents, found))
+    }
+
+    async fn hide_restores(&mut self, incidents: &mut Vec<Incident>, found: &Search) {
+        if self.cluster.settings.is_verbose || !self.ids.is_empty() || found.created.is_empty() {
+            return;
+        }
+        let restores = Restores::read(&mut self.cluster.session).await;
+        let own = incidents.extract_if(.., |one| restores.have_written(one, &found.created));
+        if own.count() > 0 {
+            let note =
+                "The changes that `reparo restore` has replayed are left out. -v lists them.";
+            self.notes.push(note.to_owned());
+        }
     }
 
     /// With `-where`, the small changes are all listed anyway.

@@ -2,7 +2,8 @@
 //!
 //! `incidents` finds what stands out, and `matching` applies `-where`. `groups` has all other
 //! transactions, and the matches of `-find`. `earlier_drops` looks beyond the last day. `deadline`
-//! says how much time is left for an `entry`. `opening` decides what is read.
+//! says how much time is left for an `entry`. `opening` decides what is read, and `restores`
+//! recognizes reparo's own writes.
 
 mod deadline;
 mod earlier_drops;
@@ -11,6 +12,7 @@ mod groups;
 mod incidents;
 mod matching;
 mod opening;
+mod restores;
 
 use std::collections::BTreeSet;
 use std::fmt;

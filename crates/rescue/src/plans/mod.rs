@@ -248,7 +248,11 @@ impl Plans {
     pub(crate) fn is_finished(&self, incident: &str) -> bool {
         let mark = self.undo(&format!("{RESCUE_PREFIX}{incident}"));
         mark.is_some_and(|mark| mark.state == RescueState::Finished.text())
-            && self.all.iter().all(|plan| plan.incident != incident || !plan.is_reverted)
+            && !self.is_reverted(incident)
+            && self
+                .all
+                .iter()
+                .all(|plan| plan.incident != incident || !plan.is_reverted || plan.part.is_none())
             && (self.all.iter().any(|plan| plan.incident == incident)
                 || self.was_finished_by_release(incident))
     }

@@ -66,7 +66,8 @@ impl Changes {
             delete: rows.deletes,
             ..TableChanges::default()
         };
-        own.basis.extend((own.total() > rows.inferred).then_some(Basis::Selected));
+        own.basis.extend((own.total() > rows.inferred + rows.declared).then_some(Basis::Selected));
+        own.basis.extend((rows.declared > 0).then_some(Basis::Declared));
         own.basis.extend((rows.inferred > 0).then_some(Basis::Inferred));
         self.add(QualifiedName::of(&rows.table), &own);
     }

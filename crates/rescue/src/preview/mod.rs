@@ -9,7 +9,7 @@ mod changes;
 use anyhow::Result;
 use binlog_accidents::incidents::HarmfulDdl;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_cli::text::{TEXT_WIDTH, counted, truncated};
+use binlog_cli::text::{TEXT_WIDTH, counted, height, truncated};
 use binlog_inspect::incidents::{details, statement_of, title};
 use binlog_task::Context;
 use binlog_task::advice::loss::ttl_warning;
@@ -30,6 +30,8 @@ use crate::write::DEFINITIONS_STAY;
 use crate::write::ddls::{DdlUndos, dry_run, foresee_rows};
 use crate::write::rows::source_for;
 
+/// Without `-v`, the questions are abridged to fit the plan into this many lines.
+const MAX_LINES: usize = 40;
 /// Without `-v`, a plan shows the steps of this many DDLs. Of more, it shows only the warnings.
 const SHOWN_DDLS: usize = 2;
 
@@ -101,7 +103,13 @@ pub async fn preview(
         );
         plan.groups = group_text::settled_lines(request, &context.masks);
     }
-    plan.groups.extend(group_text::question_lines(request, &context.masks, is_verbose));
+    let room = MAX_LINES.saturating_sub(height(&plan.lines()));
+    let forms = group_text::question_forms(request, &context.masks);
+    let fitting = forms.iter().find(|lines| is_verbose || height(*lines) <= room);
+    // Even a long plan shows one group of each question.
+    let shortest = &forms[forms.len() - 3];
+    plan.groups
+        .extend_from_slice(fitting.filter(|one| one.len() >= shortest.len()).unwrap_or(shortest));
     Ok(plan)
 }
 
@@ -253,6 +261,10 @@ impl Preview {
                 ddls.is_empty().then(|| format!("  so its transactions would return {extent}")),
             );
         }
+        let suspects = tally.suspects.iter();
+        lines.extend(
+            suspects.map(|(text, rows)| format!("WARNING: {} {text}", counted(*rows, "row"))),
+        );
         self.conflicts.columns = tally.questions;
         self.conflicts.deletes_old_values = !ddls.is_empty();
         Ok(())

@@ -7,7 +7,7 @@ mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use binlog_accidents::MIN_ROWS;
 use binlog_accidents::incidents::{Incident, Verb};
 use binlog_groups::{Group, GroupId, Label, Named, REACH_MILLIS, Reason, Survey, Topic};
@@ -22,7 +22,7 @@ use crate::cluster::Cluster;
 use crate::plans::Plans;
 use crate::reading::end_of_source;
 use crate::samples::Samples;
-use crate::settings::{GroupAnswers, OTHER_GROUPS};
+use crate::settings::{GroupAnswers, OTHER_GROUPS, excepted_transaction};
 
 /// The groups around the incidents of one command.
 #[derive(Debug, Default)]
@@ -33,6 +33,9 @@ pub struct Proposal {
     /// Why a part of the mistake may be in no group.
     pub(crate) limits: Vec<String>,
     pub(crate) notes: Vec<String>,
+    /// The user keeps a transaction that an earlier plan has reverted, so the new plans replace
+    /// the earlier ones of their incidents.
+    pub(crate) supersedes: bool,
     /// The transactions of the incidents that the list has, and the user has not named.
     other_incidents: BTreeSet<RecordId>,
 }
@@ -71,6 +74,7 @@ struct Answers {
     /// A rescue has left no question. The use of its returned rows must raise no new one.
     was_complete: bool,
     /// The user has agreed to the members in 0.3.0, whose commands must still finish their work.
+    /// Only the other likely groups are questions.
     is_of_a_release: bool,
     /// The transactions of the plans that count: of this incident, and of all.
     own: BTreeSet<RecordId>,
@@ -118,7 +122,7 @@ impl Answers {
         }
         let keeps_others = self.given.keeps_others()
             || self.kept_before.contains(OTHER_GROUPS)
-            || self.is_of_a_release
+            || self.is_of_a_release && (!group.is_likely || has_all(&self.members, group))
             || self.was_complete && !group.is_likely;
         let is_settled = keeps_others && group.label == Label::Question
             || group.label != Label::Kept && has_all(&self.rescued, group);
@@ -195,9 +199,21 @@ impl Proposal {
             .flat_map(Incident::members)
             .chain(earlier.flat_map(|group| group.run.records.clone()));
         let taken = &others.filter(|record| !answers.members.contains(record)).collect();
+        // The condition of -where is the user's own description of the mistake.
+        let is_described = !may_grow && near.iter().any(|one| one.run.choice.is_some());
         let may_have_bystanders =
-            may_grow && context.find.is_none() && !answers.given.keeps_others();
-        let named = Named { incident, entries: near, may_grow, may_have_bystanders, taken };
+            !(is_described || answers.given.keeps_others() || answers.is_of_a_release);
+        let kept = answers.given.except.union(&answers.kept_before);
+        let excepted = &kept.filter_map(|word| excepted_transaction(word)).collect();
+        let named = Named {
+            entries: near,
+            may_grow,
+            may_have_bystanders,
+            taken,
+            excepted,
+            ..Named::only(incident)
+        };
+        self.supersedes |= answers.own.iter().any(|one| excepted.contains(&one.commit_ts));
         let found = loop {
             match survey_around(
                 cluster,
@@ -228,7 +244,7 @@ impl Proposal {
                 "-except {}: an earlier rescue has taken this group back. Run its -revert first. Nothing was changed",
                 group.id
             );
-            if is_rescued && group.label == Label::Kept {
+            if is_rescued && group.label == Label::Kept && group.reason != Reason::Excepted {
                 group.reason = Reason::Rescued;
             } else if group.label == Label::Kept && self.is_other_incident(group) {
                 group.reason = Reason::OtherIncident;
@@ -273,6 +289,12 @@ impl Proposal {
                 range_text(near)
             ));
         }
+        if survey.is_slow {
+            self.limits.push(
+                "its steps are seconds apart, so others may look like the application's work"
+                    .to_owned(),
+            );
+        }
         let declined = survey.groups.iter().filter(|one| {
             one.is_likely && one.label == Label::Kept && one.reason != Reason::Rescued
         });
@@ -308,7 +330,17 @@ impl Proposal {
     /// Checks that `-also` and `-except` name only groups of this proposal.
     pub(crate) fn check_answers(&self, given: &GroupAnswers) -> Result<()> {
         let known = BTreeSet::from_iter(self.groups().map(|group| &group.id));
-        for id in given.also.iter().chain(given.except.iter().filter(|id| *id != OTHER_GROUPS)) {
+        let records = self.groups().flat_map(|group| &group.run.records);
+        let mut unknown =
+            BTreeSet::from_iter(given.except.iter().filter_map(|id| excepted_transaction(id)));
+        records.for_each(|record| _ = unknown.remove(&record.commit_ts));
+        if let Some(commit_ts) = unknown.first() {
+            bail!(
+                "-except {commit_ts}: no group of this plan has that commit_ts. Nothing was changed"
+            );
+        }
+        let is_group = |id: &&String| *id != OTHER_GROUPS && excepted_transaction(id).is_none();
+        for id in given.also.iter().chain(given.except.iter().filter(is_group)) {
             ensure!(
                 known.contains(id),
                 "this plan has no group {id}, or it has other members now. Nothing was changed. Run \
@@ -336,13 +368,7 @@ impl Proposal {
             let declined =
                 BTreeSet::from_iter(declined.flat_map(|group| group.run.records.clone()));
             let rescued = Answers::read(cluster, std::slice::from_ref(incident)).await?.rescued;
-            let named = Named {
-                incident,
-                entries: std::slice::from_ref(incident),
-                may_grow: false,
-                may_have_bystanders: false,
-                taken: &BTreeSet::new(),
-            };
+            let named = Named::only(incident);
             let now = cluster.now().await?;
             let found = match survey_around(cluster, named, now, |_| None, context).await {
                 Err(error) if end_of_source(&error).is_some() => None,

@@ -11,7 +11,7 @@ use binlog_range::{CheckedRange, RangeSettings};
 use binlog_targets::Reference;
 use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
-use binlog_types::{CommitTs, Range, SourceGap, Ts};
+use binlog_types::{CommitTs, Range, RecordId, SourceGap, Ts};
 
 use crate::cluster::{Cluster, all_tables};
 use crate::samples::Samples;
@@ -26,6 +26,8 @@ pub(super) struct Window {
     pub(super) source: CheckedRange,
     known: Range,
     timeline: Timeline,
+    /// The transactions with the text of `-find`.
+    found: Option<BTreeSet<RecordId>>,
     pub(super) samples: Samples,
     pub(super) gaps: Vec<SourceGap>,
     /// The DDLs that delete data.
@@ -59,7 +61,12 @@ pub(super) async fn survey_around(
             continue;
         };
         let run = |answer: &dyn Fn(&Group) -> Option<bool>| {
-            survey(&window.timeline, window.known, named, answer)
+            survey(
+                &window.timeline,
+                window.known,
+                Named { found: window.found.as_ref(), ..named },
+                answer,
+            )
         };
         let has_room = |found: &Survey| {
             range.covers(until_end(widened(found.period, REACH_MILLIS.cast_unsigned())))
@@ -106,11 +113,20 @@ async fn read(
     let mut samples = Samples::default();
     let reach = widened(incident.range(), REACH_MILLIS.cast_unsigned());
     let mut ddls = Vec::new();
+    let mut found = context.find.as_ref().map(|_| BTreeSet::new());
     let mut reader = source.open_reader().await?;
     read_events(source.range, &mut reader, "looking around", context, |event| {
         match event {
             Event::Transaction(txn) => {
                 timeline.add_transaction(txn, txn.changes.iter().any(is_near));
+                if let Some((text, found)) = context.find.as_ref().zip(found.as_mut())
+                    && txn
+                        .changes
+                        .iter()
+                        .any(|one| is_near(one) && text.column_in(one, &context.masks).is_some())
+                {
+                    found.insert(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts });
+                }
                 if reach.contains(txn.commit_ts) {
                     samples.offer(txn, is_near);
                 }
@@ -132,7 +148,7 @@ async fn read(
     let known = Range { after: start.unwrap_or_default().max(source.range.after), ..source.range };
     let inner_gaps = source.gaps.iter().filter(|one| one.gap.range.through > known.after);
     let gaps = inner_gaps.chain(reader.gaps()).cloned().collect();
-    Ok(fits(&timeline).then_some(Window { source, known, timeline, samples, gaps, ddls }))
+    Ok(fits(&timeline).then_some(Window { source, known, timeline, found, samples, gaps, ddls }))
 }
 
 async fn declared_keys(cluster: &mut Cluster) -> Result<Vec<DeclaredKey>> {

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use binlog_accidents::incidents::{Incident, Verb};
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_targets::{Answer, Plan, Resolution};
+use binlog_targets::{Answer, Plan, Resolution, whole_rows_of};
 use binlog_undo_ddl::parts;
 
 use crate::settings::RescueSettings;
@@ -50,9 +50,11 @@ fn changed_columns(incident: &Incident) -> Vec<String> {
     whole.extend(samples.filter(|one| Verb::of(one) != Verb::Update).map(|one| &one.table));
     for table in whole.into_iter().chain(&incident.run.whole_tables) {
         let name = QualifiedName::of(table);
+        names.push(whole_rows_of(&name));
         names.extend(table.table.columns.iter().map(|column| format!("{name}.{}", column.name)));
     }
     for effect in incident.run.rows.keys() {
+        names.push(whole_rows_of(&effect.table));
         names.extend(effect.columns.iter().map(|column| format!("{}.{column}", effect.table)));
     }
     names

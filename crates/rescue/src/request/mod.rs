@@ -162,7 +162,9 @@ impl Request {
                 *plan = plan_of(incident, listed, None, &self.proposal);
             }
         }
-        Request { incidents, plans, ..Request::default() }
+        let mut proposal = Proposal::default();
+        proposal.supersedes = self.proposal.supersedes;
+        Request { incidents, plans, proposal, ..Request::default() }
     }
 
     /// Reads a sample for each group that a plan shows.
@@ -207,8 +209,15 @@ impl Request {
 
     /// Changes `plans` as the user's consent does. Returns the positions of the own ones.
     pub(crate) fn apply_to(&self, plans: &mut Plans, settings: &RescueSettings) -> Vec<usize> {
-        let own = Vec::from_iter(self.plans.iter().map(|plan| plans.add(plan)));
+        let mut own = Vec::from_iter(self.plans.iter().map(|plan| plans.add(plan)));
         own.iter().for_each(|at| plans.all[*at].is_reverted = self.is_revert());
+        for (at, earlier) in plans.all.iter_mut().enumerate().filter(|_| self.proposal.supersedes) {
+            let is_replaced = self.plans.iter().any(|plan| plan.incident == earlier.incident);
+            if is_replaced && !earlier.is_reverted && earlier.part.is_none() && !own.contains(&at) {
+                earlier.is_reverted = true;
+                own.push(at);
+            }
+        }
         let counted = plans.all.iter().filter(|plan| !plan.is_reverted);
         let counted = counted.map(|plan| plan.id.clone()).collect();
         for at in &own {

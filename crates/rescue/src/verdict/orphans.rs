@@ -1,7 +1,6 @@
 //! Asks the database for children without parents. A rescue writes without checks of foreign keys,
 //! and the application may delete a parent meanwhile.
 
-use anyhow::Result;
 use binlog_accidents::incidents::{Effect, Incident, Verb};
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_database::Session;
@@ -16,14 +15,9 @@ pub(crate) struct Orphans {
 }
 
 /// Reads each child table whole, so this also finds older orphans.
-pub(crate) async fn find(
-    session: &mut Session,
-    is_checked: impl Fn(&ForeignKey) -> bool,
-) -> Result<Vec<Orphans>> {
+pub(crate) async fn find(session: &mut Session, keys: &[ForeignKey]) -> Vec<Orphans> {
     let mut found = Vec::new();
-    for key in
-        session.enforced_foreign_keys().await?.into_iter().map(|one| one.key).filter(is_checked)
-    {
+    for key in keys.iter().cloned() {
         let ForeignKey { child, parent, .. } = &key;
         let orphans = format!(
             "FROM {} c WHERE {}",
@@ -33,7 +27,10 @@ pub(crate) async fn find(
         let text = match session.fetch_number(&format!("SELECT COUNT(*) {orphans}")).await {
             Ok(0) => continue,
             Ok(rows) => {
-                format!("{rows} rows of {child} have no parent in {parent}: SELECT * {orphans}")
+                format!(
+                    "{rows} rows of {child} have no parent in {parent}: SELECT * {orphans}\n  Restore \
+                     their parents, or delete them: DELETE c {orphans}"
+                )
             }
             Err(error) => {
                 format!("rows of {child} may have no parent in {parent}: {}", error.cause())
@@ -41,7 +38,7 @@ pub(crate) async fn find(
         };
         found.push(Orphans { key, text });
     }
-    Ok(found)
+    found
 }
 
 /// Whether the rescue has brought children of this key back, or has removed parents.

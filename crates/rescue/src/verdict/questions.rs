@@ -10,7 +10,7 @@ use super::tally::ColumnQuestions;
 use crate::settings::RescueSettings;
 
 /// Without `-v`, more columns than this get only the commands that answer for all of them.
-const SHOWN_COLUMNS: usize = 2;
+const SHOWN_COLUMNS: usize = 1;
 
 /// What only the user knows.
 #[derive(Debug, Default)]
@@ -49,6 +49,12 @@ impl Questions {
         }
     }
 
+    /// Withdraws the questions.
+    pub(crate) fn clear(&mut self) {
+        self.columns = ColumnQuestions::default();
+        self.new_ids.clear();
+    }
+
     fn command_with(&self, flag: &str, names: &BTreeSet<String>) -> String {
         format!("    {} {flag} {}", self.command, flag_value(names))
     }
@@ -67,11 +73,27 @@ impl Questions {
         }
         let counted = self.command_with("-counters", &counters);
         Some([
-            "If only the columns that are named like counts are counters, and the other newer \
-             values are right:"
+            "If only the columns named like counts are counters, and the other newer values are right:"
                 .to_owned(),
             format!("{counted} -keep-newer {}", flag_value(&rest)),
         ])
+    }
+
+    /// When `-counters` is the true answer for a column, and when `-keep-newer` is.
+    fn conditions(&self, name: &str) -> [String; 2] {
+        if let Some(table) = name.strip_suffix(".*") {
+            return [
+                format!(
+                    "If the equal rows in {table} are your application's, this adds the old ones:"
+                ),
+                "If somebody has put them back by hand, this accepts that:".to_owned(),
+            ];
+        }
+        let effect = if self.deletes_old_values { ", this DELETES the saved old ones" } else { "" };
+        [
+            format!("If {name} is a counter that nobody has repaired by hand:"),
+            format!("If the newer {name} is right, and not computed from a damaged value{effect}:"),
+        ]
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
@@ -102,24 +124,12 @@ impl Questions {
                 ));
                 continue;
             }
+            let [if_counter, if_newer] = self.conditions(name);
             if shows_each && counters.contains(name) {
-                lines.push(format!(
-                    "Does your application only add to and subtract from {name}, and has nobody \
-                     repaired it by hand? Then this gives it now + before - after:"
-                ));
-                lines.push(self.command_with("-counters", &only));
+                lines.extend([if_counter, self.command_with("-counters", &only)]);
             }
             if shows_each && keep_newer.contains(name) {
-                let effect = if self.deletes_old_values {
-                    "DELETES the saved old values of these rows"
-                } else {
-                    "brings the rest of these rows back"
-                };
-                lines.push(format!(
-                    "Are the newer values of {name} right, and not computed from the damaged \
-                     ones? Then this keeps them, and {effect}:"
-                ));
-                lines.push(self.command_with("-keep-newer", &only));
+                lines.extend([if_newer, self.command_with("-keep-newer", &only)]);
             }
         }
         let is_new =

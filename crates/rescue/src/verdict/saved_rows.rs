@@ -35,6 +35,11 @@ impl SavedRows {
         SavedRows { first, state: "removed" }
     }
 
+    /// Rows at their targets that may still be wrong.
+    pub(crate) fn suspect(first: CommitTs) -> Self {
+        SavedRows { first, state: "suspect" }
+    }
+
     pub(crate) fn query(self, session: &Session) -> String {
         format!("SELECT * {}", self.source(session))
     }

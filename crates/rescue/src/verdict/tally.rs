@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, RowChange, TableRef};
+use binlog_cli::text::{counted, truncated};
 use binlog_targets::{Conflict, Fate, PlanSet, Removal, Target, Targets};
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::values_text;
 use sha2::{Digest as _, Sha256};
 
 use super::same_values::SameValues;
+use super::unwritten_rows::expectation;
 
 const MAX_SAMPLES: usize = 5;
-/// Without `-v`.
-const SHOWN_SAMPLES: usize = 2;
 const MAX_SAMPLE_CHARS: usize = 300;
 
 /// The columns for which each of these flags would bring more rows back.
@@ -34,6 +34,8 @@ pub(crate) struct TableTally {
     pub(crate) deletes: u64,
     /// The writes of these three that revert inferred transactions.
     pub(crate) inferred: u64,
+    /// Those that a foreign key's action has added to the rescue.
+    pub(crate) declared: u64,
     /// The old rows that the undo of a DDL moves back, whole or as values of some columns.
     pub(crate) moved_rows: u64,
     pub(crate) moved_values: u64,
@@ -51,17 +53,26 @@ pub(crate) struct Tally {
     /// The plans with labels in any of the rows.
     pub(crate) shared: PlanSet,
     pub(crate) left: u64,
-    /// The sum of the hashes of their keys.
+    /// The rows of `left` that no answer about a column would free.
+    pub(crate) unanswerable: u64,
+    /// The sum of the hashes of their keys, and of the keys of the suspects.
     pub(crate) left_keys: u64,
     /// The rows of `left` that also wait in a side table.
     pub(crate) left_in_side_tables: u64,
     pub(crate) has_old_rows: bool,
     pub(crate) reset_by_others: u64,
+    /// The rows that need no write, and that a query can check.
+    pub(crate) unwritten: u64,
+    /// The rows to write whose references follow an action of a foreign key.
+    following_parents: u64,
+    /// By their [`Target::suspicions`]: the number of rows that are not left.
+    pub(crate) suspects: BTreeMap<String, u64>,
     pub(crate) only_loaded: u64,
     pub(crate) questions: ColumnQuestions,
     pub(crate) same_values: SameValues,
-    /// Some left rows, with their reasons. The rows that block others come first.
-    samples: BTreeSet<(bool, u64, String)>,
+    /// Some left rows, with their reasons. The rows that block others come first. Each has a brief
+    /// text, and one with values.
+    samples: BTreeSet<(bool, u64, [String; 2])>,
 }
 
 /// Why a row is left. `has_failed`: the writer has not got the rows to their targets.
@@ -77,6 +88,8 @@ impl Tally {
             tally.add(&target, masks);
             if let Some(why) = why_left(&target, has_failed) {
                 tally.add_left(&target, &why, masks);
+            } else {
+                tally.add_suspect(&target);
             }
             Ok(())
         })?;
@@ -97,6 +110,7 @@ impl Tally {
                 updates: 0,
                 deletes: 0,
                 inferred: 0,
+                declared: 0,
                 moved_rows: 0,
                 moved_values: 0,
                 has_old_rows: false,
@@ -110,8 +124,11 @@ impl Tally {
         self.has_old_rows |= target.fate != Fate::Move && !target.old_rows.is_empty();
         self.shared.extend(&target.plans);
         self.questions.counters.extend(target.reset_numbers.iter().cloned());
+        self.questions.keep_newer.extend(target.reset_numbers.iter().cloned());
+        self.unwritten += u64::from(expectation(target).is_some());
         self.only_loaded += copies * u64::from(target.is_only_loaded);
-        self.reset_by_others += u64::from(target.is_reset_by_others && target.fate == Fate::Stays);
+        let is_repaired = target.is_reset_by_others && target.reset_numbers.is_empty();
+        self.reset_by_others += u64::from(is_repaired && target.fate == Fate::Stays);
         rows.has_old_rows |= !target.old_rows.is_empty();
         for row in target.old_rows.iter().filter(|_| target.fate == Fate::Move) {
             *(if row.is_whole { &mut rows.moved_rows } else { &mut rows.moved_values }) += 1;
@@ -120,6 +137,8 @@ impl Tally {
             return;
         }
         rows.inferred += copies * u64::from(target.is_inferred);
+        rows.declared += u64::from(target.is_only_a_child());
+        self.following_parents += u64::from(target.follows_parent);
         match (&target.now, &target.wanted) {
             (None, _) => rows.inserts += copies,
             (_, None) => rows.deletes += copies,
@@ -133,12 +152,24 @@ impl Tally {
         }
     }
 
-    fn add_left(&mut self, target: &Target, why: &str, masks: &Masks) {
-        self.left += target.copies;
+    fn add_key(&mut self, target: &Target) {
         let hash = Sha256::digest(target.name(&Masks::default()));
         let hash = u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes"));
         self.left_keys = self.left_keys.wrapping_add(hash);
+    }
+
+    fn add_suspect(&mut self, target: &Target) {
+        for text in target.suspicions() {
+            *self.suspects.entry(text).or_default() += target.copies;
+            self.add_key(target);
+        }
+    }
+
+    fn add_left(&mut self, target: &Target, why: &str, masks: &Masks) {
+        self.left += target.copies;
+        self.add_key(target);
         self.left_in_side_tables += target.copies.min(target.old_rows.len() as u64);
+        self.unanswerable += u64::from(target.questions().is_empty());
         for question in target.questions() {
             if matches!(target.conflict, Some(Conflict::Deleted(_))) {
                 self.questions.of_deleted_rows.insert(question.column.clone());
@@ -152,21 +183,20 @@ impl Tally {
         let has_room = self.samples.len() < MAX_SAMPLES;
         if has_room || !only_follows && self.samples.last().is_some_and(|last| last.0) {
             let values = later_update(target, &masks.with_secrets()).unwrap_or_default();
-            let text = format!("such as {}: {why}{values}", target.name(masks));
-            self.samples.insert((
-                only_follows,
-                self.left,
-                text.chars().take(MAX_SAMPLE_CHARS).collect(),
-            ));
+            let brief = format!("such as {}: {why}", target.name(masks));
+            let texts =
+                [brief.clone(), brief + &values].map(|text| truncated(&text, MAX_SAMPLE_CHARS));
+            self.samples.insert((only_follows, self.left, texts));
             if !has_room {
                 self.samples.pop_last();
             }
         }
     }
 
+    /// Without `-v`, one sample without its values.
     pub(crate) fn samples(&self, is_verbose: bool) -> impl Iterator<Item = &String> {
-        let count = if is_verbose { MAX_SAMPLES } else { SHOWN_SAMPLES };
-        self.samples.iter().take(count).map(|(.., text)| text)
+        let count = if is_verbose { MAX_SAMPLES } else { 1 };
+        self.samples.iter().take(count).map(move |(.., texts)| &texts[usize::from(is_verbose)])
     }
 
     /// Says which rows need no rescue, and why.
@@ -182,9 +212,12 @@ impl Tally {
             }));
         }
         if let rows @ 1.. = self.reset_by_others {
+            notes.push(format!("Later writes had already restored {}.", counted(rows, "row")));
+        }
+        if let rows @ 1.. = self.following_parents {
             notes.push(format!(
-                "{rows} rows were back already, by somebody's writes. In a counter, that may be \
-                 chance: then add -counters."
+                "In {}, a foreign key's action changes the reference to the parent.",
+                counted(rows, "row")
             ));
         }
         notes

@@ -6,8 +6,9 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
+use binlog_cli::shell_word;
 use binlog_inspect::incidents::statement_of;
-use binlog_targets::{DdlMistake, History, Plan};
+use binlog_targets::{DdlMistake, History, Plan, Remarks};
 use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::selection::transaction_id::TransactionId;
 use binlog_task::{Context, Error};
@@ -205,6 +206,21 @@ impl DdlUndos {
         }
         Ok(())
     }
+}
+
+/// Names the tables whose old rows a revert cannot identify. `undo` begins the command that
+/// reverts the transactions which have brought them back.
+pub(super) fn rows_that_stay(remarks: &Remarks, undo: &str) -> Vec<String> {
+    let finding = |table| {
+        let command = remarks.returns.get(table).map(|commits| {
+            let commits = Vec::from_iter(commits.iter().map(ToString::to_string)).join(",");
+            let table = shell_word(&table.to_string());
+            format!(". This removes them: {undo} -table {table} -txn {commits}")
+        });
+        let command = command.unwrap_or_default();
+        format!("the old rows of {table} stay, because the binlogs lack their side table{command}")
+    };
+    remarks.unjudged.iter().map(finding).collect()
 }
 
 /// Says what the undo of a DDL would do.

@@ -38,7 +38,7 @@ impl Writer<'_> {
 
     pub(super) async fn name_doubtful_members(&mut self) -> Result<()> {
         let request = self.request;
-        super::groups::add_to(&mut self.verdict, request, &self.context.masks);
+        super::groups::add_to(&mut self.verdict, request, self.cluster, self.context);
         for (incident, plan) in request.incidents.iter().zip(&request.plans) {
             if plan.part.is_some()
                 && let ends @ 1.. = incident.possible_ends().count()
@@ -60,7 +60,7 @@ impl Writer<'_> {
             self.verdict.differences.push(format!(
                 "the incident went on after it was listed. Stop its cause, and run\n    {command}"
             ));
-            self.verdict.questions = Default::default();
+            self.verdict.questions.clear();
             self.verdict.needs_another_run = true;
         }
         Ok(())

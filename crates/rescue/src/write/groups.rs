@@ -1,18 +1,27 @@
 //! Tells the verdict what the groups of a request leave open.
 
 use binlog_accidents::incidents::Effect;
-use binlog_groups::{Label, Reason};
+use binlog_cli::shell_word;
+use binlog_cli::text::counted;
+use binlog_groups::{Group, Label, Reason};
 use binlog_inspect::incidents::summary_of;
-use binlog_task::output::masks::Masks;
+use binlog_task::Context;
+use binlog_task::advice::common_flags::CommonFlags;
 
+use crate::cluster::Cluster;
 use crate::group_text;
 use crate::proposal::Question;
 use crate::request::Request;
 use crate::settings::OTHER_GROUPS;
-use crate::verdict::{Questions, Verdict};
+use crate::verdict::Verdict;
 
 /// Adds the open questions, and says how much is kept. Call this after [`Verdict::add_rows`].
-pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
+pub(super) fn add_to(
+    verdict: &mut Verdict,
+    request: &Request,
+    cluster: &Cluster,
+    context: &Context,
+) {
     let proposal = &request.proposal;
     verdict.notes.extend(proposal.notes.clone());
     for group in proposal.groups().filter(|one| one.label == Label::Mistake) {
@@ -25,13 +34,7 @@ pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
         ));
     }
     for group in proposal.groups().filter(|one| one.label == Label::Mistake && one.usual > 0) {
-        verdict.differences.push(format!(
-            "perhaps {} transactions of the application. They look like the rest of the group {}, \
-             and were taken back with it. Check or recount these: {}",
-            group.usual,
-            group.id,
-            summary_of(&group.run)
-        ));
+        add_bystanders(verdict, group, &CommonFlags::of_report(&cluster.settings.range, context));
     }
     let is_harmed =
         |effect: &Effect| request.plans.iter().any(|plan| plan.tables.contains(&effect.table));
@@ -41,8 +44,9 @@ pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
         kept.partition(|one| one.run.rows.keys().any(is_harmed));
     let [in_tables, elsewhere] = [in_tables, elsewhere]
         .map(|groups| groups.iter().map(|one| one.run.records.len()).sum::<usize>());
+    verdict.kept_transactions = in_tables + elsewhere;
     if in_tables + elsewhere > 0 {
-        verdict.notes.push(format!(
+        verdict.add_detail(format!(
             "Kept transactions: {in_tables} in these tables, {elsewhere} in others. -dry-run -v lists them."
         ));
     }
@@ -56,21 +60,45 @@ pub(super) fn add_to(verdict: &mut Verdict, request: &Request, masks: &Masks) {
     if open.is_empty() {
         return;
     }
-    let mut lines = group_text::question_lines(request, masks, verdict.is_verbose());
     let command = request.proposed_command();
-    lines.push(match command == request.command {
+    let advice = match command == request.command {
         true => format!("Add your answers to: {command}"),
         false => format!("This gives the proposed answers:\n    {command}"),
+    };
+    let mut forms = group_text::question_forms(request, &context.masks).into_iter().map(|lines| {
+        let lines = lines.join("\n");
+        format!(
+            "{} question(s) are open, and their groups were left.\n{lines}\n{advice}",
+            open.len()
+        )
     });
-    verdict.differences.push(format!(
-        "{} question(s) are open, and their groups were left.\n{}",
-        open.len(),
-        lines.join("\n")
-    ));
+    verdict.add_difference(forms.next().unwrap_or_default(), forms.collect());
     verdict.needs_another_run = true;
     verdict.open_groups = Some((group_text::questions_json(request), command));
     // An open group may be the cause of a conflict.
     if open.iter().any(Question::is_likely) {
-        verdict.questions = Questions::default();
+        verdict.questions.clear();
     }
+}
+
+/// Says that a reverted group may have transactions of the application, and how to keep them.
+fn add_bystanders(verdict: &mut Verdict, group: &Group, flags: &CommonFlags) {
+    let Group { id, run, usual, .. } = group;
+    let (Some(first), Some(last)) = (run.records.first(), run.records.last()) else { return };
+    let Some(effect) = run.rows.keys().next() else { return };
+    let brief =
+        format!("perhaps {} of the application, in the group {id}", counted(*usual, "transaction"));
+    let look = format!(
+        "reparo look {} -table {} -start {} -stop {}",
+        flags.source,
+        shell_word(&effect.table.to_string()),
+        first.commit_ts,
+        last.commit_ts
+    );
+    let advice = format!("To keep one, add -except with its commit_ts. This shows them: {look}");
+    let full = format!("{brief}. They were reverted with it: {}\n  {advice}", summary_of(run));
+    verdict.add_difference(
+        full.clone(),
+        vec![full, format!("{brief}. {advice}"), brief + " (see -v)"],
+    );
 }

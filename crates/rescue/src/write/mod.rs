@@ -2,12 +2,14 @@
 //!
 //! `ddls` brings tables and columns back. `rows` writes the targets, the targets of busy `counters`
 //! by their difference, and clears the `side_tables` of them. `ddls` then moves the other old rows.
+//! `open_transactions` waits for cascades that may miss the restored rows.
 //! `doubts` and `groups` name what may belong to the incident. The playground writes into `sqlite`.
 
 mod counters;
 pub(crate) mod ddls;
 mod doubts;
 mod groups;
+mod open_transactions;
 pub(crate) mod rows;
 mod side_tables;
 mod sqlite;
@@ -17,8 +19,12 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result};
 use binlog_accidents::incidents::HarmfulDdl;
 use binlog_catalog::internals::QualifiedName;
+use binlog_cli::shell_word;
+use binlog_database::Destination;
 use binlog_database::definitions::ForeignKey;
+use binlog_targets::Target;
 use binlog_task::Context;
+use binlog_task::advice::common_flags::CommonFlags;
 use binlog_task::bookkeeping::action_log::ActionLog;
 
 use self::ddls::DdlUndos;
@@ -36,6 +42,9 @@ use crate::{definitions, reading, ttl};
 /// What the user must know of the revert of a DDL.
 pub(crate) const DEFINITIONS_STAY: &str = "NOTE: a revert takes back only rows and values. It drops \
     no table, column or index, and narrows no column";
+
+const ROWS_ACROSS_A_GAP: &str = "the binlogs after the DDL have a gap, so the old rows have returned \
+    unchecked. If a TRUNCATE or the DELETE of a parent lies in that gap, delete those rows again";
 
 /// Takes the incidents back, or their rescue. `announce` gets a line before each step.
 ///
@@ -70,7 +79,7 @@ pub async fn run(
         })
     {
         verdict.notes.push("An earlier run has brought everything back.".to_owned());
-        groups::add_to(&mut verdict, request, &context.masks);
+        groups::add_to(&mut verdict, request, cluster, context);
         if let Some(digest) = &cluster.settings.dismissed {
             verdict.dismiss(digest);
         }
@@ -85,7 +94,7 @@ pub async fn run(
         Subject::Revert => "the revert has stopped, and the rescue is NOT fully taken back",
         _ => "the rescue has stopped, and the incident is NOT fully undone",
     };
-    writer.all_steps(announce).await.context(stopped)?;
+    Box::pin(writer.all_steps(announce)).await.context(stopped)?;
     Ok(writer.verdict)
 }
 
@@ -101,7 +110,8 @@ async fn run_in_sqlite(
     let mut targets = reading::read(cluster, &mut plans, &own, now, context).await?.targets;
     let tally = Tally::of(&mut targets, false, &context.masks)?;
     verdict.add_rows(&tally, &targets.remarks, None);
-    groups::add_to(&mut verdict, request, &context.masks);
+    verdict.add_suspects(&tally, None);
+    groups::add_to(&mut verdict, request, cluster, context);
     verdict.returned_rows = sqlite::write(&mut cluster.session, targets).await?;
     if let Some(digest) = &cluster.settings.dismissed {
         verdict.dismiss(digest);
@@ -136,7 +146,8 @@ impl Writer<'_> {
         self.name_doubtful_members().await?;
         if request.plans.iter().any(|plan| !plan.inferred.is_empty()) {
             let note = "Rows that were overwritten by inference are saved in tidb_binlog_reparo.undo_rows_1.";
-            self.verdict.notes.insert(0, note.to_owned());
+            self.verdict.add_detail(note.to_owned());
+            self.verdict.has_overwritten_rows = true;
         }
         self.note_ways_back().await?;
         self.apply_dismissal();
@@ -224,23 +235,31 @@ impl Writer<'_> {
         let request = self.request;
         let has_ddls = !ddls.all.is_empty();
         let has_only_ddls = has_ddls && request.plans.iter().all(|one| one.transactions.is_empty());
-        let lacks_binlogs =
-            |error: &anyhow::Error| reading::end_of_source(error).is_some() || is_gap(error);
-        let mut rows = match self.write_rows().await {
+        let mut rows = match self.write_rows(true).await {
             // The undo of a DDL can do without later binlogs, and says what it assumes.
-            Err(error) if has_only_ddls && lacks_binlogs(&error) => None,
+            Err(error) if has_only_ddls && reading::end_of_source(&error).is_some() => None,
+            Err(error) if has_only_ddls && is_gap(&error) => {
+                self.verdict.differences.push(ROWS_ACROSS_A_GAP.to_owned());
+                None
+            }
             rows => Some(rows?),
         };
         ddls.move_rows(self.cluster, self.context, false).await?;
-        let mut found = self.orphans().await?;
+        let keys = self.keys_at_risk().await?;
+        let written_at = self.cluster.now().await?;
+        let session = &mut self.cluster.session;
+        let parents = BTreeSet::from_iter(keys.iter().map(|key| &key.parent));
+        let open = open_transactions::wait_for_writers_of(session, parents, written_at).await;
+        self.verdict.differences.extend(open.context("cannot list the open transactions")?);
+        let mut found = orphans::find(session, &keys).await;
         // The application has gone on meanwhile, and only the history tells which orphans are new.
         if rows.take_if(|_| has_ddls || !found.is_empty()).is_some() {
             let returned_before = self.verdict.returned_rows;
-            if rows.insert(self.write_rows().await?).has_discarded {
+            if rows.insert(self.write_rows(false).await?).has_discarded {
                 ddls.move_rows(self.cluster, self.context, true).await?;
             }
             if self.verdict.returned_rows > returned_before {
-                found = self.orphans().await?;
+                found = orphans::find(&mut self.cluster.session, &keys).await;
             }
         }
         for orphans::Orphans { key, text } in found {
@@ -256,7 +275,8 @@ impl Writer<'_> {
         }
     }
 
-    async fn orphans(&mut self) -> Result<Vec<orphans::Orphans>> {
+    /// The foreign keys that the rescue may break.
+    async fn keys_at_risk(&mut self) -> Result<Vec<ForeignKey>> {
         let request = self.request;
         let reverted =
             request.plans.iter().filter(|_| request.is_revert()).flat_map(|one| &one.tables);
@@ -265,7 +285,8 @@ impl Writer<'_> {
             [&key.child, &key.parent].iter().any(|name| reverted.contains(&name.folded()))
                 || request.incidents.iter().any(|incident| orphans::may_break(incident, key))
         };
-        orphans::find(&mut self.cluster.session, may_break).await
+        let keys = self.cluster.session.enforced_foreign_keys().await?;
+        Ok(keys.into_iter().map(|one| one.key).filter(may_break).collect())
     }
 
     /// Saves the rows that are left, and adds them to the verdict.
@@ -276,6 +297,7 @@ impl Writer<'_> {
             let own = self.plans.all.iter().filter(|other| other.incident == plan.incident);
             for first in BTreeSet::from_iter(own.map(|other| other.first)) {
                 SavedRows::left(first).clear(session).await?;
+                SavedRows::suspect(first).clear(session).await?;
             }
         }
         let saved = SavedRows::left(self.request.first());
@@ -287,6 +309,24 @@ impl Writer<'_> {
         let counted = self.verdict.left_rows.min(tally.left_in_side_tables * u64::from(has_ddls));
         self.verdict.add_rows(&tally, &targets.remarks, Some(&saved.query(session)));
         self.verdict.left_rows -= counted;
+        if let Destination::MySql(server) = &self.cluster.settings.live
+            && self.request.is_revert()
+        {
+            let undo = CommonFlags::of_report(&self.cluster.settings.range, self.context).source;
+            let live = shell_word(&server.url());
+            let undo = format!("reparo undo {undo} -into {live}");
+            self.verdict.differences.extend(ddls::rows_that_stay(&targets.remarks, &undo));
+        }
+        if !tally.suspects.is_empty() {
+            let saved = SavedRows::suspect(self.request.first());
+            let reason = move |target: &Target| {
+                let mut suspicions =
+                    target.suspicions().filter(|_| why_left(target, has_failed).is_none());
+                Some(format!("it {}", suspicions.next()?))
+            };
+            targets = saved.save(session, targets, reason).await?;
+            self.verdict.add_suspects(&tally, Some(&saved.query(session)));
+        }
         self.save_loaded_rows(targets, tally.only_loaded).await
     }
 
@@ -315,12 +355,15 @@ impl Writer<'_> {
             "To take the rescue back: {} -revert {ids}",
             self.cluster.settings.bare_command
         ));
+        let mut details = Vec::new();
         for plan in named().filter(|_| !has_ddls) {
             let runs = plan.runs.iter().rev().take_while(|run| !run.reverts);
             let undos = runs.filter_map(|run| self.plans.undo(&run.id));
             let commands = undos.filter(|undo| undo.changed_rows > 0).map(|undo| &undo.take_back);
-            notes.extend(commands.map(|command| format!("Or only the rows of one run: {command}")));
+            details
+                .extend(commands.map(|command| format!("Or only the rows of one run: {command}")));
         }
+        details.into_iter().for_each(|note| self.verdict.add_detail(note));
         Ok(())
     }
 }

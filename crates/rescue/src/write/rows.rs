@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use anyhow::Result;
 use binlog_accidents::incidents::RescueState;
+use binlog_database::Destination;
 use binlog_database::definitions::storage_ids;
 use binlog_range::Source;
 use binlog_targets::{Fate, Plan, Run, Target, Targets};
@@ -19,9 +20,9 @@ use crate::plans::turn::Turn;
 use crate::reading::{self, Reading};
 use crate::request::Request;
 use crate::ttl;
-use crate::verdict::Verdict;
 use crate::verdict::saved_rows::SavedRows;
 use crate::verdict::tally::{TableTally, Tally};
+use crate::verdict::{Verdict, unwritten_rows};
 
 /// A row that the application changes in each of these is left.
 const MAX_ROUNDS: u32 = 5;
@@ -63,8 +64,9 @@ impl Writer<'_> {
         self.plans.save(&mut self.cluster.session, &self.turn, &self.own, state).await
     }
 
-    pub(super) async fn write_rows(&mut self) -> Result<Rows> {
-        let mut rows = self.rounds().await?;
+    /// `is_first`: this command has not written rows yet.
+    pub(super) async fn write_rows(&mut self, is_first: bool) -> Result<Rows> {
+        let mut rows = self.rounds(is_first).await?;
         if rows.tally.has_old_rows {
             let session = &mut self.cluster.session;
             let mut targets = rows.reading.targets;
@@ -86,13 +88,25 @@ impl Writer<'_> {
         Ok(rows)
     }
 
-    async fn rounds(&mut self) -> Result<Rows> {
+    async fn rounds(&mut self, is_first: bool) -> Result<Rows> {
         let mut round = 0;
         let mut has_failed = false;
         loop {
             round += 1;
             let mut reading = self.read().await?;
             let tally = self.tally(&mut reading.targets, has_failed)?;
+            if let Destination::MySql(server) = &self.cluster.settings.live
+                && is_first
+                && round == 1
+                && tally.unwritten > 0
+                && !reading.has_unseen_run
+            {
+                let Reading { targets, through, .. } = reading;
+                let findings;
+                (reading.targets, findings) =
+                    unwritten_rows::check(server, targets, through, &self.context.masks).await?;
+                self.verdict.differences.extend(findings);
+            }
             if has_failed || tally.writes() == 0 {
                 return Ok(Rows { reading, tally, has_failed, has_discarded: false });
             }
@@ -229,7 +243,7 @@ impl Writer<'_> {
                     false => each(GivenChange {
                         change: target.change(),
                         links,
-                        is_inferred: *is_inferred,
+                        is_inferred: *is_inferred || target.is_only_a_child(),
                     }),
                 }
             })

@@ -13,8 +13,7 @@ use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, Table};
 use binlog_task::Error;
 
-use self::reshaping::definition_of;
-pub(crate) use self::reshaping::is_only_wider;
+pub(crate) use self::reshaping::{definition_of, is_only_wider};
 use super::definition::{Definition, uses_column, with_column_names};
 use super::described;
 use super::journal::Stage;

@@ -12,7 +12,7 @@ use crate::run::{Run, TableUndo};
 use crate::server::quoted;
 
 /// Returns `None` if the column's expression uses a column that no longer exists.
-pub(super) fn definition_of(table: &TableUndo, old: &Column) -> Result<Option<String>, Error> {
+pub(crate) fn definition_of(table: &TableUndo, old: &Column) -> Result<Option<String>, Error> {
     let lineage = &table.lineage;
     let mut text = Definition::parse(&table.entry.definition)?.column(&old.name)?.to_owned();
     if old.is_generated() {

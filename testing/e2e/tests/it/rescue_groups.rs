@@ -2,6 +2,7 @@
 
 mod advice;
 mod proposals;
+mod users;
 
 use anyhow::{Context as _, Result};
 use binlog_e2e::{Shell, StandIn, printed_command, program};

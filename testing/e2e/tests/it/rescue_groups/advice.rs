@@ -1,7 +1,11 @@
 //! What a rescue advises also works.
 
-use anyhow::Result;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
 use binlog_e2e::{Shell, StandIn, printed_command};
+use binlog_testkit::wait_until;
+use binlog_types::Ts;
 
 const TABLE: &str = "
     CREATE DATABASE tidb_binlog_reparo; CREATE DATABASE d;
@@ -10,6 +14,20 @@ const TABLE: &str = "
 
 pub(super) fn source(tidb: &StandIn) -> String {
     format!("-from={}", tidb.pd_url().replace("http://", "pd://"))
+}
+
+/// Moves the cluster's clock forward.
+pub(super) fn skip_time(tidb: &StandIn, millis: u64) {
+    let later = Ts::compose(tidb.now().physical() + millis, 0);
+    tidb.cluster().set_tso_floor(later);
+}
+
+/// Reparo refuses a range that ends long after the pump's watermark, as it does after [`skip_time`].
+pub(super) fn wait_for_the_pump(tidb: &StandIn, shell: &Shell) -> Result<()> {
+    let now = tidb.now();
+    let look = format!("reparo look {} -start {now} -stop {now}", source(tidb));
+    ensure!(wait_until(Duration::from_secs(60), || shell.run(&look, 0).is_ok()), "{look} fails");
+    Ok(())
 }
 
 fn newest_incident(tidb: &StandIn, shell: &Shell) -> Result<String> {

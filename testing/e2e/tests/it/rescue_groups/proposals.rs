@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use binlog_e2e::{Shell, StandIn, printed_command, unwrapped};
 
-use super::advice::source;
+use super::advice::{skip_time, source, wait_for_the_pump};
 
 const TABLE: &str = "
     CREATE DATABASE tidb_binlog_reparo; CREATE DATABASE d;
@@ -91,7 +91,8 @@ fn a_dismissal_closes_the_incident() -> Result<()> {
     let site = Site::after("UPDATE d.t SET v = 1")?;
     let command = format!("{} -except others -yes", site.command);
     site.tidb.sql("UPDATE d.t SET v = 5 WHERE id = 1")?;
-    let verdict = site.run(&command, 1)?;
+    assert!(!site.run(&command, 1)?.contains("-dismiss"), "the answers come first");
+    let verdict = site.run(&format!("{command} -v"), 1)?;
     let dismiss = format!("{} -yes", printed_command(&verdict, "reparo rescue", "-dismiss")?);
     assert!(site.run(&format!("{command} -dismiss 0"), 1)?.contains("nothing is dismissed"));
     for command in [&dismiss, &command] {
@@ -104,5 +105,87 @@ fn a_dismissal_closes_the_incident() -> Result<()> {
     let list = format!("reparo rescue {} -live {}", source(&site.tidb), site.tidb.url());
     assert!(site.shell.run(&list, 0)?.contains("No open incident"));
     assert_eq!(site.rows()?, "1000 5");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_transaction_of_a_reverted_group_can_be_kept_by_its_commit_ts() -> Result<()> {
+    let batch = |first| format!("UPDATE d.t SET v = 1 WHERE id BETWEEN {first} AND {first} + 99");
+    let site = Site::after(&[1, 101, 201].map(batch).join(";"))?;
+    let last = site.tidb.last_commit();
+    let command = format!("{} -yes", site.command);
+    assert!(site.run(&format!("{command} -except {}", last.next()), 1)?.contains("that commit_ts"));
+    site.run(&command, 0)?;
+    assert_eq!(site.rows()?, "1000 0");
+    for command in [format!("{command} -except {last}"), command] {
+        site.run(&command, 0)?;
+        assert_eq!(site.rows()?, "1000 100");
+    }
+    let list = format!("reparo rescue {} -live {}", source(&site.tidb), site.tidb.url());
+    assert!(site.shell.run(&list, 0)?.contains("No open incident"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn a_search_counts_the_visitor_in_its_group_and_says_how_to_keep_it() -> Result<()> {
+    let set = |id: u32| format!("UPDATE d.t SET v = v + 47110 WHERE id = {id}");
+    let site = Site::after(&format!("DELETE FROM d.t WHERE id > 500; {}", set(400)))?;
+    skip_time(&site.tidb, 60_000);
+    wait_for_the_pump(&site.tidb, &site.shell)?;
+    site.tidb.sql(&Vec::from_iter((1..=12).chain([5]).map(set)).join(";"))?;
+    let list = format!("reparo rescue {} -live {} -find 4711", source(&site.tidb), site.tidb.url());
+    let list = site.shell.run(&list, 0)?;
+    let verdict =
+        site.run(&format!("{} -yes", printed_command(&list, "reparo rescue", "x13-")?), 1)?;
+    assert!(verdict.contains("perhaps 1 transaction of the application"), "{verdict}");
+    let shown = site.shell.run(printed_command(&verdict, "reparo look", "-stop")?, 0)?;
+    assert_eq!(shown.matches("  start_ts ").count(), 12, "{shown}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn rows_that_may_be_wrong_at_their_targets_are_named_until_they_are_repaired() -> Result<()> {
+    let site = Site::after("UPDATE d.t SET w = 0 WHERE id <= 100")?;
+    site.tidb.sql("UPDATE d.t SET v = w; UPDATE d.t SET w = w + 1 WHERE id = 1")?;
+    let command = format!("{} -except others -yes", site.command);
+    let verdict = site.run(&command, 1)?;
+    for finding in ["100 rows may have a wrong d.t.v", "1 row may have the old d.t.w again"] {
+        assert!(verdict.contains(finding), "{verdict}");
+    }
+    let saved = "SELECT COUNT(*) FROM tidb_binlog_reparo.rescue_rows_1 WHERE state = 'suspect'";
+    assert_eq!(site.tidb.client().sql(saved)?, "100\n");
+    site.tidb.sql("UPDATE d.t SET v = w")?;
+    site.run(&format!("{} -yes", printed_command(&verdict, "reparo rescue", "-keep-newer")?), 0)?;
+    assert_eq!(site.rows()?, "1000 500500");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn the_changes_that_a_restore_replays_are_no_incidents() -> Result<()> {
+    let site = Site::after("DO SLEEP(4); DELETE FROM d.t")?;
+    let (from, url) = (source(&site.tidb), site.tidb.url());
+    let began = site.tidb.now().physical() / 1000 - 1;
+    site.tidb
+        .sql("CREATE TABLE d.copy LIKE d.t; INSERT d.copy SELECT seq, 0, 0 FROM d.seq_1_to_500")?;
+    site.tidb.sql("DELETE FROM d.copy")?;
+    let list = format!("reparo rescue {from} -live {url}");
+    assert!(site.shell.run(&list, 0)?.contains("2 open incident(s)"));
+
+    // The stand-in does not log the writes of a real restore, so this adds only its entry.
+    let entry = format!(
+        "JSON_OBJECT('id', 'a', 'time', DATE_FORMAT(FROM_UNIXTIME({began}), '%Y-%m-%dT%T.000Z'), \
+         'seconds', 600, 'user', '', 'host', '', 'command', 'reparo restore -rename', 'after', NULL, \
+         'through', NULL, 'rows', 1, 'result', 'done', 'detail', '')"
+    );
+    site.tidb
+        .client()
+        .sql(&format!("CREATE TABLE tidb_binlog_reparo.actions SELECT 'a' id, {entry} action"))?;
+    let shown = site.shell.run(&list, 0)?;
+    assert!(shown.contains("1 open incident(s)") && !shown.contains("d.copy"), "{shown}");
+    assert!(site.shell.run(&format!("{list} -v"), 0)?.contains("d.copy"));
     Ok(())
 }

@@ -25,6 +25,10 @@ pub(super) enum Ending {
 /// A database with the first data, and the rescue.
 pub(super) trait Site {
     fn has_foreign_key(&self) -> bool;
+    /// Whether its ending also covers the rows that may be wrong at their targets.
+    fn reports_suspects(&self) -> bool {
+        false
+    }
     fn data(&mut self) -> Result<Data>;
     /// These two return false if the database refuses.
     fn write(&mut self, mistake: Option<Mistake>, statements: &[Statement]) -> Result<bool>;
@@ -225,7 +229,11 @@ impl Judge<'_> {
         let is_exact = own_rows().all(|row| !row.has_conflict);
         self.coverage.commands += 1;
         self.coverage.exact += usize::from(is_exact);
-        ensure!(ending == Ending::Complete || !is_exact, "the verdict names no real difference");
+        let may_ask = own_rows().any(|row| row.may_be_chance) && self.site.reports_suspects();
+        ensure!(
+            ending == Ending::Complete || !is_exact || may_ask,
+            "the verdict names no real difference"
+        );
         let must_name = own_rows().any(|row| !row.must_name.is_disjoint(&own));
         ensure!(ending == Ending::Incomplete || !must_name, "the verdict hides a conflict");
         if command == Command::Rescue {

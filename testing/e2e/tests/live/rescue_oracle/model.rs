@@ -31,6 +31,8 @@ pub(super) struct Event {
 pub(super) struct Prediction {
     pub(super) rows: Vec<Row>,
     pub(super) has_conflict: bool,
+    /// A kept write has restored a number, perhaps by chance, so the verdict may ask about it.
+    pub(super) may_be_chance: bool,
     /// These plans cannot end well, because the last kept write contradicts them.
     pub(super) must_name: Mistakes,
     pub(super) labels: Mistakes,
@@ -196,6 +198,7 @@ impl Model {
                 continue;
             };
             let is_reset = new[at] == target[at];
+            row.may_be_chance |= is_reset && old[at] != new[at] && !event.is_undo && !is_answered;
             match (target[at], old[at], new[at]) {
                 _ if old[at] == new[at] || is_reset && (event.is_undo || !is_answered) => {}
                 (Some(sum), Some(old), Some(new)) if at == COUNTER && is_answered => {

@@ -242,6 +242,10 @@ impl Site for Programs<'_> {
         self.source.is_tidb()
     }
 
+    fn reports_suspects(&self) -> bool {
+        true
+    }
+
     fn data(&mut self) -> Result<Data> {
         let existing = self.sql("SHOW TABLES")?;
         let tables =

@@ -86,7 +86,7 @@ pub(super) fn formats(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, accident)?;
     let command = case.newest("")? + " -yes";
     case.run(&command, 1, "96 rows came back in this run, and 3 are left")?;
-    ensure!(case.user.transcript.contains("that may be chance"), case.user.transcript);
+    ensure!(case.user.transcript.contains("again by chance"), case.user.transcript);
     for returned in [3, 0] {
         case.run(
             &format!("{command} -counters shop.t.n"),
@@ -210,7 +210,7 @@ pub(super) fn second_day(site: &mut Site) -> Result<()> {
         "CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n",
         &format!("DO SLEEP(2); {batch} {batch}"),
     )?;
-    let mut command = case.newest("")?;
+    let mut command = case.newest("")? + " -v";
     case.sql(batch)?;
     case.run(&format!("{command} -yes"), 1, "went on after it was listed")?;
     let verdict = case.user.confirm(&mut command, None)?;

@@ -5,7 +5,7 @@ use binlog_e2e::printed_command;
 use binlog_testkit::TidbPart;
 
 use super::case::Case;
-use crate::site::Site;
+use crate::site::{Mode, Site};
 
 pub(super) fn comma(site: &mut Site) -> Result<()> {
     let tables = "
@@ -22,7 +22,7 @@ pub(super) fn comma(site: &mut Site) -> Result<()> {
 pub(super) fn keyless_revert(site: &mut Site) -> Result<()> {
     let tables = "CREATE TABLE t (n INT); INSERT t $ROWS i FROM n";
     let mut case = Case::new(site, tables, "UPDATE t SET n = -n")?;
-    let command = case.newest("")? + " -yes";
+    let command = case.newest("")? + " -yes -v";
     let verdict = case.user.run(&command)?.text;
     case.sql("UPDATE t SET n = 500 WHERE n = 5")?;
     case.run(printed_command(&verdict, "reparo undo", "-of-undo")?, 1, "the -revert command")?;
@@ -36,7 +36,11 @@ pub(super) fn replaced_column(site: &mut Site) -> Result<()> {
     let command = case.newest("")? + " -yes";
     case.sql("ALTER TABLE t ADD cents INT; UPDATE t SET cents = 100 * c; ALTER TABLE t DROP c")?;
     case.run(&command, 1, "has added cents to shop.t, and then dropped c")?;
-    case.expect("SELECT COUNT(*), COUNT(cents) FROM t", "100 10")
+    case.expect("SELECT COUNT(*), COUNT(cents) FROM t", "100 10")?;
+    case.sql("UPDATE t SET cents = 100 * id WHERE id > 11")?;
+    case.run(&command, 1, "1 row may have a wrong shop.t.cents")?;
+    case.sql("UPDATE t SET cents = 1100 WHERE id = 11")?;
+    case.run(&command, 0, "The incident is undone")
 }
 
 pub(super) fn flashback(site: &mut Site) -> Result<()> {
@@ -44,7 +48,79 @@ pub(super) fn flashback(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, "UPDATE t SET c = 0")?;
     let command = case.newest("")? + " -yes";
     case.sql("TRUNCATE t; FLASHBACK TABLE t TO t2; RENAME TABLE t TO old, t2 TO t")?;
-    case.run(&command, 1, "FLASHBACK has brought its rows back")
+    case.run(&command, 0, "The incident is undone: 100 rows")?;
+    case.expect("SELECT SUM(c = id) FROM t; SELECT COUNT(*) FROM old", "100 0")
+}
+
+pub(super) fn narrowed_key(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id BIGINT NOT NULL UNIQUE, a INT); INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "ALTER TABLE t DROP a, MODIFY id INT NOT NULL")?;
+    let command = case.newest("")? + " -yes";
+    let verdict = case.user.run(&command)?.text;
+    case.sql(printed_command(&verdict, "ALTER TABLE `", "MODIFY")?)?;
+    let verdict = case.user.run(&command)?.text;
+    let dismiss = printed_command(&verdict, "reparo rescue", "-dismiss")?;
+    case.run(&format!("{dismiss} -yes"), 0, "is closed")?;
+    case.expect("INSERT t VALUES (1e12, 0); SELECT SUM(a = id) FROM t", "100")
+}
+
+const FOLLOWERS: &str = "
+    CREATE TABLE p (id INT PRIMARY KEY, code INT UNIQUE);
+    CREATE TABLE c (id INT PRIMARY KEY, p INT,
+        FOREIGN KEY (p) REFERENCES p (id) ON DELETE SET NULL ON UPDATE CASCADE);
+    INSERT p $ROWS i, i FROM n; INSERT c $ROWS i, i FROM n";
+
+pub(super) fn actions_that_missed_children(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, FOLLOWERS, "DELETE FROM c")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 1002 WHERE id = 2")?;
+    for rows in [100, 0] {
+        case.run(&command, 0, &format!("is undone: {rows} rows"))?;
+    }
+    case.expect("SELECT p FROM c WHERE id < 4 ORDER BY id", "NULL 1002 3")
+}
+
+pub(super) fn actions_after_a_truncate(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, FOLLOWERS, "TRUNCATE c")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("DELETE FROM p WHERE id = 1; UPDATE p SET id = 1002 WHERE id = 2")?;
+    case.run(&command, 0, "is undone: 100 rows")?;
+    case.expect("SELECT p FROM c WHERE id < 4 ORDER BY id", "NULL 1002 3")
+}
+
+pub(super) fn children_of_mistaken_keys(site: &mut Site) -> Result<()> {
+    let mut case = Case::new(site, FOLLOWERS, "UPDATE p SET id = id + 1000")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("INSERT c VALUES (101, 1005)")?;
+    let children = "SELECT SUM(p = id), MAX(IF(id = 101, p, 0)) FROM c";
+    let verdict = case.user.run(&command)?.text;
+    case.run(&command, 0, "is undone: 0 rows")?;
+    case.expect(children, "100 5")?;
+    let revert = printed_command(&verdict, "reparo rescue", "-revert")?;
+    case.run(&format!("{revert} -yes"), 0, "The rescue is undone")?;
+    case.expect(children, "0 1005")
+}
+
+pub(super) fn later_shift_of_keys(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT); INSERT t $ROWS i, i, i FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET v = 0")?;
+    let command = case.newest("")? + " -yes";
+    case.sql("UPDATE t SET id = id + 1 ORDER BY id DESC")?;
+    case.run(&command, 1, "100 rows have changed since")?;
+    case.expect("SELECT SUM(v NOT IN (0, w)) FROM t", "0")
+}
+
+/// A capture has every write.
+pub(super) fn write_without_a_binlog(site: &mut Site) -> Result<()> {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT t $ROWS i, i FROM n";
+    let mut case = Case::new(site, tables, "UPDATE t SET v = 0")?;
+    let command = case.newest("")? + " -yes";
+    case.run(&command, 0, "is undone: 100 rows")?;
+    if site.mode != Mode::Binlogs {
+        return case.run(&command, 0, "is undone: 0 rows");
+    }
+    case.sql("SET sql_log_bin = 0; UPDATE t SET v = 0 WHERE id = 7")?;
+    case.run(&command, 1, "in 1 row of the incident, such as (id = 7)")
 }
 
 pub(super) fn one_database_from_tikv(site: &mut Site) -> Result<()> {

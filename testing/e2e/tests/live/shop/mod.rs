@@ -41,7 +41,7 @@ pub(crate) const SEEDS: Range<u64> = 0..KINDS.len() as u64;
 
 type Test = fn(&mut Site) -> Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 81] = [
+pub(crate) const TESTS: [(&str, Test); 87] = [
     ("rescue_asks_before_it_overwrites_new_rows", proposals::rows_in_a_new_table),
     ("rescue_keeps_an_insert_before_a_truncate", proposals::insert_before_a_truncate),
     ("rescue_restores_the_newest_objects_of_a_database", proposals::newest_objects),
@@ -120,7 +120,13 @@ pub(crate) const TESTS: [(&str, Test); 81] = [
     ("rescue_of_a_keyless_update_is_reverted", dead_ends::keyless_revert),
     ("rescue_lists_one_database_from_tikv", dead_ends::one_database_from_tikv),
     ("rescue_names_a_replaced_column", dead_ends::replaced_column),
-    ("rescue_doubts_a_flashback_after_a_truncate", dead_ends::flashback),
+    ("rescue_follows_a_flashback_after_a_truncate", dead_ends::flashback),
+    ("rescue_prints_the_alter_for_a_narrowed_key", dead_ends::narrowed_key),
+    ("rescue_applies_actions_that_missed_children", dead_ends::actions_that_missed_children),
+    ("rescue_applies_actions_after_a_truncate", dead_ends::actions_after_a_truncate),
+    ("rescue_moves_the_children_of_mistaken_keys", dead_ends::children_of_mistaken_keys),
+    ("rescue_notices_a_later_shift_of_keys", dead_ends::later_shift_of_keys),
+    ("rescue_reads_the_rows_that_need_no_write", dead_ends::write_without_a_binlog),
     ("a_stale_schema_gives_no_old_rows", dead_ends::stale_old_rows),
     ("a_stale_schema_gives_no_copy", cases::stale_schema),
 ];

@@ -10,7 +10,7 @@ use crate::site::Site;
 /// Runs a rescue, and returns the command that takes it back.
 fn rescue(case: &mut Case, flags: &str) -> Result<String> {
     let command = case.newest(flags)?;
-    let verdict = case.user.run(&format!("{command} -yes"))?;
+    let verdict = case.user.run(&format!("{command} -yes -v"))?;
     ensure!(verdict.code == Some(0), case.user.transcript.clone());
     Ok(printed_command(&verdict.text, "reparo undo", "-of-undo")?.to_owned())
 }
@@ -28,7 +28,7 @@ pub(super) fn wrong_part(site: &mut Site) -> Result<()> {
         case.expect(counts, "0 0")?;
         case.run(&case.user.first_command.clone(), 0, "a rescue of it was taken back\n")?;
     }
-    let right = case.newest("-table shop.riders -where 'id BETWEEN 16 AND 25'")? + " -yes";
+    let right = case.newest("-table shop.riders -where 'id BETWEEN 16 AND 25'")? + " -yes -v";
     ensure!(case.user.transcript.contains("-where selects 10 of"), case.user.transcript);
     for outcome in ["is undone: 30 rows", "is undone: 0 rows", "-of-undo"] {
         case.run(&right, 0, outcome)?;
@@ -159,7 +159,7 @@ pub(super) fn ttl_after_a_reversal(site: &mut Site) -> Result<()> {
         INSERT t $ROWS i, IF(i > 60, '2100-01-01', '2020-01-01') FROM n";
     let mut case = Case::new(site, tables, "ALTER TABLE t TTL = at + INTERVAL 90 DAY")?;
     run_ttl_job(&case.client, "t")?;
-    let of_ddl = case.oldest()? + " -yes";
+    let of_ddl = case.oldest()? + " -yes -v";
     let verdict = case.user.run(&of_ddl)?.text;
     let take_back = printed_command(&verdict, "reparo undo", "-of-undo")?;
     case.sql("UPDATE t SET at = '2100-01-01' WHERE id = 1")?;

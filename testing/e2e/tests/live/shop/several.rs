@@ -230,7 +230,7 @@ pub(super) fn chance(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, TABLE, "UPDATE t SET v = v + 1")?;
     let command = case.newest("")? + " -yes";
     case.sql("UPDATE t SET v = v - 1 WHERE id = 1")?;
-    case.run(&command, 0, "-counters shop.t.v\n")?;
+    case.run(&command, 1, "-counters shop.t.v\n")?;
     case.run(&format!("{command} -counters shop.t.v"), 0, "1 rows")?;
     case.expect("SELECT SUM(v) FROM t", "5049")
 }

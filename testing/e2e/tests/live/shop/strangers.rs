@@ -73,7 +73,7 @@ pub(super) fn open_delete(site: &mut Site) -> Result<()> {
     let mut application = RawClient::connect(case.client.port(), "root", "")?;
     application.query("BEGIN")?;
     application.query("DELETE FROM shop.p WHERE id = 1")?;
-    case.run(&command, 0, "100 rows")?;
+    case.run(&command, 1, "has an open transaction on shop.p")?;
     application.query("COMMIT")?;
     case.run(&command, 0, "60 rows of shop.c do NOT return")?;
     case.expect("SELECT COUNT(*), MIN(p) FROM c", "40 2")

@@ -253,8 +253,9 @@ fn before_a_gap(site: &mut Site) -> Result<()> {
     let shell = Shell::new()?;
     let list = shell.run(&rescue, 0)?;
     let command = printed_command(&list, "reparo rescue", "-incident")?;
-    let verdict =
-        without_old_versions(shop, || shell.run(&format!("{command} -except others -yes"), 0))?;
+    let verdict = without_old_versions(shop, || {
+        shell.run(&format!("{command} -except others -yes"), has_gap.into())
+    })?;
     ensure!(verdict.contains("ASSUMED: the missing binlogs") == has_gap, verdict);
     shop.expect("SELECT COUNT(*) FROM a", "9")
 }

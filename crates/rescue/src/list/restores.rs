@@ -1,0 +1,44 @@
+//! Recognizes the writes of `reparo restore` into this cluster. A restore replays the DROPs and the
+//! bulk changes of its range, which look like new incidents in the restored copy.
+
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+
+use binlog_accidents::incidents::Incident;
+use binlog_catalog::internals::QualifiedName;
+use binlog_database::Session;
+use binlog_task::bookkeeping::own_tables::ACTIONS;
+use binlog_types::{ActionEntry, CommitTs};
+
+/// The action log has whole seconds, and the clock of another machine.
+const SLACK_MILLIS: u64 = 1000;
+
+/// The times of the restores that have ended, in Unix milliseconds.
+pub(super) struct Restores(Vec<RangeInclusive<u64>>);
+
+impl Restores {
+    /// Finds none if the account cannot read the action log.
+    pub(super) async fn read(session: &mut Session) -> Self {
+        let rows = ACTIONS.select_column(session, "action", "").await.unwrap_or_default();
+        let entries = rows.iter().filter_map(|text| serde_json::from_str(text).ok());
+        let period = |ActionEntry { time, seconds, command, .. }| {
+            let is_restore = !matches!(command.split(' ').nth(1), Some("rescue" | "undo"));
+            let end = time.physical() + 1000 * seconds.filter(|_| is_restore)?;
+            Some(time.physical().saturating_sub(SLACK_MILLIS)..=end + SLACK_MILLIS)
+        };
+        Restores(entries.filter_map(period).collect())
+    }
+
+    /// Whether one restore has `created` all tables of the incident, and has outlasted it.
+    pub(super) fn have_written(
+        &self,
+        incident: &Incident,
+        created: &HashMap<QualifiedName, CommitTs>,
+    ) -> bool {
+        self.0.iter().any(|period| {
+            let is_during = |at: &CommitTs| period.contains(&at.ts().physical());
+            incident.members().all(|member| is_during(&member.commit_ts))
+                && incident.tables().iter().all(|name| created.get(name).is_some_and(is_during))
+        })
+    }
+}
