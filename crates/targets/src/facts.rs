@@ -104,8 +104,10 @@ impl Facts {
                     == incidents(&|plan| !plan.is_reverted)
                 && fits(answer)
         };
-        let binding = involved().flat_map(|plan| &plan.answers).filter(binds);
-        let first = binding.min_by_key(|answer| (answer.through.is_none(), answer.through));
-        first.map(|answer| answer.resolution)
+        let binding = involved()
+            .flat_map(|plan| plan.answers.iter().filter(binds).map(|one| (plan.is_reverted, one)));
+        let first = binding
+            .min_by_key(|(is_reverted, one)| (*is_reverted, one.through.is_none(), one.through));
+        first.map(|(_, answer)| answer.resolution)
     }
 }

@@ -299,7 +299,9 @@ impl fmt::Display for Conflict {
             Conflict::Deleted(_) => "another transaction has deleted it with its wrong values",
             Conflict::KeyTaken => "another row has its key",
             Conflict::InsertInUse => "it would not exist, but another transaction has updated it",
-            Conflict::Moved => "another transaction may have made another row of it",
+            Conflict::Moved => {
+                "another transaction may have made another row of it, with a new key"
+            }
             Conflict::EqualRow(_) => {
                 "an equal row was inserted since, which may be a repair by hand"
             }

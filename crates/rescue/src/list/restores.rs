@@ -13,8 +13,8 @@ use binlog_types::{ActionEntry, CommitTs};
 /// The action log has whole seconds, and the clock of another machine.
 const SLACK_MILLIS: u64 = 1000;
 
-/// The times of the restores that have ended, in Unix milliseconds.
-pub(super) struct Restores(Vec<RangeInclusive<u64>>);
+/// The restores that have ended: their times in Unix milliseconds, and their command lines.
+pub(super) struct Restores(Vec<(RangeInclusive<u64>, String)>);
 
 impl Restores {
     /// Finds none if the account cannot read the action log.
@@ -24,21 +24,28 @@ impl Restores {
         let period = |ActionEntry { time, seconds, command, .. }| {
             let is_restore = !matches!(command.split(' ').nth(1), Some("rescue" | "undo"));
             let end = time.physical() + 1000 * seconds.filter(|_| is_restore)?;
-            Some(time.physical().saturating_sub(SLACK_MILLIS)..=end + SLACK_MILLIS)
+            Some((time.physical().saturating_sub(SLACK_MILLIS)..=end + SLACK_MILLIS, command))
         };
         Restores(entries.filter_map(period).collect())
     }
 
-    /// Whether one restore has `created` all tables of the incident, and has outlasted it.
+    /// Whether all tables of the incident were `created` during one restore that names their
+    /// databases, and that has outlasted the incident.
     pub(super) fn have_written(
         &self,
         incident: &Incident,
         created: &HashMap<QualifiedName, CommitTs>,
     ) -> bool {
-        self.0.iter().any(|period| {
+        self.0.iter().any(|(period, command)| {
+            let is_named = |name: &QualifiedName| {
+                command.split([' ', ':', ',', '=', '.', '\'']).any(|word| word == name.database)
+            };
             let is_during = |at: &CommitTs| period.contains(&at.ts().physical());
             incident.members().all(|member| is_during(&member.commit_ts))
-                && incident.tables().iter().all(|name| created.get(name).is_some_and(is_during))
+                && incident
+                    .tables()
+                    .iter()
+                    .all(|name| is_named(name) && created.get(name).is_some_and(is_during))
         })
     }
 }

@@ -429,3 +429,39 @@ impl Proposal {
 fn range_text(range: Range) -> String {
     format!("from {} to {}", local_time(range.after.ts().next()), local_time(range.through.ts()))
 }
+
+#[cfg(test)]
+mod tests {
+    use binlog_accidents::incidents::Run;
+    use binlog_groups::Basis;
+
+    use super::*;
+
+    #[test]
+    fn a_rescue_that_an_earlier_release_began_is_asked_about_likely_groups() {
+        let record = |ts| RecordId { commit_ts: CommitTs::new(ts), ..RecordId::default() };
+        let answers = Answers {
+            given: GroupAnswers::default(),
+            members: [record(1)].into(),
+            kept_before: BTreeSet::new(),
+            was_complete: false,
+            is_of_a_release: true,
+            own: BTreeSet::new(),
+            rescued: BTreeSet::new(),
+        };
+        let answer = |(ts, is_likely)| {
+            answers.is_mistake(&Group {
+                id: String::new(),
+                run: Run { records: vec![record(ts)], ..Run::default() },
+                reason: Reason::Rare,
+                usual: 0,
+                is_likely,
+                proposal: None,
+                reference: None,
+                basis: Basis::Inferred,
+                label: Label::Question,
+            })
+        };
+        assert_eq!([(1, true), (2, false), (2, true)].map(answer), [Some(true), Some(false), None]);
+    }
+}

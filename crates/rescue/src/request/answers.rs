@@ -82,3 +82,27 @@ pub(super) fn add(plan: &mut Plan, settings: &RescueSettings, counted: &BTreeSet
         plan.answers.push(Answer { column: column.clone(), resolution, counted, through: None });
     }
 }
+
+fn is_contradicted(answer: &Answer, settings: &RescueSettings) -> bool {
+    let other = match answer.resolution {
+        Resolution::Counter => &settings.keep_newer,
+        Resolution::KeepNewer => &settings.counters,
+    };
+    other.iter().any(|name| name.is_same_name(&answer.column))
+}
+
+/// After a revert, the user may answer differently.
+pub(super) fn forget_contradicted(plan: &mut Plan, settings: &RescueSettings) {
+    plan.answers.retain(|answer| !is_contradicted(answer, settings));
+}
+
+/// Says which flags of this command do not apply to the rows that an earlier one has resolved.
+pub(crate) fn notes_on_earlier_answers(plan: &Plan, settings: &RescueSettings) -> Vec<String> {
+    let earlier =
+        plan.answers.iter().filter(|one| !plan.is_reverted && is_contradicted(one, settings));
+    Vec::from_iter(earlier.map(|Answer { column, .. }| {
+        format!(
+            "NOTE: the earlier answer for {column} holds for its rows. To change it, -revert first"
+        )
+    }))
+}

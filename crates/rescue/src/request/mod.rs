@@ -14,7 +14,7 @@ use binlog_targets::{DdlMistake, Part, Plan, Reference};
 use binlog_task::Context;
 use binlog_types::{CommitTs, Range, RecordId};
 
-pub(crate) use self::answers::may_give_new_ids;
+pub(crate) use self::answers::{may_give_new_ids, notes_on_earlier_answers};
 use crate::cluster::Cluster;
 use crate::list::Listing;
 use crate::plans::Plans;
@@ -210,7 +210,13 @@ impl Request {
     /// Changes `plans` as the user's consent does. Returns the positions of the own ones.
     pub(crate) fn apply_to(&self, plans: &mut Plans, settings: &RescueSettings) -> Vec<usize> {
         let mut own = Vec::from_iter(self.plans.iter().map(|plan| plans.add(plan)));
-        own.iter().for_each(|at| plans.all[*at].is_reverted = self.is_revert());
+        for at in &own {
+            let plan = &mut plans.all[*at];
+            if plan.is_reverted && !self.is_revert() {
+                answers::forget_contradicted(plan, settings);
+            }
+            plan.is_reverted = self.is_revert();
+        }
         for (at, earlier) in plans.all.iter_mut().enumerate().filter(|_| self.proposal.supersedes) {
             let is_replaced = self.plans.iter().any(|plan| plan.incident == earlier.incident);
             if is_replaced && !earlier.is_reverted && earlier.part.is_none() && !own.contains(&at) {

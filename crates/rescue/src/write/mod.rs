@@ -32,7 +32,7 @@ use self::rows::{Rows, Writer};
 use crate::cluster::Cluster;
 use crate::plans::Plans;
 use crate::plans::turn::Turn;
-use crate::request::Request;
+use crate::request::{Request, notes_on_earlier_answers};
 use crate::source_errors::is_gap;
 use crate::verdict::saved_rows::SavedRows;
 use crate::verdict::tally::{Tally, why_left};
@@ -125,6 +125,9 @@ impl Writer<'_> {
         let interrupted = self.close_answers().await?;
         self.plans.save(&mut self.cluster.session, &self.turn, &interrupted, |_| None).await?;
         self.own = request.apply_to(&mut self.plans, &self.cluster.settings);
+        for plan in self.own.iter().map(|at| &self.plans.all[*at]) {
+            self.verdict.notes.extend(notes_on_earlier_answers(plan, &self.cluster.settings));
+        }
         self.verdict.returned_rows = self.plans.rows_of_stopped_runs(&self.own);
         let ddls = self.bring_definitions_back(announce).await?;
         announce(if request.is_revert() {

@@ -33,17 +33,18 @@ impl Actions {
                 let events = reference.events_of(scope.table(), target).iter();
                 let missed = events.filter(|event| {
                     // A transaction that began before the row returned has not seen it either.
-                    let was_open = (event.start_ts..u64::MAX).contains(wrong.end());
+                    let was_open = (event.record.start_ts.raw()..u64::MAX).contains(wrong.end());
                     (next..end).contains(&event.position) && (is_elsewhere || was_open)
                 });
                 let mut actions = missed.filter_map(|event| match &event.kind {
-                    KeyEventKind::Replaced(values) => Some((event.position, values)),
+                    KeyEventKind::Replaced(values) => Some((event, values)),
                     _ => None,
                 });
-                let Some((position, values)) = actions.next() else { break };
-                assign(scope.table(), reference, target, values);
+                let Some((event, values)) = actions.next() else { break };
+                assign(scope.table(), &reference.child_offsets, target, values);
                 self.has_acted = true;
-                next = position + 1;
+                life.past.written_at = event.record.commit_ts.raw();
+                next = event.position + 1;
             }
         }
     }
@@ -92,7 +93,7 @@ impl Actions {
                 life.add_labels(plans, Some(&reference.child_offsets));
                 counts &= scope.facts.any_counts(plans);
                 if let Some(target) = life.target.as_mut().filter(|_| counts) {
-                    assign(scope.table(), reference, target, old);
+                    assign(scope.table(), &reference.child_offsets, target, old);
                     self.has_acted = true;
                 }
             }
@@ -105,11 +106,12 @@ fn refer_alike(reference: &ActiveReference, one: &Row, other: &Row) -> bool {
     reference.child_offsets.iter().all(|at| one[*at] == other[*at])
 }
 
-fn assign(table: &Table, reference: &ActiveReference, row: &mut Row, values: &KeyValues) {
+/// Sets some columns, and forgets the generated ones.
+pub(crate) fn assign(table: &Table, offsets: &[usize], row: &mut Row, values: &KeyValues) {
     for (value, column) in row.iter_mut().zip(&table.columns) {
         value.take_if(|_| column.is_generated());
     }
-    for (at, value) in reference.child_offsets.iter().zip(values) {
+    for (at, value) in offsets.iter().zip(values) {
         row[*at].clone_from(value);
     }
 }

@@ -17,6 +17,7 @@ use binlog_changes::equal_values::key_index;
 use binlog_task::Error;
 use binlog_undo::building_blocks::{Link, fit_columns};
 
+pub(crate) use self::actions::assign;
 use self::keyed::KeyedRow;
 use self::keyless::Copies;
 use self::life::Scope;
@@ -115,7 +116,7 @@ impl<'a> OpenRow<'a> {
             Some(_) => Replay::Keyed(KeyedRow::new(scope, first)),
             None => Replay::Keyless(Copies::new(scope)),
         };
-        let staleness = vec![Staleness::Fresh; table.derived.len()];
+        let staleness = vec![Staleness::default(); table.derived.len()];
         OpenRow { scope, table, staleness, replay, last: None, is_inferred: false }
     }
 
@@ -123,7 +124,7 @@ impl<'a> OpenRow<'a> {
         let mut plans = change.plans.iter().map(|at| &self.scope.facts.plans[*at]);
         self.is_inferred |= plans.any(|plan| plan.inferred.contains(&change.record));
         for (state, column) in self.staleness.iter_mut().zip(self.table.derived) {
-            *state = column.next(*state, &change, self.scope.facts.has_own(&change.plans));
+            column.add(state, &change, self.scope.facts.has_own(&change.plans));
         }
         if let Replay::Keyless(copies) = &mut self.replay {
             copies.note(&change);
@@ -167,7 +168,7 @@ impl<'a> OpenRow<'a> {
             Replay::Keyless(copies) => copies.finish(self.scope, targets),
         }
         for (state, column) in self.staleness.iter().zip(self.table.derived) {
-            for target in targets.iter_mut().filter(|_| *state != Staleness::Fresh) {
+            for target in targets.iter_mut().filter(|_| column.is_stale(state, u64::MAX)) {
                 target.stale_columns.push(column.finding.clone());
             }
         }

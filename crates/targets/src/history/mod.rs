@@ -2,13 +2,14 @@
 //!
 //! `lineage` follows the tables through DDLs, and `old_rows` learns what these have removed. The
 //! row changes that pass the `sieve` wait in the `spool`, until the present columns are known.
-//! `bulk_updates` looks at whole transactions. `forecast` adds what the undo of a DDL has yet to
-//! write.
+//! `backfills` and `shifts` look at whole transactions. `forecast` adds what the undo of a DDL has
+//! yet to write.
 
-pub(crate) mod bulk_updates;
+pub(crate) mod backfills;
 mod forecast;
 pub(crate) mod lineage;
 pub(crate) mod old_rows;
+mod shifts;
 mod sieve;
 pub(crate) mod spool;
 
@@ -18,15 +19,16 @@ use std::sync::Arc;
 use binlog_catalog::internals::{
     DDL_UNDO_PREFIX, QualifiedName, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark,
 };
-use binlog_catalog::{Event, RowChange, SYSTEM_SCHEMAS, TableRef, Transaction};
+use binlog_catalog::{Chunk, Event, RowChange, SYSTEM_SCHEMAS, TableRef, Transaction};
 use binlog_task::Error;
 use binlog_task::reading::uncertain_tables::UncertainTables;
 use binlog_types::{CommitTs, Doubt, RecordId};
 use binlog_undo_ddl::DDL_UNDO_COPYING;
 
-use self::bulk_updates::BulkUpdates;
+use self::backfills::Backfills;
 use self::lineage::{Lineages, Split};
 use self::old_rows::{OldRows, Writer};
+use self::shifts::Shifts;
 use self::sieve::Sieve;
 use self::spool::{Author, Origin, Spool};
 use crate::facts::{Facts, PlanSet};
@@ -41,9 +43,8 @@ pub struct History {
     pub(crate) spool: Spool,
     pub(crate) old_rows: OldRows,
     pub(crate) runs: Vec<KnownRun>,
-    pub(crate) bulk_updates: BulkUpdates,
-    /// A rescue has written rows of an own plan, so later migrations have seen them.
-    has_own_run: bool,
+    pub(crate) backfills: Backfills,
+    pub(crate) shifts: Shifts,
     /// The position of the last transaction of any undo of a DDL.
     pub(crate) last_ddl_undo: u64,
     /// The position of the first one of each, by the id in its marks.
@@ -91,8 +92,8 @@ impl History {
             spool: Spool::new(&facts.memory),
             old_rows: OldRows::new(&facts),
             runs: known_runs(&facts),
-            bulk_updates: BulkUpdates::default(),
-            has_own_run: false,
+            backfills: Backfills::default(),
+            shifts: Shifts::default(),
             last_ddl_undo: 0,
             ddl_undos: HashMap::new(),
             layouts_of: HashMap::new(),
@@ -124,7 +125,14 @@ impl History {
             }
             Event::Transaction(txn) => {
                 self.begin(txn);
-                txn.changes.iter().try_for_each(|change| self.add_change(change))
+                for changes in
+                    txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id)
+                {
+                    let is_alone = changes.len() == 1 && txn.chunk == Chunk::WHOLE;
+                    let may_shift = self.facts.is_captured && !is_alone;
+                    changes.iter().try_for_each(|change| self.add_change(change, may_shift))?;
+                }
+                Ok(())
             }
         }
     }
@@ -178,7 +186,8 @@ impl History {
             return;
         }
         let position = self.origin.position + 1;
-        self.bulk_updates.begin(position);
+        self.backfills.begin(position);
+        self.shifts.begin(position);
         self.missing.remove(&record);
         self.plans = self.facts.plans_with(record);
         self.side_writer = Writer::User;
@@ -202,7 +211,7 @@ impl History {
         self.origin = Origin { position, record, author };
     }
 
-    fn add_change(&mut self, change: &RowChange) -> Result<(), Error> {
+    fn add_change(&mut self, change: &RowChange, may_shift: bool) -> Result<(), Error> {
         let table = &change.table;
         if OldRows::is_side_table(table) {
             return self.old_rows.add(change, self.side_writer);
@@ -235,19 +244,19 @@ impl History {
             });
         }
         let is_first_layout = is_original && known.len() == 1;
-        match self.origin.author {
-            Author::Run(run) => self.has_own_run |= self.facts.has_own(&self.runs[run].shared),
-            Author::Application if self.plans.is_empty() => {
-                if !self.has_own_run {
-                    self.bulk_updates.look_for_backfill(layout, change);
-                }
-                if self.facts.is_captured {
-                    self.bulk_updates.look_for_shift(layout, change);
-                }
+        if self.origin.author == Author::Application && self.plans.is_empty() {
+            let versions = &self.lineages.all[at].versions;
+            let is_added = |offset: usize| {
+                version > 0
+                    && versions[0].table.table.column(&table.table.columns[offset].name).is_none()
+            };
+            self.backfills.add(layout, change, is_added);
+            if may_shift {
+                self.shifts.add(layout, change);
             }
-            _ => {}
         }
-        if is_first_layout && !self.sieve.passes(layout, change, has_label, &self.facts) {
+        if is_first_layout && !self.sieve.passes(layout, change, has_label, may_shift, &self.facts)
+        {
             return Ok(());
         }
         self.spool.add(self.origin, layout, &change.kind)

@@ -11,6 +11,7 @@ use fixedbitset::FixedBitSet;
 
 use super::spool::images;
 use crate::facts::Facts;
+use crate::labels::parts::is_named;
 use crate::plan::Reference;
 
 /// With a million followed rows, one in 64 others passes.
@@ -30,22 +31,29 @@ struct SievedTable {
     identity: Identity,
     /// The columns by which a row may stand in the way of another one.
     constrained: Vec<usize>,
+    is_parent: bool,
 }
 
 impl Sieve {
     /// Whether a change may matter. This holds only for a table's first layout in the history,
-    /// because a DDL may label any row, or give it another key.
+    /// because a DDL may label any row, or give it another key. `may_shift`: an update may have given
+    /// the key to another row.
     pub(super) fn passes(
         &mut self,
         layout: usize,
         change: &RowChange,
         has_label: bool,
+        may_shift: bool,
         facts: &Facts,
     ) -> bool {
         self.followed.grow(FILTER_BITS.min(facts.memory.max_bytes).max(1));
         let table = self.tables.entry(layout).or_insert_with(|| SievedTable {
             identity: Identity::new(&change.table.table, facts.compares_bytes),
             constrained: constrained_columns(&change.table, facts),
+            is_parent: facts
+                .foreign_keys
+                .iter()
+                .any(|one| is_named(&change.table, &one.key.parent)),
         });
         let [before, after] = images(&change.kind);
         let mut passes = match before.zip(after) {
@@ -54,7 +62,7 @@ impl Sieve {
             None => true,
         };
         let keys = [before, after].map(|image| image.map(|row| table.identity.key(row)));
-        passes |= has_label || keys[0] != keys[1];
+        passes |= has_label || may_shift && table.is_parent || keys[0] != keys[1];
         for key in keys.iter().flatten() {
             let bit = self.hasher.hash_one(key) as usize % self.followed.len();
             passes |= self.followed.contains(bit);

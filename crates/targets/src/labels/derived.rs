@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
 
 use super::change::{Change, Role};
 use super::conversion::Replacement;
 use crate::history::Layout;
-use crate::history::bulk_updates::BulkUpdates;
+use crate::history::backfills::Backfills;
 use crate::history::lineage::Lineage;
 
 /// A present column whose values may depend on other columns.
@@ -21,8 +22,8 @@ pub(crate) struct DerivedColumn {
     source: Option<usize>,
     /// The source is dropped, so no rescue has to come before the user's repair.
     is_source_dropped: bool,
-    /// The end of the migration.
-    position: u64,
+    /// The transactions of the migration, or its DROP COLUMN. Sorted.
+    positions: Vec<u64>,
     /// Whether the migration would have changed a deleted row.
     misses_rows: bool,
     /// Completes "These rows…".
@@ -30,48 +31,54 @@ pub(crate) struct DerivedColumn {
 }
 
 /// What a row's changes so far mean for one [`DerivedColumn`].
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Staleness {
-    #[default]
-    Fresh,
-    Damaged,
-    /// Its other columns are right again.
-    Rescued,
+#[derive(Clone, Default)]
+pub(crate) struct Staleness {
+    /// Since when the row is wrong or missing.
+    wrong_since: Option<u64>,
+    /// A column with its wrong value, by which a revert is known.
+    damage: Option<(usize, Option<Value>)>,
+    is_stale: bool,
 }
 
 impl DerivedColumn {
+    /// Whether the migration has met the row while it was wrong, at some time before `end`.
+    pub(crate) fn is_stale(&self, state: &Staleness, end: u64) -> bool {
+        let next = |since| self.positions.get(self.positions.partition_point(|at| *at <= since));
+        state.is_stale || state.wrong_since.and_then(next).is_some_and(|at| *at < end)
+    }
+
     /// `is_own`: an own plan labels the change.
-    pub(crate) fn next(&self, state: Staleness, change: &Change, is_own: bool) -> Staleness {
-        let changes = |at: usize| {
-            change
-                .before
-                .as_ref()
-                .zip(change.after.as_ref())
-                .is_some_and(|(old, new)| old[at] != new[at])
+    pub(crate) fn add(&self, state: &mut Staleness, change: &Change, is_own: bool) {
+        let Change { before, after, position, .. } = change;
+        state.is_stale = self.is_stale(state, *position);
+        let changes = |at: &usize| {
+            before.as_ref().zip(after.as_ref()).is_some_and(|(old, new)| old[*at] != new[*at])
         };
-        let is_harmed = match (&change.before, &change.after) {
-            (None, _) => false,
-            (_, None) => self.misses_rows,
-            _ => self.source.is_none_or(changes),
-        };
-        match (change.role, state) {
-            (Role::Mistake, _) if is_own && is_harmed && change.position < self.position => {
-                if self.is_source_dropped { Staleness::Rescued } else { Staleness::Damaged }
+        let changes_source = self.source.as_ref().is_some_and(changes);
+        match (change.role, before, after) {
+            (Role::Mistake, Some(_), None) if is_own && self.misses_rows => {
+                state.wrong_since.get_or_insert(*position);
+                state.damage.get_or_insert((self.offset, None));
             }
-            (Role::Rescue, Staleness::Damaged) => Staleness::Rescued,
-            // Somebody has repaired the row by hand, or the application has replaced the value.
-            (Role::Kept | Role::Repair, Staleness::Damaged)
-                if change.position > self.position
-                    && (change.before.is_none() || self.source.is_some_and(changes)) =>
+            (Role::Mistake, Some(_), Some(new))
+                if is_own && (changes_source || self.source.is_none()) =>
             {
-                Staleness::Rescued
+                state.wrong_since.get_or_insert(*position);
+                let at = self.source.or_else(|| (0..new.len()).find(changes));
+                state.damage = at.map(|at| (at, new[at].clone()));
             }
-            (Role::Kept, Staleness::Rescued)
-                if change.position > self.position && changes(self.offset) =>
-            {
-                Staleness::Fresh
+            (Role::Rescue, ..) if let Some((at, wrong)) = &state.damage => {
+                let is_wrong =
+                    after.as_ref().is_none_or(|new| wrong.is_some() && new[*at] == *wrong);
+                state.wrong_since = is_wrong.then_some(*position);
             }
-            _ => state,
+            (Role::Kept | Role::Repair, ..) => {
+                // Somebody has repaired the row by hand, or the application has replaced the value.
+                let is_last = self.is_source_dropped && self.positions.last() < Some(position);
+                state.wrong_since.take_if(|_| before.is_none() || changes_source || is_last);
+                state.is_stale &= state.wrong_since.is_some() || !changes(&self.offset);
+            }
+            _ => {}
         }
     }
 }
@@ -82,7 +89,7 @@ pub(super) fn find(
     lineages: &[Lineage],
     layouts: &[Layout],
     own_layouts: &BTreeSet<usize>,
-    updates: &BulkUpdates,
+    backfills: &Backfills,
     replaced: &BTreeSet<(usize, Replacement)>,
 ) -> Vec<Vec<DerivedColumn>> {
     let mut found = Vec::from_iter(lineages.iter().map(|_| BTreeMap::new()));
@@ -97,42 +104,49 @@ pub(super) fn find(
         let table = &lineages[lineage].present().table;
         let (name, own) = (QualifiedName::of(table), &table.table.columns[column.offset].name);
         let finding = format!("may have a wrong {name}.{own}: {}", column.finding);
-        found[lineage].insert((column.offset, column.source), DerivedColumn { finding, ..column });
+        let mut column = DerivedColumn { finding, ..column };
+        let key = (column.offset, column.source);
+        let earlier: Option<DerivedColumn> = found[lineage].remove(&key);
+        // The user's own refill must not count against a row that needs no rescue.
+        if let Some(earlier) = earlier.filter(|_| !column.is_source_dropped) {
+            column.positions.extend(earlier.positions);
+            column.positions.sort_unstable();
+        }
+        found[lineage].insert(key, column);
     };
-    let column = |offset, position, finding| DerivedColumn {
+    let column = |offset, positions, finding| DerivedColumn {
         offset,
         source: None,
         is_source_dropped: false,
-        position,
+        positions,
         misses_rows: true,
         finding,
     };
 
-    let mut last_updates = Vec::from_iter(&updates.last_updates);
-    last_updates.sort_by_key(|(_, position)| **position);
-    for (&(layout, offset), &position) in last_updates {
+    for (&(layout, offset), positions) in &backfills.fills {
         let lineage = layouts[layout].lineage;
         let Some((number, offset)) = present_offset(layout, offset) else { continue };
         let mut damaged =
             own_layouts.iter().map(|at| &layouts[*at]).filter(|one| one.lineage == lineage);
         if damaged.any(|one| lineages[lineage].versions[one.version].column(number).is_none()) {
             let finding = "a later migration has added that column, and it was filled while these \
-                           rows were wrong or missing. Fill it again";
-            add(lineage, column(offset, position, finding.to_owned()));
+                           rows were wrong or missing. If that was a backfill, repeat it";
+            add(lineage, column(offset, positions.clone(), finding.to_owned()));
         }
     }
-    for (&(layout, offset, source), backfill) in &updates.backfills {
+    for (&(layout, offset, source), backfill) in &backfills.copies {
         let Layout { table, lineage, .. } = &layouts[layout];
         let Some((_, offset)) = present_offset(layout, offset) else { continue };
         let finding = format!(
-            "a later UPDATE has copied {} into it while these rows were wrong or missing. Copy it again",
+            "a later UPDATE has copied {} into it while these rows were wrong or missing. If that \
+             was a backfill for all rows, repeat it",
             table.table.columns[source].name
         );
         let source = present_offset(layout, source).map(|(_, offset)| offset);
         if source.is_some() || backfill.has_several_values {
             let misses_rows = backfill.has_several_values;
             let is_source_dropped = source.is_none();
-            let column = column(offset, backfill.position, finding);
+            let column = column(offset, backfill.positions.clone(), finding);
             add(*lineage, DerivedColumn { source, is_source_dropped, misses_rows, ..column });
         }
     }
@@ -143,7 +157,7 @@ pub(super) fn find(
              the new column from the old one, do that again: `reparo look` shows the old values",
             QualifiedName::of(&lineages[*at].present().table)
         );
-        let column = column(present, *position, finding);
+        let column = column(present, vec![*position], finding);
         add(*at, DerivedColumn { is_source_dropped: true, ..column });
     }
     found.into_iter().map(|columns| columns.into_values().collect()).collect()

@@ -11,6 +11,8 @@ use binlog_catalog::{Row, Table, Value};
 use binlog_changes::codec::put_value;
 use binlog_changes::equal_values::key_index;
 
+use binlog_types::RecordId;
+
 use super::change::{Change, Role};
 use super::parts::{comparable_values, is_named};
 use crate::facts::{Facts, PlanSet};
@@ -27,7 +29,7 @@ pub(crate) type KeyValues = Vec<Option<Value>>;
 #[derive(Debug)]
 pub(crate) struct KeyEvent {
     pub(crate) position: u64,
-    pub(crate) start_ts: u64,
+    pub(crate) record: RecordId,
     pub(crate) kind: KeyEventKind,
 }
 
@@ -56,18 +58,21 @@ struct OpenTransaction {
     change: Change,
     /// By the other values of the row: the deleted keys, and the inserted ones.
     halves: HashMap<Vec<u8>, [Vec<Key>; 2]>,
-    count: usize,
+    /// The numbers of deletes and of inserts.
+    counts: [usize; 2],
 }
 
 /// A foreign key with an action that changes the child.
 #[derive(Debug)]
 pub(crate) struct ActiveReference {
+    /// The position in [`Facts::foreign_keys`].
+    pub(crate) key: usize,
     /// Positions among the lineages.
     parent: usize,
     pub(crate) child: usize,
     columns: Reference,
     pub(crate) child_offsets: Vec<usize>,
-    sets_null_on_delete: bool,
+    pub(crate) sets_null_on_delete: bool,
     on_update: String,
     /// In the order of the history.
     events: HashMap<Vec<u8>, Vec<KeyEvent>>,
@@ -79,7 +84,7 @@ impl ActiveReference {
     /// makes another row.
     pub(super) fn all(facts: &Facts, lineages: &[Lineage]) -> Vec<Self> {
         let find = |name| lineages.iter().rposition(|one| is_named(&one.present().table, name));
-        let references = facts.foreign_keys.iter().filter_map(|actions| {
+        let references = facts.foreign_keys.iter().enumerate().filter_map(|(key, actions)| {
             let columns = Reference::from(&actions.key);
             let (parent, child) = (find(&actions.key.parent)?, find(&actions.key.child)?);
             let table = &lineages[child].present().table.table;
@@ -87,8 +92,9 @@ impl ActiveReference {
             let sets_null_on_delete = actions.on_delete == "SET NULL";
             let is_active =
                 sets_null_on_delete || ["CASCADE", "SET NULL"].contains(&&*actions.on_update);
-            let mut key = key_index(table)?.columns.iter();
-            (is_active && !key.any(|part| child_offsets.contains(&part.offset))).then(|| Self {
+            let mut own_key = key_index(table)?.columns.iter();
+            (is_active && !own_key.any(|part| child_offsets.contains(&part.offset))).then(|| Self {
+                key,
                 parent,
                 child,
                 columns,
@@ -128,8 +134,15 @@ impl ActiveReference {
         })
     }
 
-    /// Takes every change, in the order of the history, with the present columns.
-    pub(super) fn add(&mut self, change: &Change, lineages: &[Lineage], facts: &Facts) {
+    /// Takes every change, in the order of the history, with the present columns. If its
+    /// transaction `is_shift`, the images of an update may be those of two rows.
+    pub(super) fn add(
+        &mut self,
+        change: &Change,
+        is_shift: bool,
+        lineages: &[Lineage],
+        facts: &Facts,
+    ) {
         if change.lineage != self.parent {
             return;
         }
@@ -147,36 +160,40 @@ impl ActiveReference {
             let values = offsets.iter().map(|at| row[*at].clone()).collect();
             Some(Key { comparable: comparable_values(table, row, names)?, values })
         };
-        let is_update = change.before.is_some() && change.after.is_some();
+        let is_update = change.before.is_some() && change.after.is_some() && !is_shift;
         let can_act = change.role == Role::Kept
             || change.role == Role::Mistake && self.on_update == "CASCADE";
         match (key(&change.before), key(&change.after)) {
-            (Some(old), Some(new)) => self.add_update(old, new, facts),
-            (Some(old), None) if is_update || !can_act => self.release(&old),
+            (Some(old), Some(new)) if is_update => self.add_update(old, new, facts),
+            (Some(old), _) if is_update || !can_act => self.release(&old),
             (old, new) if can_act && !is_update => {
-                self.open.count += 1;
-                let Some(row) = change.before.as_ref().or(change.after.as_ref()) else { return };
-                if self.open.count <= MAX_KEYS {
-                    let halves = self.open.halves.entry(other_values(table, row, &offsets));
-                    let [deleted, inserted] = halves.or_default();
-                    deleted.extend(old);
-                    inserted.extend(new);
-                } else if let Some(old) = old {
-                    self.release(&old);
+                for (side, half) in
+                    [old.zip(change.before.as_ref()), new.zip(change.after.as_ref())]
+                        .into_iter()
+                        .enumerate()
+                {
+                    let Some((key, row)) = half else { continue };
+                    self.open.counts[side] += 1;
+                    if self.open.counts[side] <= MAX_KEYS {
+                        let halves = self.open.halves.entry(other_values(table, row, &offsets));
+                        halves.or_default()[side].push(key);
+                    } else if side == 0 {
+                        self.release(&key);
+                    }
                 }
             }
             _ => {}
         }
     }
 
-    /// A delete and an insert are an update if they alone have their other values. Other deletes
+    /// A delete and an insert are an update if they alone have their other values, and have any. Other deletes
     /// count only in a transaction without further inserts, because they may be updates, too.
     pub(super) fn end_transaction(&mut self, facts: &Facts) {
-        let is_whole = std::mem::take(&mut self.open.count) <= MAX_KEYS;
+        let is_whole = std::mem::take(&mut self.open.counts).iter().all(|count| *count <= MAX_KEYS);
         let mut deletes = Vec::new();
         let mut are_deletes = is_whole;
-        for [mut deleted, mut inserted] in std::mem::take(&mut self.open.halves).into_values() {
-            if is_whole && deleted.len() == 1 && inserted.len() == 1 {
+        for (values, [mut deleted, mut inserted]) in std::mem::take(&mut self.open.halves) {
+            if is_whole && !values.is_empty() && deleted.len() == 1 && inserted.len() == 1 {
                 self.add_update(deleted.remove(0), inserted.remove(0), facts);
             }
             are_deletes &= inserted.is_empty();
@@ -191,7 +208,7 @@ impl ActiveReference {
     }
 
     fn add_update(&mut self, old: Key, new: Key, facts: &Facts) {
-        if old.comparable == new.comparable {
+        if old.values == new.values {
             return;
         }
         match (self.open.change.role, &*self.on_update) {
@@ -232,7 +249,7 @@ impl ActiveReference {
         }
         let Change { position, record, .. } = self.open.change;
         let events = self.events.entry(key).or_default();
-        events.push(KeyEvent { position, start_ts: record.start_ts.raw(), kind });
+        events.push(KeyEvent { position, record, kind });
         // Where keys shift, one parent leaves a value before the next one arrives.
         if let [.., arrival, last] = &mut events[..]
             && arrival.position == position

@@ -97,6 +97,7 @@ struct Labeller<'a> {
     /// The replaced columns in which own mistakes have removed a value, each with its lineage.
     harmed_replacements: BTreeSet<(usize, Replacement)>,
     references: Vec<ActiveReference>,
+    shifts: HashSet<(usize, u64)>,
     /// The lineages that have got rows since a FLASHBACK recovered their predecessors.
     refilled: BTreeSet<usize>,
 }
@@ -114,16 +115,13 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
     let (readers, unjudged) = loss_readers(&history);
     let conversions = history.layouts.iter().map(|one| conversion_of(&history, one)).collect();
 
-    history.bulk_updates.begin(u64::MAX);
+    history.backfills.begin(u64::MAX);
+    history.shifts.begin(u64::MAX);
+    let shifts =
+        history.shifts.found.iter().map(|(at, position)| (history.layouts[*at].lineage, *position));
+    let shifts = shifts.collect();
     let History {
-        lineages,
-        layouts,
-        runs,
-        mut spool,
-        mut old_rows,
-        last_ddl_undo,
-        bulk_updates,
-        ..
+        lineages, layouts, runs, mut spool, mut old_rows, last_ddl_undo, backfills, ..
     } = history;
     let lineages = lineages.all;
     let identity = |one: &Lineage| Identity::new(&one.present().table.table, facts.compares_bytes);
@@ -144,6 +142,7 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         own_layouts: BTreeMap::new(),
         harmed_replacements: BTreeSet::new(),
         references: ActiveReference::all(&facts, &lineages),
+        shifts,
         refilled: BTreeSet::new(),
     };
     // First, so that each comes before all else at the position of its DDL.
@@ -168,15 +167,14 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
     {
         altered[lineage].extend(&conversion.altered);
     }
-    let Labeller { sorting, own_layouts, harmed_replacements, mut references, .. } = labeller;
+    let Labeller { sorting, own_layouts, harmed_replacements, mut references, shifts, .. } =
+        labeller;
     let Sorting { changes, mut halves, reasons, .. } = sorting;
     halves.finish();
     references.iter_mut().for_each(|reference| reference.end_transaction(&facts));
     let own_layouts = own_layouts.into_keys().collect();
     let derived =
-        derived::find(&lineages, &layouts, &own_layouts, &bulk_updates, &harmed_replacements);
-    let shifts = bulk_updates.shifts.iter().map(|(at, position)| (layouts[*at].lineage, *position));
-    let shifts = shifts.collect();
+        derived::find(&lineages, &layouts, &own_layouts, &backfills, &harmed_replacements);
     let labelled = LabelledChanges {
         facts,
         lineages,
@@ -349,7 +347,8 @@ impl Labeller<'_> {
             ..Change::default()
         };
         let lineages = self.sorting.lineages;
-        self.references.iter_mut().for_each(|reference| reference.add(&change, lineages, facts));
+        let is_shift = self.shifts.contains(&(layout.lineage, origin.position));
+        self.references.iter_mut().for_each(|one| one.add(&change, is_shift, lineages, facts));
         let recovered = lineages[layout.lineage].recovered;
         if before.is_none() && recovered.is_some_and(|(_, position)| position < origin.position) {
             self.refilled.insert(layout.lineage);

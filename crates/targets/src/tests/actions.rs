@@ -49,3 +49,34 @@ fn a_newer_child_follows_its_parent_back_from_a_mistaken_key() {
     let by_id = family("id", "RESTRICT", "CASCADE").mistake("p 7,70>; p >9,70").kept("c >2,9");
     assert_eq!(by_id.writes(), "p >7,70; p 9,70>; c 2,9>2,7");
 }
+
+#[test]
+fn a_child_follows_its_parent_through_a_captured_shift_of_keys() {
+    let writes = |shift| {
+        let mut story = family("id", "RESTRICT", "CASCADE");
+        story.facts.is_captured = true;
+        story.mistake("c 1,1>; c 2,2>").kept(shift).writes()
+    };
+    assert_eq!(writes("p 1,10>; p 2,20>2,10; p >3,20"), "c >1,2; c >2,3");
+    assert_eq!(writes("p 1,10>1,99; p 2,20>2,10; p >3,20"), "c >1,2; c >2,3");
+}
+
+#[test]
+fn parents_without_other_columns_are_never_paired() {
+    let story = Story::new([table(1, "p", "id"), table(2, "c", "id p")]);
+    let story = story.with_key("id", "SET NULL", "CASCADE").mistake("c 1,7>");
+    assert_eq!(story.kept("p 7>; p >9").writes(), "c left");
+}
+
+#[test]
+fn set_null_follows_a_cascade_that_has_missed_the_parent() {
+    let story = || {
+        Story::new([table(1, "g", "id"), table(2, "p", "id g"), table(3, "c", "id p")])
+            .with_key("id", "SET NULL", "")
+            .with_key_between(["p", "g"], "id", ["CASCADE", ""])
+            .mistake("c 1,7>; p 7,3>")
+            .kept("g 3>")
+    };
+    assert_eq!(story().writes(), "c >1,-");
+    assert_eq!(story().rescue("c >1,-").writes(), "");
+}

@@ -69,9 +69,23 @@ fn a_backfill_makes_the_rows_suspect_whose_source_was_wrong_or_missing() {
     assert_eq!(copied("t 1,5,9>", "t 2,6,9>2,6,6; t 3,7,9>3,7,8").len(), 0, "no copy");
     assert_eq!(copied("t >1,5,9", "t 2,6,9>2,6,6; t 3,7,9>3,7,7").len(), 0, "the row goes");
 
+    assert_eq!(copied("t 1,5,9>1,-,9", "t 1,-,9>1,-,-; t 2,6,9>2,6,6").len(), 1);
+
     let added = || story("id a").mistake("t 1,5>1,0").alter("id a c");
     assert_eq!(suspicions(added()).len(), 0);
     assert_eq!(suspicions(added().kept("t 2,6,->2,6,600")).len(), 1);
+}
+
+#[test]
+fn a_backfill_counts_only_while_the_row_is_wrong_and_until_it_is_repeated() {
+    let backfill = "t 2,6,9>2,6,6; t 3,7,9>3,7,7";
+    let damaged = || story("id a b").mistake("t 1,5,9>1,0,9");
+    let rescued = || damaged().rescue("t 1,0,9>1,5,9");
+    assert_eq!(suspicions(rescued().kept(backfill)).len(), 0);
+    assert_eq!(suspicions(rescued().rescue("t 1,5,9>1,0,9").kept(backfill)).len(), 1, "reverted");
+    let late = || damaged().kept(backfill).rescue("t 1,0,9>1,5,9");
+    assert_eq!(suspicions(late()).len(), 1);
+    assert_eq!(suspicions(late().kept("t 1,5,9>1,5,5")).len(), 0);
 }
 
 #[test]
@@ -106,8 +120,12 @@ fn a_captured_shift_of_keys_gives_no_row_the_values_of_its_neighbour() {
     };
     let shift = writes("t 1,0,1>; t 2,0,2>2,0,1; t 3,0,3>3,0,2; t >4,0,3");
     assert_eq!(shift, "t left; t left");
-    let other_work = writes("t 1,0,1>; t 2,0,2>2,0,1; t >4,0,9");
-    assert_eq!(other_work, "t 2,0,1>2,20,1; t 3,0,3>3,30,3");
+    let with_an_insert = writes("t 2,0,2>2,0,9; t 3,0,3>3,0,2; t >4,0,3");
+    assert_eq!(with_an_insert, "t left; t left");
+    let transfer = writes("t 2,0,2>2,0,3; t 3,0,3>3,0,2");
+    assert_eq!(transfer, "t 2,0,3>2,20,3; t 3,0,2>3,30,2");
+    let other_work = writes("t 1,0,1>; t 2,0,2>2,0,8; t >4,0,9");
+    assert_eq!(other_work, "t 2,0,8>2,20,8; t 3,0,3>3,30,3");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::internals::{QualifiedName, REPARO_SCHEMA};
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Ddl, Event, Row, RowChange, SchemaChange, TableBuilder,
     TableRef, Transaction, Value,
@@ -11,7 +11,7 @@ use binlog_catalog::{
 use binlog_database::definitions::{ForeignKey, ForeignKeyActions, Reference};
 use binlog_types::{CommitTs, JobId, RecordId, SchemaVersion, StartTs, TableId};
 
-use crate::{Facts, Fate, History, Plan, Target, Targets};
+use crate::{Facts, Fate, History, Plan, Run, Target, Targets};
 
 /// A table of the database `d` with integers. A first column `id` is its primary key.
 pub(super) fn table(id: i64, name: &str, columns: &str) -> TableRef {
@@ -19,7 +19,7 @@ pub(super) fn table(id: i64, name: &str, columns: &str) -> TableRef {
     for column in columns.split(' ') {
         builder = builder.column(column, ColumnType::int());
     }
-    if columns.starts_with("id ") {
+    if columns.starts_with("id") {
         builder = builder.primary_key(&["id"]);
     }
     let mut table = builder.build();
@@ -49,9 +49,19 @@ impl Story {
     }
 
     /// Adds the foreign key from `c.p` to a column of `p`.
-    pub(super) fn with_key(mut self, column: &str, on_delete: &str, on_update: &str) -> Self {
-        let [child, parent] = ["c", "p"].map(|name| QualifiedName::new("d", name));
-        let columns = vec![Reference { child: "p".to_owned(), parent: column.to_owned() }];
+    pub(super) fn with_key(self, column: &str, on_delete: &str, on_update: &str) -> Self {
+        self.with_key_between(["c", "p"], column, [on_delete, on_update])
+    }
+
+    /// The referencing column has the name of the parent.
+    pub(super) fn with_key_between(
+        mut self,
+        names: [&str; 2],
+        column: &str,
+        [on_delete, on_update]: [&str; 2],
+    ) -> Self {
+        let [child, parent] = names.map(|name| QualifiedName::new("d", name));
+        let columns = vec![Reference { child: parent.table.clone(), parent: column.to_owned() }];
         self.facts.foreign_keys.push(ForeignKeyActions {
             key: ForeignKey { name: "fk".to_owned(), child, parent, columns },
             on_delete: on_delete.to_owned(),
@@ -99,6 +109,23 @@ impl Story {
         let record = self.next_record();
         self.facts.plans[0].transactions.insert(record);
         self.kept(changes)
+    }
+
+    /// A transaction of a rescue or a revert of the plan.
+    pub(super) fn rescue(mut self, changes: &str) -> Self {
+        let id = format!("run-{}", self.events.len());
+        let marks = TableBuilder::new(TableId(99), "undo", SchemaVersion(1))
+            .column("id", ColumnType::text())
+            .column("state", ColumnType::text());
+        let table = TableRef { schema: REPARO_SCHEMA.into(), table: Arc::new(marks.build()) };
+        let mark = [&*id, "running"].map(|text| Some(Value::Text(text.to_owned().into())));
+        let plan = &mut self.facts.plans[0];
+        plan.runs.push(Run { id, shared: [plan.id.clone()].into(), ..Run::default() });
+        self = self.kept(changes);
+        if let Some(Event::Transaction(txn)) = self.events.last_mut() {
+            txn.changes.push(RowChange { table, kind: ChangeKind::Insert(mark.into()) });
+        }
+        self
     }
 
     pub(super) fn ddl(mut self, change: SchemaChange) -> Self {

@@ -28,6 +28,9 @@ pub(super) struct Graph {
     pub(super) needed: FixedBitSet,
     /// The rows that a kept delete would have taken along.
     pub(super) cascaded: FixedBitSet,
+    /// The foreign keys with ON DELETE SET NULL, and their children whose parents are `cascaded`.
+    pub(super) nulling_keys: FixedBitSet,
+    pub(super) nulled: HashMap<u32, Vec<u32>>,
     /// If the first row is left, so is the second.
     needs: Vec<(u32, (u32, Tie))>,
     /// If the first row is written, so is the second.
@@ -157,7 +160,12 @@ impl Graph {
         }
         let Some(parent) = self.first(&[Stance::GivesUp, Stance::Had]) else { return };
         let has_missed_delete = was_wrong_at(&parent);
-        if has_missed_delete == Some(true) && parent.may_cascade && child.may_cascade {
+        if let Tie::ForeignKey(key) = child.tie
+            && self.nulling_keys.contains(key as usize)
+            && self.cascaded.contains(parent.row as usize)
+        {
+            self.nulled.entry(child.row).or_default().push(key);
+        } else if has_missed_delete == Some(true) && parent.may_cascade && child.may_cascade {
             self.cascaded.insert(child.row as usize);
         } else if parent.stance == Stance::GivesUp {
             self.needed.insert(parent.row as usize);

@@ -9,6 +9,7 @@ mod graph;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use binlog_catalog::Value;
 use binlog_catalog::internals::QualifiedName;
 use binlog_changes::equal_values::key_index;
 use binlog_task::Error;
@@ -18,12 +19,12 @@ use fixedbitset::FixedBitSet;
 
 use self::claims::{Claims, Tie, unenforced_id};
 use self::graph::{Blocker, Graph};
-use crate::alone::for_each_target;
+use crate::alone::{assign, for_each_target};
 use crate::facts::Facts;
 use crate::history::lineage::Lineage;
 use crate::labels::LabelledChanges;
 use crate::labels::parts::is_named;
-use crate::target::{Fate, Obstacle, Removal, Target};
+use crate::target::{Fate, Obstacle, Removal, Target, is_as_wanted};
 
 /// So many rows that are in the way are named with their keys.
 const MAX_NAMES: usize = 100_000;
@@ -33,6 +34,8 @@ const MAX_NAMES: usize = 100_000;
 pub(crate) struct Decisions {
     graph: Graph,
     names: HashMap<u32, String>,
+    /// The columns of the child, by the position of the foreign key.
+    child_offsets: HashMap<usize, Vec<usize>>,
 }
 
 /// Whether rows may have to change in one transaction, or in a certain order.
@@ -73,7 +76,8 @@ pub(crate) fn decide(labelled: &mut LabelledChanges, masks: &Masks) -> Result<De
             Ok(())
         })?;
     }
-    Ok(Decisions { graph, names })
+    let child_offsets = labelled.references.iter().map(|one| (one.key, one.child_offsets.clone()));
+    Ok(Decisions { graph, names, child_offsets: child_offsets.collect() })
 }
 
 fn graph_of(labelled: &mut LabelledChanges, cascaded: FixedBitSet) -> Result<Graph, Error> {
@@ -81,6 +85,8 @@ fn graph_of(labelled: &mut LabelledChanges, cascaded: FixedBitSet) -> Result<Gra
     let mut claims = Claims::new(&facts);
     let mut graph = Graph::default();
     graph.cascaded = cascaded;
+    let nulling = labelled.references.iter().filter(|one| one.sets_null_on_delete);
+    graph.nulling_keys = nulling.map(|one| one.key).collect();
     let mut row = 0;
     for_each_target(labelled, |mut target| {
         if graph.cascaded.contains(row) {
@@ -114,11 +120,24 @@ fn remove_by_cascade(target: &mut Target) {
     target.fate = if target.now.is_some() { Fate::Write } else { Fate::Stays };
 }
 
+fn set_null(target: &mut Target, offsets: &[usize]) {
+    let (table, Some(wanted)) = (&*target.table.table, &mut target.wanted) else { return };
+    assign(table, offsets, wanted, &vec![Some(Value::Null); offsets.len()]);
+    target.follows_parent = true;
+    if !matches!(target.fate, Fate::Left(_)) {
+        let is_there = is_as_wanted(table, target.now.as_ref(), Some(wanted));
+        target.fate = if is_there { Fate::Stays } else { Fate::Write };
+    }
+}
+
 impl Decisions {
     /// Corrects the target with this number. `None`: this rescue has nothing to do with the row.
     pub(crate) fn apply(&self, row: usize, mut target: Target, facts: &Facts) -> Option<Target> {
         if self.graph.cascaded.contains(row) {
             remove_by_cascade(&mut target);
+        }
+        for key in self.graph.nulled.get(&(row as u32)).into_iter().flatten() {
+            set_null(&mut target, &self.child_offsets[&(*key as usize)]);
         }
         if let Some(blocker) = self.graph.blockers.get(&(row as u32)) {
             target.fate = Fate::Left(self.obstacle(row, *blocker, &target, facts));

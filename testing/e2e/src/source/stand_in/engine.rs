@@ -102,6 +102,15 @@ impl Engine {
         self.commit_rows(&std::mem::take(&mut session.names))
     }
 
+    /// Makes the present rows of a table visible to snapshots from `now` on, without a binlog.
+    pub(super) fn commit_unlogged(&mut self, database: &str, table: &str, now: Ts) -> Result<()> {
+        let name = quoted(database, table);
+        let table = self.tables.get_mut(&name).context("no such table")?;
+        table.rows = rows::read(&mut self.connection, &name, &table.definition.in_tidb)?;
+        self.freeze(&name)?;
+        self.commit(async |_| Ok(now.raw()))
+    }
+
     /// Commits what has changed in the tables whose database and name are among `names`.
     pub(super) fn commit_rows(&mut self, names: &BTreeSet<String>) -> Result<()> {
         let mut changes = Vec::new();

@@ -159,6 +159,15 @@ impl StandIn {
         self.engine.lock().commit_rows(&names.collect())
     }
 
+    /// Commits what other connections have written to a table, as with `sql_log_bin = 0`.
+    ///
+    /// # Errors
+    /// When the table cannot be read.
+    pub fn commit_without_a_binlog(&self, database: &str, table: &str) -> Result<()> {
+        let now = self.now();
+        self.engine.lock().commit_unlogged(database, table, now)
+    }
+
     /// Commits the tables that other connections have created in the stand-in's databases. Then
     /// commits all that they have written, as one transaction.
     ///

@@ -178,7 +178,7 @@ fn the_changes_that_a_restore_replays_are_no_incidents() -> Result<()> {
     // The stand-in does not log the writes of a real restore, so this adds only its entry.
     let entry = format!(
         "JSON_OBJECT('id', 'a', 'time', DATE_FORMAT(FROM_UNIXTIME({began}), '%Y-%m-%dT%T.000Z'), \
-         'seconds', 600, 'user', '', 'host', '', 'command', 'reparo restore -rename', 'after', NULL, \
+         'seconds', 600, 'user', '', 'host', '', 'command', 'reparo restore -rename a:d', 'after', NULL, \
          'through', NULL, 'rows', 1, 'result', 'done', 'detail', '')"
     );
     site.tidb
@@ -187,5 +187,37 @@ fn the_changes_that_a_restore_replays_are_no_incidents() -> Result<()> {
     let shown = site.shell.run(&list, 0)?;
     assert!(shown.contains("1 open incident(s)") && !shown.contains("d.copy"), "{shown}");
     assert!(site.shell.run(&format!("{list} -v"), 0)?.contains("d.copy"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn rows_that_need_no_write_are_read_from_the_database() -> Result<()> {
+    let site = Site::after("BEGIN; UPDATE d.t SET v = 1; INSERT d.t VALUES (1001, 1, 1); COMMIT")?;
+    let command = format!("{} -except others -yes", site.command);
+    for rows in [1001, 0] {
+        assert!(site.run(&command, 0)?.contains(&format!("is undone: {rows} rows")));
+    }
+    let unlogged = "UPDATE d.t SET v = 1 WHERE id IN (201, 1000); INSERT d.t VALUES (1001, 1, 1)";
+    site.tidb.client().sql(unlogged)?;
+    site.tidb.commit_without_a_binlog("d", "t")?;
+    let verdict = site.run(&command, 1)?;
+    assert!(verdict.contains("in 3 rows of the incident, such as (id = 201)"), "{verdict}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs a server: ./dev test --all"]
+fn an_answer_can_be_changed_only_after_a_revert() -> Result<()> {
+    let site = Site::after("UPDATE d.t SET v = v + 10")?;
+    site.tidb.sql("UPDATE d.t SET v = v + 1 WHERE id = 1")?;
+    let command = format!("{} -except others -yes", site.command);
+    site.run(&format!("{command} -keep-newer d.t.v"), 0)?;
+    let verdict = site.run(&format!("{command} -counters d.t.v"), 0)?;
+    assert!(verdict.contains("To change it, -revert first"), "{verdict}");
+    assert_eq!(site.rows()?, "1000 11");
+    site.run(&format!("{} -yes", printed_command(&verdict, "reparo rescue", "-revert")?), 0)?;
+    site.run(&format!("{command} -counters d.t.v"), 0)?;
+    assert_eq!(site.rows()?, "1000 1");
     Ok(())
 }

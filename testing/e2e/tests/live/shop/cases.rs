@@ -404,7 +404,7 @@ pub(super) fn double_fee(site: &mut Site) -> Result<()> {
         0,
         "undone: 4 rows came back or were deleted",
     )?;
-    ensure!(case.user.transcript.contains("shop.charges: deleted 2 rows"), case.user.transcript);
+    ensure!(case.user.transcript.contains("undo_rows_1 has 2 deleted rows"), case.user.transcript);
     // No other choice may refund these two again.
     case.run(&format!("{command} -counters shop.riders.cents -yes"), 1, "Nothing was changed")?;
     case.run(&format!("{one} -counters shop.riders.cents -yes"), 0, "is undone: 0 rows")?;
@@ -433,7 +433,7 @@ pub(super) fn newer_values(site: &mut Site) -> Result<()> {
         UPDATE t SET km = km + 1, station = 1 WHERE id = 3";
     let mut case = Case::new(site, tables, accident)?;
     let command = case.newest("")? + " -yes";
-    case.run(&command, 1, "-counters shop.t.km\n")?;
+    case.run(&format!("{command} -v"), 1, "-counters shop.t.km\n")?;
     let command = format!("{command} -counters shop.t.km");
     case.run(&command, 1, "-keep-newer shop.t.station\n")?;
     ensure!(case.user.transcript.contains("very value, as in (id = 3)\n"), case.user.transcript);

@@ -38,7 +38,7 @@ pub(super) fn three_as_one(site: &mut Site) -> Result<()> {
     case.run(&format!("{revert} {}", id_in(ddl)?), 1, "It drops no table, column or index")?;
     case.run(&format!("{revert} {} -yes", id_in(ddl)?), 0, "The rescue is undone: 100 rows")?;
     case.expect("SELECT COUNT(*), COUNT(v) FROM t", "100 0")?;
-    case.run(&format!("{revert} {} -yes", id_in(delete)?), 0, "deleted 90 rows")?;
+    case.run(&format!("{revert} {} -yes", id_in(delete)?), 0, "undo_rows_1 has 90 deleted rows")?;
     let saved = "tidb_binlog_reparo.undo_rows_1 WHERE state = 'deleted' AND table_name = 'shop.t'";
     case.expect(&format!("SELECT COUNT(*) FROM t; SELECT COUNT(*) >= 90 FROM {saved}"), "10 1")?;
     ensure!(case.user.list("")?.len() == 2, case.user.transcript);
@@ -221,7 +221,7 @@ pub(super) fn large_rows(site: &mut Site) -> Result<()> {
     case.sql("INSERT t VALUES (1, 7, NULL)")?;
     case.run(&format!("{command} -yes"), 1, "99 rows came back in this run, and 1 are left")?;
     let revert = format!("{} -revert {} -yes", case.user.first_command, id_in(&command)?);
-    case.run(&revert, 0, "deleted 99 rows")?;
+    case.run(&revert, 0, "has 99 deleted rows")?;
     let saved = "SELECT SUM(LENGTH(statement)) > 6600000 FROM tidb_binlog_reparo.undo_rows_1";
     case.expect(saved, "1")
 }
