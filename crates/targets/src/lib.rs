@@ -12,6 +12,7 @@
 //! [`Targets`] runs the last three steps on a [`History`].
 
 mod alone;
+mod equality;
 mod facts;
 mod history;
 mod labels;

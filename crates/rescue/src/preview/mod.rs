@@ -10,6 +10,7 @@ use anyhow::Result;
 use binlog_accidents::incidents::HarmfulDdl;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_cli::text::{TEXT_WIDTH, counted, height, truncated};
+use binlog_groups::Group;
 use binlog_inspect::incidents::{details, statement_of, title};
 use binlog_task::Context;
 use binlog_task::advice::loss::ttl_warning;
@@ -32,6 +33,8 @@ use crate::write::rows::source_for;
 
 /// Without `-v`, the questions are abridged to fit the plan into this many lines.
 const MAX_LINES: usize = 40;
+/// Without `-v`, an incident with more lines of row counts and samples shows only its sample.
+const SHOWN_DETAILS: usize = 3;
 /// Without `-v`, a plan shows the steps of this many DDLs. Of more, it shows only the warnings.
 const SHOWN_DDLS: usize = 2;
 
@@ -82,7 +85,7 @@ pub async fn preview(
 ) -> Result<Preview> {
     let is_verbose = cluster.settings.is_verbose;
     let mut plan = Preview {
-        incidents: incident_lines(request, &context.masks),
+        incidents: incident_lines(request, &context.masks, is_verbose),
         steps: request.proposal.notes.clone(),
         conflicts: Questions::new(&request.proposed_command(), &cluster.settings),
         ..Preview::default()
@@ -92,7 +95,8 @@ pub async fn preview(
     plan.changes.attribute(&request.proposal);
     plan.summary = summary(request, &plan.changes, is_verbose);
     // An undecided group may be the cause of a conflict.
-    if !request.proposal.groups().any(|group| group.is_undecided() && group.is_likely) {
+    let comes_first = |group: &Group| group.is_undecided() && (group.is_likely || !is_verbose);
+    if !request.proposal.groups().any(comes_first) {
         plan.steps.extend(plan.conflicts.lines());
     }
     if is_verbose {
@@ -113,13 +117,17 @@ pub async fn preview(
     Ok(plan)
 }
 
-fn incident_lines(request: &Request, masks: &Masks) -> Vec<String> {
+fn incident_lines(request: &Request, masks: &Masks, is_verbose: bool) -> Vec<String> {
     let mut lines = Vec::new();
     for (listed, selected) in request.listed.iter().zip(&request.incidents) {
         if listed.ddls.is_empty() {
             lines.push(title(listed));
-            let details = details(listed, masks).into_iter().map(indented);
-            lines.extend(details.map(|line| truncated(&line, TEXT_WIDTH)));
+            let mut details = details(listed, masks);
+            // The table of changes follows, so the sample in the last line is enough.
+            if !is_verbose && details.len() > SHOWN_DETAILS {
+                details.drain(..details.len() - 1);
+            }
+            lines.extend(details.into_iter().map(|line| truncated(&indented(line), TEXT_WIDTH)));
             lines.extend(warning_of_choice(listed).map(indented));
         } else {
             lines.push(title(selected));

@@ -10,7 +10,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use binlog_catalog::{Row, RowChange};
 
 use super::spool::images;
-use crate::labels::key_changes::other_values;
+use crate::equality::other_values;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shifts {

@@ -10,8 +10,8 @@ use binlog_undo::building_blocks::Identity;
 use fixedbitset::FixedBitSet;
 
 use super::spool::images;
+use crate::equality::is_named;
 use crate::facts::Facts;
-use crate::labels::parts::is_named;
 use crate::plan::Reference;
 
 /// With a million followed rows, one in 64 others passes.

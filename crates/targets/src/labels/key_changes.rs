@@ -8,13 +8,12 @@
 use std::collections::HashMap;
 
 use binlog_catalog::{Row, Table, Value};
-use binlog_changes::codec::put_value;
 use binlog_changes::equal_values::key_index;
 
 use binlog_types::RecordId;
 
 use super::change::{Change, Role};
-use super::parts::{comparable_values, is_named};
+use crate::equality::{comparable_values, is_named, other_values};
 use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::Lineage;
 use crate::plan::Reference;
@@ -266,15 +265,4 @@ fn offsets(table: &Table, names: &[String]) -> Option<Vec<usize>> {
 
 fn nulls(key: &Key) -> KeyValues {
     vec![Some(Value::Null); key.values.len()]
-}
-
-/// Encodes the values that an update of the columns at `key` leaves as they are.
-pub(crate) fn other_values(table: &Table, row: &Row, key: &[usize]) -> Vec<u8> {
-    let mut encoded = Vec::new();
-    for (value, column) in row.iter().zip(&table.columns) {
-        if column.is_writable() && !column.updates_itself() && !key.contains(&column.offset) {
-            put_value(&mut encoded, value.as_ref().unwrap_or(&Value::Null));
-        }
-    }
-    encoded
 }

@@ -4,16 +4,16 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use binlog_catalog::internals::{QualifiedName, SqlName as _};
-use binlog_catalog::{ChangeKind, Row, Table, TableRef, Value};
+use binlog_catalog::internals::QualifiedName;
+use binlog_catalog::{ChangeKind, TableRef};
 use binlog_changes::Sorter;
-use binlog_changes::equal_values::Equality;
 use binlog_task::Error;
 use binlog_task::selection::condition::Condition;
 use binlog_undo::building_blocks::damaged;
 use fixedbitset::FixedBitSet;
 
 use super::likely_keys::likely_keys;
+use crate::equality::{comparable_values, is_named};
 use crate::history::History;
 use crate::history::spool::images;
 use crate::plan::{Part, Plan, Reference};
@@ -192,20 +192,4 @@ fn for_each_end(ends: &mut Sorter, mut each: impl FnMut(End)) -> Result<(), Erro
         })
     };
     ends.for_each(|key, numbers| decode(key, numbers).map(&mut each).ok_or_else(damaged))
-}
-
-pub(crate) fn is_named(table: &TableRef, name: &QualifiedName) -> bool {
-    name.table.is_same_name(&table.table.name) && name.database.is_same_name(&table.schema)
-}
-
-/// Encodes values so that their bytes are equal if an index takes the values for equal. `None`: one
-/// is NULL.
-pub(crate) fn comparable_values(table: &Table, row: &Row, columns: &[String]) -> Option<Vec<u8>> {
-    let mut values = Vec::new();
-    for name in columns {
-        let column = table.column(name)?;
-        let value = row.get(column.offset)?.as_ref().filter(|value| **value != Value::Null)?;
-        Equality::of_index(column, None).put(&mut values, &column.ty, Some(value));
-    }
-    Some(values)
 }

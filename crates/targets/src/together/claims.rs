@@ -11,8 +11,8 @@ use binlog_task::Error;
 use binlog_types::TableId;
 use binlog_undo::building_blocks::{damaged, unique_values};
 
+use crate::equality::{comparable_values, is_named};
 use crate::facts::Facts;
-use crate::labels::parts::{comparable_values, is_named};
 use crate::plan::Reference;
 use crate::target::{Deletion, Fate, Target};
 

@@ -20,10 +20,10 @@ use fixedbitset::FixedBitSet;
 use self::claims::{Claims, Tie, unenforced_id};
 use self::graph::{Blocker, Graph};
 use crate::alone::{assign, for_each_target};
+use crate::equality::is_named;
 use crate::facts::Facts;
 use crate::history::lineage::Lineage;
 use crate::labels::LabelledChanges;
-use crate::labels::parts::is_named;
 use crate::target::{Fate, Obstacle, Removal, Target, is_as_wanted};
 
 /// So many rows that are in the way are named with their keys.

@@ -1,0 +1,33 @@
+//! Compares names and values across tables.
+
+use binlog_catalog::internals::{QualifiedName, SqlName as _};
+use binlog_catalog::{Row, Table, TableRef, Value};
+use binlog_changes::codec::put_value;
+use binlog_changes::equal_values::Equality;
+
+pub(crate) fn is_named(table: &TableRef, name: &QualifiedName) -> bool {
+    name.table.is_same_name(&table.table.name) && name.database.is_same_name(&table.schema)
+}
+
+/// Encodes values so that their bytes are equal if an index takes the values for equal. `None`: one
+/// is NULL.
+pub(crate) fn comparable_values(table: &Table, row: &Row, columns: &[String]) -> Option<Vec<u8>> {
+    let mut values = Vec::new();
+    for name in columns {
+        let column = table.column(name)?;
+        let value = row.get(column.offset)?.as_ref().filter(|value| **value != Value::Null)?;
+        Equality::of_index(column, None).put(&mut values, &column.ty, Some(value));
+    }
+    Some(values)
+}
+
+/// Encodes the values that an update of the columns at `key` leaves as they are.
+pub(crate) fn other_values(table: &Table, row: &Row, key: &[usize]) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    for (value, column) in row.iter().zip(&table.columns) {
+        if column.is_writable() && !column.updates_itself() && !key.contains(&column.offset) {
+            put_value(&mut encoded, value.as_ref().unwrap_or(&Value::Null));
+        }
+    }
+    encoded
+}
