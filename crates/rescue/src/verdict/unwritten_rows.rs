@@ -1,6 +1,6 @@
 //! Reads the rows that need no write. The writer reads back what it changes, but for the other
-//! rows the binlogs would be the only witness, and they lack writes such as those with
-//! `sql_log_bin = 0`.
+//! rows the binlogs would be the only witness, and they lack some writes, such as the
+//! deletes of a TTL.
 
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;

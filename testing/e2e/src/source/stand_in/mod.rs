@@ -159,7 +159,7 @@ impl StandIn {
         self.engine.lock().commit_rows(&names.collect())
     }
 
-    /// Commits what other connections have written to a table, as with `sql_log_bin = 0`.
+    /// Commits what other connections have written to a table, without a binlog.
     ///
     /// # Errors
     /// When the table cannot be read.

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use binlog_e2e::printed_command;
 use binlog_testkit::TidbPart;
 
+use super::accidents::run_ttl_job;
 use super::case::Case;
 use crate::site::{Mode, Site};
 
@@ -57,10 +58,13 @@ pub(super) fn narrowed_key(site: &mut Site) -> Result<()> {
     let mut case = Case::new(site, tables, "ALTER TABLE t DROP a, MODIFY id INT NOT NULL")?;
     let command = case.newest("")? + " -yes";
     let verdict = case.user.run(&command)?.text;
-    case.sql(printed_command(&verdict, "ALTER TABLE `", "MODIFY")?)?;
+    case.sql(printed_command(&verdict, "ALTER TABLE `shop`", "MODIFY")?)?;
     let verdict = case.user.run(&command)?.text;
     let dismiss = printed_command(&verdict, "reparo rescue", "-dismiss")?;
     case.run(&format!("{dismiss} -yes"), 0, "is closed")?;
+    let columns =
+        "FROM information_schema.columns WHERE (table_schema, table_name) = ('shop', 't')";
+    case.expect(&format!("SELECT data_type {columns} ORDER BY ordinal_position"), "bigint int")?;
     case.expect("INSERT t VALUES (1e12, 0); SELECT SUM(a = id) FROM t", "100")
 }
 
@@ -110,16 +114,18 @@ pub(super) fn later_shift_of_keys(site: &mut Site) -> Result<()> {
     case.expect("SELECT SUM(v NOT IN (0, w)) FROM t", "0")
 }
 
-/// A capture has every write.
+/// Binlogs lack the deletes of a TTL, and a capture has them.
 pub(super) fn write_without_a_binlog(site: &mut Site) -> Result<()> {
-    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT t $ROWS i, i FROM n";
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, v INT, at DATE);
+        INSERT t $ROWS i, i, IF(i = 7, '2020-01-01', '2100-01-01') FROM n";
     let mut case = Case::new(site, tables, "UPDATE t SET v = 0")?;
     let command = case.newest("")? + " -yes";
     case.run(&command, 0, "is undone: 100 rows")?;
+    case.sql("ALTER TABLE t TTL = at + INTERVAL 1 DAY")?;
+    run_ttl_job(&case.client, "t")?;
     if site.mode != Mode::Binlogs {
         return case.run(&command, 0, "is undone: 0 rows");
     }
-    case.sql("SET sql_log_bin = 0; UPDATE t SET v = 0 WHERE id = 7")?;
     case.run(&command, 1, "in 1 row of the incident, such as (id = 7)")
 }
 
