@@ -10,7 +10,7 @@ use axum::response::Response;
 use binlog_accidents::Undone;
 use binlog_cli::{shell_word, split_list};
 use binlog_database::Destination;
-use binlog_inspect::incidents::{details, title};
+use binlog_inspect::incidents::details;
 use binlog_monitor::page::Tone;
 use binlog_rescue::{
     Cluster, DEFAULT_BATCH_ROWS, GroupAnswers, Listing, Request, RescueSettings, preview,
@@ -103,10 +103,10 @@ fn list(
     };
     Ok(html! {
         p.dim { (text::range(listing.range())) }
-        @for incident in listing.incidents() {
+        @for (title, incident) in listing.titled_incidents() {
             div.card {
                 p.actions {
-                    strong { bdi { (title(incident)) } }
+                    strong { bdi { (title) } }
                     @if incident.undone != Undone::Yes {
                         a.button.main href=(href(&incident.id())) { "Show the plan" }
                     }

@@ -13,7 +13,8 @@ use binlog_task::{Context, Error};
 use binlog_types::{CommitTs, Range, SourceGap};
 
 pub use self::text::{
-    details, incident_json, sample_text, statement_of, summary_of, title, warning_of_swap,
+    details, incident_json, sample_text, statement_of, summary_of, title, title_with_suffix,
+    warning_of_swap,
 };
 
 /// So little is read whole, which also finds what no count of a minute shows.

@@ -17,6 +17,16 @@ const MAX_NAMED_TABLES: usize = 3;
 
 /// Says when the incident began, how many members it has, and which tables it concerns.
 pub fn title(incident: &Incident) -> String {
+    let state = match incident.undone {
+        Undone::No => "",
+        Undone::Partly => " (partly undone)",
+        Undone::Yes => " (undone)",
+    };
+    title_with_suffix(incident, state)
+}
+
+/// Like [`title`], with `suffix` instead of the incident's state.
+pub fn title_with_suffix(incident: &Incident, suffix: &str) -> String {
     let what = match (incident.ddls.len(), incident.run.records.len()) {
         (0, 1) => "a transaction".to_owned(),
         (0, count) => format!("{count} similar transactions"),
@@ -25,13 +35,8 @@ pub fn title(incident: &Incident) -> String {
     };
     let mut tables: Vec<String> = incident.tables().iter().map(ToString::to_string).collect();
     shorten(&mut tables, MAX_NAMED_TABLES + 1);
-    let state = match incident.undone {
-        Undone::No => "",
-        Undone::Partly => " (partly undone)",
-        Undone::Yes => " (undone)",
-    };
     one_line(
-        &format!("{}: {what} on {}{state}", local_time(incident.first().ts()), tables.join(", ")),
+        &format!("{}: {what} on {}{suffix}", local_time(incident.first().ts()), tables.join(", ")),
         2 * MAX_CHARS,
     )
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use binlog_accidents::Undone;
 use binlog_accidents::incidents::Incident;
 use binlog_groups::GroupId;
-use binlog_inspect::incidents::{details, incident_json, title};
+use binlog_inspect::incidents::{details, incident_json, title, title_with_suffix};
 use binlog_task::output::masks::Masks;
 use serde_json::{Value, json};
 
@@ -16,6 +16,8 @@ pub(super) struct Entry {
     pub(super) incident: Incident,
     /// Its rescues so far.
     pub(super) history: Vec<String>,
+    /// Whether `-dismiss` has closed it, so that some rows may still be damaged.
+    pub(super) is_dismissed: bool,
     /// Its tables that the user has not selected.
     pub(super) left_out: Vec<String>,
     pub(super) author: Option<String>,
@@ -28,9 +30,17 @@ impl Entry {
         self.incident.undone != Undone::Yes
     }
 
+    pub(super) fn title(&self) -> String {
+        match self.is_dismissed {
+            true => title_with_suffix(&self.incident, " (closed, with dismissed findings)"),
+            false => title(&self.incident),
+        }
+    }
+
     pub(super) fn to_json(&self, masks: &Masks) -> Value {
         let mut object = incident_json(&self.incident, masks);
         object["history"] = json!(self.history);
+        object["dismissed"] = json!(self.is_dismissed);
         object["author"] = json!(self.author);
         object["rescue"] = json!(self.is_open().then_some(&self.command));
         object["undoable_until"] = json!(self.deadline.and_then(Deadline::time));
@@ -43,7 +53,7 @@ impl Entry {
         is_ordinary: bool,
         masks: &Masks,
     ) -> fmt::Result {
-        writeln!(f, "{}", title(&self.incident))?;
+        writeln!(f, "{}", self.title())?;
         if self.is_open() {
             for line in details(&self.incident, masks) {
                 writeln!(f, "  {line}")?;

@@ -240,6 +240,7 @@ impl Listing {
             let left_out = others.map(|name| name.to_string()).collect();
             let command = self.command_for(&id);
             self.entries.push(Entry {
+                is_dismissed: incident.undone == Undone::Yes && plans.is_dismissed(&id),
                 incident,
                 history,
                 left_out,
@@ -365,6 +366,11 @@ impl Listing {
     /// The incidents, and then the groups.
     pub fn incidents(&self) -> impl Iterator<Item = &Incident> {
         self.shown().chain(&self.groups).map(|entry| &entry.incident)
+    }
+
+    /// Like [`Listing::incidents`], each with the title that the list gives it.
+    pub fn titled_incidents(&self) -> impl Iterator<Item = (String, &Incident)> {
+        self.shown().chain(&self.groups).map(|entry| (entry.title(), &entry.incident))
     }
 
     /// What the list lacks.

@@ -103,7 +103,10 @@ fn a_dismissal_closes_the_incident() -> Result<()> {
         );
     }
     let list = format!("reparo rescue {} -live {}", source(&site.tidb), site.tidb.url());
-    assert!(site.shell.run(&list, 0)?.contains("No open incident"));
+    let text = site.shell.run(&list, 0)?;
+    assert!(text.contains("No open incident") && !text.contains("(undone)"), "{text}");
+    assert!(text.contains("on d.t (closed, with dismissed findings)"), "{text}");
+    assert!(site.shell.run(&format!("{list} -format json"), 0)?.contains(r#""dismissed":true"#));
     assert_eq!(site.rows()?, "1000 5");
     Ok(())
 }
