@@ -80,6 +80,12 @@ fn an_unrelated_write_stays_until_the_user_answers_and_is_saved_if_reverted() ->
     assert_eq!(site.rows()?, "1000 0");
     let sql = "SELECT statement FROM tidb_binlog_reparo.undo_rows_1 WHERE state = 'replaced'";
     let saved = site.tidb.client().sql(sql)?.replace("\\n", " ");
+    assert_eq!(
+        site.tidb
+            .client()
+            .sql(&sql.replace("statement", "state, table_name, copies, statement"))?,
+        include_str!("../../../../../testdata/formats/undo-rows-1-replaced.tsv")
+    );
     site.tidb.client().sql(&format!("DELETE FROM d.t WHERE id = 9; {saved}"))?;
     assert_eq!(site.tidb.client().sql("SELECT * FROM d.t WHERE id = 9")?, "9\t7\t9\n");
     Ok(())
@@ -160,6 +166,12 @@ fn rows_that_may_be_wrong_at_their_targets_are_named_until_they_are_repaired() -
     }
     let saved = "SELECT COUNT(*) FROM tidb_binlog_reparo.rescue_rows_1 WHERE state = 'suspect'";
     assert_eq!(site.tidb.client().sql(saved)?, "100\n");
+    let columns = "state, table_name, copies, before_accident, after_accident, at_rescue";
+    let one = saved.replace("COUNT(*)", columns) + " AND at_rescue LIKE '`id` = 2,%'";
+    assert_eq!(
+        site.tidb.client().sql(&one)?,
+        include_str!("../../../../../testdata/formats/rescue-1-suspect.tsv")
+    );
     site.tidb.sql("UPDATE d.t SET v = w")?;
     site.run(&format!("{} -yes", printed_command(&verdict, "reparo rescue", "-keep-newer")?), 0)?;
     assert_eq!(site.rows()?, "1000 500500");
