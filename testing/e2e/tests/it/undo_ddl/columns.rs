@@ -97,3 +97,22 @@ async fn a_dropped_and_a_narrowed_column_return_together() {
     assert_eq!(shop.sql("SELECT * FROM t ORDER BY id"), "1 10 1000,2 20 5");
     assert_eq!(shop.sql("SHOW CREATE TABLE t"), before);
 }
+
+#[tokio::test]
+#[ignore = "needs a server: ./dev test --all"]
+async fn the_alter_for_a_narrowed_key_is_printed() {
+    let mut shop = Shop::open().await;
+    shop.create_with_backup("t", "(id INT PRIMARY KEY, a INT)", "(1,10)").await;
+    let before = shop.sql("SHOW CREATE TABLE t");
+    let sql = "ALTER TABLE t DROP a, MODIFY id TINYINT";
+    let altering = shop.ddl(job_type::MULTI_SCHEMA_CHANGE, "t", sql, |table| {
+        table.columns.remove(1);
+        table.columns[0].ty.tp = tp::TINY;
+    });
+    let ddl = altering.await;
+    let report = shop.undo(ddl, &[]);
+    report.ends(1, "a part of the DDL is not undone");
+    shop.sql(report.command("ALTER TABLE `shop`", "MODIFY"));
+    assert_eq!(shop.sql("SELECT * FROM t"), "1 10");
+    assert_eq!(shop.sql("SHOW CREATE TABLE t"), before);
+}

@@ -8,7 +8,7 @@ use binlog_catalog::encode::{delete_row, insert_row, update_row};
 use binlog_catalog::meta::{job_type, table_json};
 use binlog_catalog::{ColumnType, Database, Row, Table, TableBuilder, Value};
 use binlog_cluster::{EmbeddedCluster, NodeKind};
-use binlog_e2e::{Source, program};
+use binlog_e2e::{Source, printed_command, program};
 use binlog_testkit::{Client, Mariadb, Process, SqlServer};
 use binlog_types::{SchemaVersion, TableId};
 use serde_json::{Value as Json, json};
@@ -46,6 +46,12 @@ impl Report {
     pub(super) fn has(&self, part: &str) -> &Self {
         assert!(self.text.contains(part), "{}", self.text);
         self
+    }
+
+    /// The first printed command that has this beginning and contains `part`.
+    #[track_caller]
+    pub(super) fn command(&self, beginning: &str, part: &str) -> &str {
+        printed_command(&self.text, beginning, part).unwrap()
     }
 }
 
