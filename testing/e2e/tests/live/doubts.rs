@@ -42,7 +42,7 @@ pub(crate) fn br_into_the_source(site: &mut Site) -> anyhow::Result<()> {
     site.drainers[0].1.process.wait_for_output("a table is in doubt: filled.t", PATIENCE)
 }
 
-/// Follows "Bring the tables back into TiDB" for a table with a foreign key.
+/// Follows "Restore tables into the live cluster" for a table with a foreign key.
 pub(crate) fn table_with_a_foreign_key_comes_back(site: &mut Site) -> anyhow::Result<()> {
     let source = site.source.client();
     let folder = tempfile::tempdir()?;

@@ -54,7 +54,7 @@ const HASH: &str = "PARTITION BY HASH (id) PARTITIONS 3";
 const CHILD: &str = "CREATE INDEX i ON t (u); CREATE TABLE child (id INT PRIMARY KEY, u INT, \
     FOREIGN KEY (u) REFERENCES t (u) ON DELETE CASCADE)";
 /// While the child itself is renamed, a cascade into it fails. TiDB then reverts the statement, but
-/// leaves it in the binlog: see "What nobody notices" in `docs/reference/replicas.md`.
+/// leaves it in the binlog: see "Undetected inconsistencies" in `docs/reference/replicas.md`.
 const CHILD_WITHOUT_CASCADE: &str = "CREATE INDEX i ON t (u); \
     CREATE TABLE child (id INT PRIMARY KEY, u INT, FOREIGN KEY (u) REFERENCES t (u))";
 

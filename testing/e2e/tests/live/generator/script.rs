@@ -188,8 +188,8 @@ impl Script {
     fn write(&mut self, writer: u32, table: &Table) {
         for _ in 0..self.random.random_range(1..=3) {
             let mut sql = table.write(&mut self.random, writer);
-            // If this skips a row, TiDB's binlog has a DELETE of it. See "What nobody notices" in
-            // docs/replicate/replicas.md.
+            // If this skips a row, TiDB's binlog has a DELETE of it. See "Undetected
+            // inconsistencies" in docs/reference/replicas.md.
             if self.mode == Mode::Binlogs {
                 sql = sql.replace("UPDATE IGNORE", "UPDATE");
             }
