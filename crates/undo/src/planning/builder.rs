@@ -109,7 +109,11 @@ impl UndoBuilder {
                 self.tables.add_ddl(ddl, is_in_range, &self.selector.filter, &mut self.report);
                 Ok(())
             }
-            Event::Transaction(txn) if self.tables.take_ddl_undo(txn) => Ok(()),
+            Event::Transaction(txn)
+                if self.tables.take_ddl_undo(txn) && !self.selector.names(txn) =>
+            {
+                Ok(())
+            }
             Event::Transaction(txn) => {
                 self.selector.begin(txn);
                 txn.changes.iter().try_for_each(|change| self.add_change(txn, change))

@@ -119,7 +119,10 @@ impl DependentSearch {
     pub(crate) fn add_event(&mut self, event: &Event) -> Result<(), Error> {
         match event {
             Event::Ddl(ddl) => self.add_ddl(ddl),
-            Event::Transaction(txn) if self.counts_net_effects && self.ddl_undos.include(txn) => {}
+            Event::Transaction(txn)
+                if self.counts_net_effects
+                    && self.ddl_undos.include(txn)
+                    && !self.selector.names(txn) => {}
             Event::Transaction(txn) => self.add_chunk(txn)?,
         }
         self.check_memory()

@@ -34,6 +34,7 @@ pub(crate) struct Selector {
     pub(crate) range: Range,
     pub(crate) filter: TableFilter,
     pub(crate) change_filter: ChangeFilter,
+    has_named_transactions: bool,
     undo_id: Option<String>,
     /// The ids of the earlier runs of the same undo whose last transaction has not come yet.
     pub(crate) unseen_runs: Vec<String>,
@@ -51,6 +52,7 @@ impl Selector {
         Selector {
             range: scope.range,
             filter: scope.filter,
+            has_named_transactions: !scope.transactions.is_empty(),
             change_filter: ChangeFilter::new(scope.transactions, scope.condition),
             role: scope.undo_id.as_ref().map(|_| Role::Other),
             undo_id: scope.undo_id,
@@ -71,6 +73,11 @@ impl Selector {
         self.undo_id.is_none()
             && self.range.contains(commit_ts)
             && self.change_filter.selects_transaction(start_ts, commit_ts)
+    }
+
+    /// Whether `-txn` names this transaction explicitly.
+    pub(crate) fn names(&self, txn: &Transaction) -> bool {
+        self.has_named_transactions && self.selects_record(txn.start_ts, txn.commit_ts)
     }
 
     /// Call this for each chunk of a transaction, before [`Selector::role`].

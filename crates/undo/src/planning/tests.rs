@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Row, RowChange, TableBuilder, TableRef, Transaction,
     Value,
@@ -10,10 +11,12 @@ use binlog_changes::MemoryLimits;
 use binlog_snapshot::SCHEMA;
 use binlog_task::bookkeeping::own_tables::UNDO;
 use binlog_task::output::masks::Masks;
-use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
+use binlog_task::selection::transaction_id::TransactionId;
+use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs, TableId};
 
 use super::builder::UndoBuilder;
 use super::plan::UndoPlan;
+use super::selector::UndoScope;
 use crate::tests::scope;
 
 fn table(has_key: bool) -> TableRef {
@@ -81,13 +84,34 @@ fn a_wrong_row_that_a_later_update_has_moved_is_left() {
 
 /// The change by which a transaction belongs to the undo "first".
 fn mark_of_first_run() -> RowChange {
+    mark_of("first")
+}
+
+fn mark_of(undo_id: &str) -> RowChange {
     let undos = TableBuilder::new(TableId(9), UNDO.name, SchemaVersion(1))
         .column("id", ColumnType::varchar(64));
-    let id = vec![Some(Value::Text("first".into()))];
+    let id = vec![Some(Value::Text(undo_id.to_owned().into()))];
     RowChange {
         table: TableRef { schema: SCHEMA.into(), table: Arc::new(undos.build()) },
         kind: ChangeKind::Update { before: id.clone(), after: id },
     }
+}
+
+#[test]
+fn rows_that_a_ddl_undo_has_restored_are_undone_only_if_their_transaction_is_named() {
+    let insert = RowChange { table: table(true), kind: ChangeKind::Insert(row([1, 0, 0])) };
+    let restoring = [mark_of(&format!("{DDL_UNDO_PREFIX}5")), insert];
+    let selected_changes = |transactions: &[TransactionId]| {
+        let plan = plan(&[&restoring], |builder| {
+            let transactions = transactions.to_vec();
+            let scope = UndoScope { transactions, ..scope(CommitTs::ZERO, CommitTs::new(10)) };
+            *builder = UndoBuilder::new(scope, MemoryLimits::default());
+        });
+        plan.report().selected_changes
+    };
+    assert_eq!(selected_changes(&[]), 0);
+    let record = RecordId { start_ts: StartTs::new(9), commit_ts: CommitTs::new(10) };
+    assert_eq!(selected_changes(&[TransactionId::Both(record)]), 1);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Recognises the transactions of `undo -with-ddl`. To an undo of rows, a DDL that
-//! was taken back has never happened.
+//! Recognizes the transactions of `undo -with-ddl`. A row undo treats an undone DDL as if it had
+//! never happened, so it ignores these transactions unless `-txn` names them.
 
 use binlog_catalog::Transaction;
 use binlog_catalog::internals::{DDL_UNDO_PREFIX, UndoMark};
