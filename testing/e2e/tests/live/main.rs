@@ -168,6 +168,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 saving_site::run(programs, mode, test)
             }));
         }
+        if mode == Mode::Capture {
+            let name = "rescue_is_reverted_without_a_side_table";
+            trials.push(live.with_own_cluster(mode, name, |programs, mode| {
+                saving_site::run(programs, mode, shop::dead_ends::revert_without_a_side_table)
+            }));
+        }
         for (name, test) in whole_accident::tests(mode) {
             trials.push(live.trial(mode, name, FOREIGN_KEYS, test));
         }

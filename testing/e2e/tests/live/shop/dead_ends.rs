@@ -129,6 +129,20 @@ pub(super) fn write_without_a_binlog(site: &mut Site) -> Result<()> {
     case.run(&command, 1, "in 1 row of the incident, such as (id = 7)")
 }
 
+/// The pump captures only the table, so the revert cannot tell which rows the rescue has restored.
+pub(crate) fn revert_without_a_side_table(site: &mut Site) -> Result<()> {
+    site.begin_saving("table = ['shop.t']")?;
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n";
+    let mut case = Case::new(site, tables, "TRUNCATE t; INSERT t VALUES (500)")?;
+    let command = case.newest("-table shop.t")? + " -yes";
+    let verdict = case.user.run(&command)?.text;
+    case.expect("SELECT COUNT(*) FROM t", "101")?;
+    let revert = printed_command(&verdict, "reparo rescue", "-revert")?;
+    let verdict = case.user.run(&format!("{revert} -yes -v"))?.text;
+    case.run(printed_command(&verdict, "reparo undo", "-txn")?, 0, "100 rows")?;
+    case.expect("SELECT id FROM t", "500")
+}
+
 pub(super) fn one_database_from_tikv(site: &mut Site) -> Result<()> {
     let tables = "
         CREATE TABLE t (id INT PRIMARY KEY); INSERT t $ROWS i FROM n;

@@ -6,7 +6,7 @@ mod application;
 mod case;
 mod cases;
 mod clean_ups;
-mod dead_ends;
+pub(crate) mod dead_ends;
 mod findings;
 mod ledger;
 mod proposals;

@@ -1,6 +1,7 @@
 //! Since the mistake, a key or a name has come to mean another row or another table.
 
 use anyhow::Result;
+use binlog_e2e::printed_command;
 use binlog_e2e::raw_client::RawClient;
 use binlog_testkit::wait_until;
 
@@ -44,7 +45,16 @@ pub(super) fn renamed_relatives(site: &mut Site) -> Result<()> {
 
 pub(super) fn truncated_parent(site: &mut Site) -> Result<()> {
     let kept = "SET foreign_key_checks = 0; TRUNCATE p";
-    rescue(site, [FAMILY, "DELETE FROM c", kept], 1, "100 rows of shop.c have no parent").map(drop)
+    let mut case = Case::new(site, FAMILY, "DELETE FROM c")?;
+    let command = case.newest("")? + " -yes";
+    case.sql(kept)?;
+    case.run(&command, 1, "100 rows of shop.c have no parent")?;
+    let verdict = case.user.run(&format!("{command} -v"))?.text;
+    // Any sooner, a second bulk DELETE on this table would continue the incident.
+    case.sql("DO SLEEP(31)")?;
+    case.sql(printed_command(&verdict, "DELETE c FROM", "WHERE")?)?;
+    case.run(&command, 0, "The incident is undone")?;
+    case.expect("SELECT COUNT(*) FROM c", "0")
 }
 
 pub(super) fn truncate_meanwhile(site: &mut Site) -> Result<()> {
