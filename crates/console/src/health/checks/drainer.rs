@@ -20,7 +20,7 @@ const MAX_UNREACHABLE: Duration = Duration::from_secs(30);
 /// A finding names at most this many tables.
 const MAX_NAMED: usize = 10;
 const STEPS_FOR_CLIENTS: &str =
-    "docs/replicate/mysql-replicas.md has the steps, under \"Gaps and doubts\".";
+    "docs/replicate/mysql-replicas.md has the steps, under \"Gaps and suspect tables\".";
 
 pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
     let if_gone = format!(
