@@ -171,7 +171,7 @@ class Operator:
 
     def _is_harmless(self, group: Json, tables: set[str]) -> bool:
         """It only adds to an audit log, or to a table that the accident has made."""
-        inserts = re.fullmatch(r"\d+ rows inserted into \w+\.(\w+)", group["summary"])
+        inserts = re.fullmatch(r"\d+ rows? inserted into \w+\.(\w+)", group["summary"])
         judged = tables.difference(self._app.audit_logs)
         return group["proposed"] == "kept" and inserts is not None and inserts[1] not in judged
 

@@ -3,6 +3,7 @@
 use binlog_accidents::Undone;
 use binlog_accidents::incidents::{Effect, HarmfulDdl, Incident, Run, StaleSwap, Verb};
 use binlog_catalog::RowChange;
+use binlog_cli::text::counted;
 use binlog_task::output::masks::Masks;
 use binlog_task::output::row_text::{change_text, values_text};
 use binlog_types::{local_time, utc};
@@ -91,11 +92,12 @@ pub fn warning_of_swap(StaleSwap { table, copy, commit_ts }: &StaleSwap) -> Stri
 
 fn rows_text(effect: &Effect, rows: u64) -> String {
     let Effect { table, columns, verb } = effect;
+    let rows = counted(rows, "row");
     match verb {
-        Verb::Delete => format!("{rows} rows deleted from {table}"),
-        Verb::Insert => format!("{rows} rows inserted into {table}"),
+        Verb::Delete => format!("{rows} deleted from {table}"),
+        Verb::Insert => format!("{rows} inserted into {table}"),
         Verb::Update => format!(
-            "{rows} rows updated in {table}: {}",
+            "{rows} updated in {table}: {}",
             Vec::from_iter(columns.iter().cloned()).join(", ")
         ),
     }
