@@ -46,7 +46,7 @@ if (groups) {
       if (ids) command += ` -${flag} ${ids}`;
     }
     document.querySelector("#answer > .command code").textContent = command;
-    document.querySelector("#plan").hidden = true;
+    for (const stale of document.querySelectorAll("#plan, #steps")) stale.hidden = true;
     document.querySelector("#other-plan").hidden = false;
     document.querySelector("#other-plan a").href = address;
   });

@@ -197,6 +197,9 @@ fn the_check_boxes_of_the_console_make_the_command() -> Result<()> {
     browser.sees("<img src=x>");
     assert!(!browser.text("main").contains("s3cret"));
     assert!(!browser.text("#plan").contains("site.totals"), "it is undecided");
+    let page = browser.text("main");
+    let position = |text| page.find(text).expect(text);
+    assert!(position("Total: ") < position("1 row deleted from site.users\nDELETE"), "{page}");
 
     let total = "//tr[contains(., 'updated in site.totals')]//input";
     browser.click(total);
