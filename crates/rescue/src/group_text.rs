@@ -34,6 +34,10 @@ pub fn time_of(group: &Group) -> String {
 /// A line with the id, the action, the time and a sample, and a line with the evidence. Between
 /// them are the row counts, unless the sample says it all.
 pub fn group_lines(group: &Group, masks: &Masks) -> Vec<String> {
+    lines_within(TEXT_WIDTH, group, masks)
+}
+
+fn lines_within(width: usize, group: &Group, masks: &Masks) -> Vec<String> {
     let Group { id, run, .. } = group;
     let sample = sample_of(group, masks);
     let has_more = sample.is_some() && run.rows.values().sum::<u64>() > run.records.len() as u64;
@@ -45,8 +49,8 @@ pub fn group_lines(group: &Group, masks: &Masks) -> Vec<String> {
         sample.unwrap_or_else(|| summary_of(run))
     );
     let indented = |text: String| format!("{:12}{text}", "");
-    let mut lines = vec![truncated(&first, TEXT_WIDTH)];
-    lines.extend(has_more.then(|| truncated(&indented(summary_of(run)), TEXT_WIDTH)));
+    let mut lines = vec![truncated(&first, width)];
+    lines.extend(has_more.then(|| truncated(&indented(summary_of(run)), width)));
     lines.push(indented(group.evidence()));
     lines
 }
@@ -59,13 +63,18 @@ pub(crate) fn transactions_of<'a>(groups: impl IntoIterator<Item = &'a Group>) -
     groups.into_iter().map(|group| group.run.records.len()).sum()
 }
 
-/// The open questions in ever shorter forms. The first has every group, and the last only counts.
+/// The open questions in ever shorter forms. The first has every group with its whole sample, and
+/// the last only counts.
 pub(crate) fn question_forms(request: &Request, masks: &Masks) -> Vec<Vec<String>> {
     // Undecided groups need an answer, so proposals make room first.
     let limits = (1..=SHOWN_GROUPS).rev().map(|proposed| [proposed, SHOWN_GROUPS]);
     let limits = limits.chain((1..SHOWN_GROUPS).rev().map(|undecided| [1, undecided]));
     let limits = [[usize::MAX; 2]].into_iter().chain(limits).chain([[0, 1], [0, 0]]);
-    limits.map(|limits| question_lines(request, masks, limits)).collect()
+    let abridged = limits.map(|limits| question_lines(request, masks, limits, TEXT_WIDTH));
+    [question_lines(request, masks, [usize::MAX; 2], usize::MAX)]
+        .into_iter()
+        .chain(abridged)
+        .collect()
 }
 
 /// The open questions, and how to answer them. Each shows up to `proposed` or `undecided` groups.
@@ -73,6 +82,7 @@ fn question_lines(
     request: &Request,
     masks: &Masks,
     [proposed, undecided]: [usize; 2],
+    width: usize,
 ) -> Vec<String> {
     let mut lines = Vec::new();
     for (Question { topic, mut groups }, number) in
@@ -83,7 +93,7 @@ fn question_lines(
         groups.sort_by_key(|group| Reverse(group.run.rows.values().sum::<u64>()));
         let others =
             groups.split_off(groups.len().min(if is_undecided { undecided } else { proposed }));
-        lines.extend(groups.iter().flat_map(|group| group_lines(group, masks)));
+        lines.extend(groups.iter().flat_map(|group| lines_within(width, group, masks)));
         let count =
             counted(others.len(), if groups.is_empty() { "group" } else { "smaller group" });
         let reverted = others.iter().filter(|group| group.proposal == Some(true)).count();
@@ -97,10 +107,10 @@ fn question_lines(
         }
     }
     if request.proposal.groups().any(Group::is_undecided) {
-        lines.push(
-            "For each ?, add -also GROUP to revert it or -except GROUP to keep it, or the exit code stays 1."
-                .to_owned(),
-        );
+        lines.push(match undecided {
+            0 => "Rerun with -v to see each undecided group, and answer for it with -also or -except.",
+            _ => "For each ?, add -also GROUP to revert it or -except GROUP to keep it, or the exit code stays 1.",
+        }.to_owned());
     } else if !lines.is_empty() {
         lines.push("In the command, -also reverts a group, and -except keeps it.".to_owned());
     }
@@ -114,7 +124,9 @@ pub(crate) fn settled_lines(request: &Request, masks: &Masks) -> Vec<String> {
     let (shown, others): (Vec<_>, Vec<_>) = with(Label::Kept)
         .partition(|one| one.reason != Reason::Usual || !one.run.samples.is_empty());
     let mut lines = Vec::from_iter(proposal.periods());
-    lines.extend(with(Label::Mistake).chain(shown).flat_map(|group| group_lines(group, masks)));
+    lines.extend(
+        with(Label::Mistake).chain(shown).flat_map(|group| lines_within(usize::MAX, group, masks)),
+    );
     if !others.is_empty() {
         lines.push(format!(
             "  and {} more to keep, with {}. -groups {} lists them.",

@@ -31,10 +31,7 @@ impl Entry {
     }
 
     pub(super) fn title(&self) -> String {
-        match self.is_dismissed {
-            true => title_with_suffix(&self.incident, " (closed, with dismissed findings)"),
-            false => title(&self.incident),
-        }
+        title_of(&self.incident, self.is_dismissed)
     }
 
     pub(super) fn to_json(&self, masks: &Masks) -> Value {
@@ -80,6 +77,14 @@ impl Entry {
             }
         }
         writeln!(f)
+    }
+}
+
+/// The title of an incident, which does not call a dismissed one undone.
+pub(crate) fn title_of(incident: &Incident, is_dismissed: bool) -> String {
+    match is_dismissed {
+        true => title_with_suffix(incident, " (closed, with dismissed findings)"),
+        false => title(incident),
     }
 }
 

@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 
 use self::deadline::Deadline;
 use self::entry::Entry;
-pub(crate) use self::entry::warning_of_choice;
+pub(crate) use self::entry::{title_of, warning_of_choice};
 use self::groups::GroupReader;
 use self::incidents::IncidentSearch;
 use crate::cluster::Cluster;
@@ -371,6 +371,14 @@ impl Listing {
     /// Like [`Listing::incidents`], each with the title that the list gives it.
     pub fn titled_incidents(&self) -> impl Iterator<Item = (String, &Incident)> {
         self.shown().chain(&self.groups).map(|entry| (entry.title(), &entry.incident))
+    }
+
+    pub(crate) fn dismissed_ids(&self) -> Vec<String> {
+        self.entries
+            .iter()
+            .filter(|entry| entry.is_dismissed)
+            .map(|entry| entry.incident.id())
+            .collect()
     }
 
     /// What the list lacks.

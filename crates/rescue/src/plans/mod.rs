@@ -262,9 +262,11 @@ impl Plans {
         whole.map(|plan| plan.is_reverted).min().unwrap_or(false)
     }
 
-    /// Whether the user has dismissed findings of a rescue of this incident.
+    /// Whether the user has dismissed findings of a rescue of this whole incident.
     pub(crate) fn is_dismissed(&self, incident: &str) -> bool {
-        self.all.iter().any(|plan| plan.incident == incident && plan.dismissed.is_some())
+        let mut whole =
+            self.all.iter().filter(|plan| plan.incident == incident && plan.part.is_none());
+        whole.any(|plan| !plan.is_reverted && plan.dismissed.is_some())
     }
 
     /// Tells the user what has happened to the incident that begins at `first`.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
-use binlog_cli::text::{counted, truncated};
+use binlog_cli::text::counted;
 use binlog_groups::{Basis, Group, Label};
 use binlog_undo_ddl::OldRowCount;
 use serde_json::{Value, json};
@@ -50,8 +50,22 @@ impl TableChanges {
         }
         let mut basis = Vec::from_iter(self.basis.iter().map(Basis::to_string)).join(", ");
         basis.extend(self.questions.iter().map(|number| format!(" Q{number}")));
-        format!("  {:width$} {restore:>8} {revert:>8} {delete:>8}  {basis}", truncated(name, width))
+        format!(
+            "  {:width$} {restore:>8} {revert:>8} {delete:>8}  {basis}",
+            abbreviated(name, width)
+        )
     }
+}
+
+/// Cuts the middle out of a long name, because sharded tables differ only in their suffixes.
+fn abbreviated(name: &str, width: usize) -> String {
+    let chars = Vec::from_iter(name.chars());
+    if chars.len() <= width {
+        return name.to_owned();
+    }
+    let tail = width / 2;
+    let head = width - tail - 1;
+    chars[..head].iter().chain(&['…']).chain(&chars[chars.len() - tail..]).collect()
 }
 
 /// The changes of all tables.
@@ -183,5 +197,7 @@ mod tests {
         assert_eq!(changes.total(), "Total: 465 rows in 30 tables.");
         assert!(lines.iter().all(|line| line.chars().count() <= TEXT_WIDTH));
         assert_eq!(changes.table(true).len(), 31);
+        let names = lines.iter().filter_map(|line| line.split_whitespace().next());
+        assert_eq!(BTreeSet::from_iter(names).len(), lines.len(), "{lines:#?}");
     }
 }

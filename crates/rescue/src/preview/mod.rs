@@ -11,7 +11,7 @@ use binlog_accidents::incidents::HarmfulDdl;
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_cli::text::{TEXT_WIDTH, counted, height, truncated};
 use binlog_groups::Group;
-use binlog_inspect::incidents::{details, statement_of, title};
+use binlog_inspect::incidents::{details, statement_of};
 use binlog_task::Context;
 use binlog_task::advice::loss::ttl_warning;
 use binlog_task::output::masks::Masks;
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use self::changes::Changes;
 use crate::cluster::Cluster;
 use crate::group_text::{self, action_of, transactions_of};
-use crate::list::warning_of_choice;
+use crate::list::{title_of, warning_of_choice};
 use crate::plans::Plans;
 use crate::reading;
 use crate::request::{Request, mistake_of};
@@ -109,7 +109,10 @@ pub async fn preview(
     }
     let room = MAX_LINES.saturating_sub(height(&plan.lines()));
     let forms = group_text::question_forms(request, &context.masks);
-    let fitting = forms.iter().find(|lines| is_verbose || height(*lines) <= room);
+    let fitting = match is_verbose {
+        true => forms.first(),
+        false => forms[1..].iter().find(|lines| height(*lines) <= room),
+    };
     // Even a long plan shows one group of each question.
     let shortest = &forms[forms.len() - 3];
     plan.groups
@@ -120,6 +123,7 @@ pub async fn preview(
 fn incident_lines(request: &Request, masks: &Masks, is_verbose: bool) -> Vec<String> {
     let mut lines = Vec::new();
     for (listed, selected) in request.listed.iter().zip(&request.incidents) {
+        let title = |incident| title_of(incident, request.dismissed_ids.contains(&listed.id()));
         if listed.ddls.is_empty() {
             lines.push(title(listed));
             let mut details = details(listed, masks);

@@ -36,6 +36,8 @@ pub struct Request {
     pub proposal: Proposal,
     /// The incidents as the list has them.
     pub(crate) listed: Vec<Incident>,
+    /// The incidents that `-dismiss` has closed.
+    pub(crate) dismissed_ids: Vec<String>,
     /// Not empty.
     pub(crate) plans: Vec<Plan>,
     /// The mistakes of each plan. Empty: this is a revert.
@@ -99,6 +101,7 @@ impl Request {
         let unanswered_command = listing.command_for(&ids.join(","));
         let command = answers.command(&unanswered_command);
         let request = Request {
+            dismissed_ids: listing.dismissed_ids(),
             command,
             unanswered_command,
             answers,

@@ -112,6 +112,8 @@ fn a_dismissal_closes_the_incident() -> Result<()> {
     let text = site.shell.run(&list, 0)?;
     assert!(text.contains("No open incident") && !text.contains("(undone)"), "{text}");
     assert!(text.contains("on d.t (closed, with dismissed findings)"), "{text}");
+    let plan = site.run(&format!("{} -dry-run", site.command), 0)?;
+    assert!(plan.contains("(closed, with dismissed findings)"), "{plan}");
     assert!(site.shell.run(&format!("{list} -format json"), 0)?.contains(r#""dismissed":true"#));
     assert_eq!(site.rows()?, "1000 5");
     Ok(())
