@@ -143,12 +143,8 @@ pub(crate) fn by_the_guide(site: &mut Site) -> Result<()> {
     drainer.wait_for_output("the table is equal", PATIENCE)?;
     for order in orders {
         let output = Command::new("bash").args(shell(order)).output()?;
-        let shown = order
-            .lines()
-            .nth(1)
-            .and_then(|line| line.split_once(" as of "))
-            .context("no output")?
-            .0;
+        let shown =
+            order.lines().find_map(|line| line.split_once(" as of ")).context("no output")?.0;
         ensure!(
             output.status.success() && output.stdout.starts_with(shown.as_bytes()),
             "{output:?}"
