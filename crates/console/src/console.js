@@ -46,7 +46,9 @@ if (groups) {
       if (ids) command += ` -${flag} ${ids}`;
     }
     document.querySelector("#answer > .command code").textContent = command;
-    for (const stale of document.querySelectorAll("#plan, #steps")) stale.hidden = true;
+    // The stale plan keeps its space, so that no other checkbox moves under the pointer.
+    document.querySelector("#plan").style.visibility = "hidden";
+    document.querySelector("#steps").hidden = true;
     document.querySelector("#other-plan").hidden = false;
     document.querySelector("#other-plan a").href = address;
   });

@@ -146,11 +146,11 @@ async fn plan(
     Ok(html! {
         div.card { (lines(&preview.incidents)) }
         pre #plan { (preview.summary.join("\n")) }
-        p #other-plan hidden { a.button { "Show the plan for this choice" } }
         (groups)
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         p { "This command keeps TiKV from deleting old rows, shows the plan again, and asks:" }
         (parts::command(&command))
+        p #other-plan hidden { a.button { "Show the plan for this choice" } }
         div.card #steps { (lines(&preview.steps)) }
     })
 }

@@ -202,7 +202,10 @@ fn the_check_boxes_of_the_console_make_the_command() -> Result<()> {
     assert!(position("Total: ") < position("1 row deleted from site.users\nDELETE"), "{page}");
 
     let total = "//tr[contains(., 'updated in site.totals')]//input";
+    let top = || browser.script("return document.querySelector('#groups').offsetTop");
+    let top_before = top();
     browser.click(total);
+    assert_eq!(top(), top_before, "the checkboxes have moved");
     browser.choose("Show the plan for this choice");
     assert!(browser.text("#plan").contains("site.totals"));
     browser.click(total);
