@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use binlog_storage::{Store, Write};
 
+use crate::compression;
 use crate::latency::{Latencies, Recorder};
 use crate::load::{self, Oracle, Quota, commit, prewrite};
 use crate::payload::Payloads;
@@ -121,7 +122,8 @@ pub(crate) fn fill(
     ];
     let by_thread = meter.cpu_by_thread()?;
     store.close()?;
-    let report = Report::new(name, written.transactions, written.bytes, &meter.usage()?);
+    let report = Report::new(name, written.transactions, written.bytes, &meter.usage()?)
+        .with_write_amplification(compression::ratio(&session.options)?);
     let report = report.with_latency(latencies.summary()).with("writes/batch", writes / batches);
     let report = parts.into_iter().fold(report, |report, (name, share)| report.with(name, share));
     Ok(report.with_cpu_of_threads(by_thread).with_note(

@@ -82,7 +82,7 @@ pub(crate) fn run_threads<T: Send>(
 
 /// The payloads of one writer.
 pub(crate) fn payloads(options: &Options, writer: usize) -> Payloads {
-    Payloads::new(options.seed ^ (writer as u64) << 32, options.value_size)
+    Payloads::new(options.payload, options.seed ^ (writer as u64) << 32, options.value_size)
 }
 
 /// The prewrite of a transaction.

@@ -5,6 +5,7 @@ mod bare;
 mod benchmarks;
 mod change_feed;
 mod child;
+mod compression;
 mod drain;
 mod fill;
 mod latency;
@@ -20,6 +21,7 @@ mod rpc;
 mod schedule;
 mod session;
 mod store;
+mod summary;
 
 use std::process::ExitCode;
 
@@ -50,12 +52,22 @@ fn run() -> anyhow::Result<()> {
     let benchmarks = benchmarks::select(&options.benchmarks)?;
     // A store in this process gets its memory as in a pump.
     binlog_server::internals::keep_freed_pages();
-    let mut session = Session::new(options);
-    session.print(&session.options.headline());
-    for benchmark in benchmarks {
-        let report = (benchmark.run)(&mut session)
-            .map_err(|error| error.context(format!("benchmark {}", benchmark.name)))?;
-        session.add_report(report.with_baseline(benchmark.baseline))?;
+    let mut rounds = Vec::new();
+    for _ in 0..options.rounds {
+        let mut session = Session::new(options.clone());
+        session.print(&options.headline());
+        for benchmark in &benchmarks {
+            let report = (benchmark.run)(&mut session)
+                .map_err(|error| error.context(format!("benchmark {}", benchmark.name)))?;
+            session.add_report(report.with_baseline(benchmark.baseline))?;
+        }
+        rounds.push(session.finish()?);
     }
-    session.finish()
+    if rounds.len() > 1 {
+        for summary in summary::summarize(&rounds) {
+            let json = serde_json::to_string(&summary)?;
+            report::print(&if options.json { json } else { summary.to_string() });
+        }
+    }
+    Ok(())
 }

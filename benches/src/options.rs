@@ -6,6 +6,8 @@ use std::time::Duration;
 use binlog_types::parse_retention;
 use clap::Parser;
 
+use crate::payload::PayloadKind;
+
 /// Measures the storage engine, pumps, the drainer and reparo, in the manner of db_bench.
 ///
 /// Each benchmark prints one line:
@@ -37,9 +39,16 @@ pub(crate) struct Options {
     /// How long fillgc keeps records: 20 (seconds), 5m.
     #[arg(long, default_value = "20", value_parser = duration)]
     pub(crate) retention: Duration,
-    /// Bytes of payload in a transaction. Half of them are compressible.
+    /// Uncompressed bytes of payload in a transaction.
     #[arg(long, default_value_t = 1024)]
     pub(crate) value_size: usize,
+    /// The rows in the payloads of the store and gRPC benchmarks.
+    #[arg(long, value_enum, default_value = "sysbench")]
+    pub(crate) payload: PayloadKind,
+    /// Run the list of benchmarks this many times, and print the median and the range of each
+    /// figure. Without --db, each round starts with an empty directory.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) rounds: u32,
     /// Sorted files and index files that `age` fabricates. The default stands for 2 TB.
     #[arg(long, default_value_t = 60_000)]
     pub(crate) old_files: u64,
@@ -85,7 +94,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     pub(crate) plot: Option<PathBuf>,
     /// Directory of a capture of a real TiDB. drain-mysql, drain-sqlite and restore-mysql use it
-    /// instead of generated rows.
+    /// instead of generated rows, and compress compares the two.
     #[arg(long, value_name = "DIR")]
     pub(crate) fixture: Option<PathBuf>,
     /// Another build of the drainer. mysql-binlog compares how fast both write.
@@ -94,11 +103,12 @@ pub(crate) struct Options {
     /// Another build of reparo. rescue compares the times of both.
     #[arg(long, value_name = "PATH")]
     pub(crate) baseline_reparo: Option<PathBuf>,
-    /// Directory with the original's pump, drainer and reparo, for lag, catch-up and tpcc.
+    /// Directory with the Go implementation's pump, drainer and reparo, for grpcoriginal, lag,
+    /// catch-up and tpcc.
     #[arg(long, value_name = "DIR")]
     pub(crate) original: Option<PathBuf>,
-    /// Round trips to the destination in milliseconds, for tpcc, lag-far and far. Ratios refer to
-    /// the first one.
+    /// Round trips to the destination in milliseconds, for tpcc, lag-far and far, or to the pump,
+    /// for grpclarge. Ratios refer to the first one.
     #[arg(long, value_delimiter = ',', default_value = "0,20", value_parser = millis)]
     pub(crate) round_trip: Vec<Duration>,
     /// Rows in a statement of the drainer, reparo and the raw loader.

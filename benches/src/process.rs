@@ -131,6 +131,11 @@ pub(crate) fn cpu_seconds(pid: Option<u32>) -> anyhow::Result<f64> {
     Ok(counters(pid)?.cpu)
 }
 
+/// The peak resident memory of `pid`, or of this process, since its start or its last [`Meter`].
+pub(crate) fn peak_bytes(pid: Option<u32>) -> anyhow::Result<u64> {
+    Ok(counters(pid)?.peak)
+}
+
 /// The bytes that this process and its ended children have read, also from the page cache.
 pub(crate) fn read_bytes() -> anyhow::Result<u64> {
     let counters = fs::read_to_string("/proc/self/io")?;

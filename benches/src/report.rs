@@ -100,6 +100,29 @@ impl Report {
         self
     }
 
+    /// Adds the write amplification: the bytes written to disk, divided by the compressed size of
+    /// the payload. `ratio` is the payload's compressed size divided by its uncompressed size.
+    pub(crate) fn with_write_amplification(mut self, ratio: f64) -> Self {
+        let amplification = self.written_per_payload_byte.map(|written| written / ratio);
+        self.figures.extend(amplification.map(|value| ("write amplification".to_owned(), value)));
+        self
+    }
+
+    /// The common figures and those that only this benchmark has, by name.
+    pub(crate) fn all_figures(&self) -> impl Iterator<Item = (String, f64)> {
+        let common = [
+            ("ops/s", Some(self.ops_per_second)),
+            ("MB/s", Some(self.mb_per_second)),
+            ("p50 us", self.latency_micros.map(|latency| latency.p50 as f64)),
+            ("p99 us", self.latency_micros.map(|latency| latency.p99 as f64)),
+            ("cpu us/op", Some(self.cpu_micros_per_op)),
+            ("written/payload", self.written_per_payload_byte),
+            ("peak MB", Some(self.peak_memory_mb)),
+        ];
+        let common = common.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        common.chain(self.figures.clone())
+    }
+
     /// Payload per second; operations per second if there is no payload.
     fn speed(&self) -> f64 {
         if self.payload_bytes > 0 { self.mb_per_second } else { self.ops_per_second }

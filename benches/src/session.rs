@@ -1,4 +1,4 @@
-//! One run of the program: the state that its benchmarks share.
+//! One round of the benchmarks, and the state that they share.
 
 use std::path::PathBuf;
 
@@ -114,15 +114,15 @@ impl Session {
         Ok(last)
     }
 
-    /// Stops the pump and draws the plots.
-    pub(crate) fn finish(mut self) -> anyhow::Result<()> {
+    /// Stops the pump and draws the plots. Returns all reports.
+    pub(crate) fn finish(mut self) -> anyhow::Result<Vec<Report>> {
         if let Some(pump) = self.pump.take() {
             pump.stop()?;
         }
         if let Some(dir) = &self.options.plot {
             plot::draw(dir, &self.reports)?;
         }
-        Ok(())
+        Ok(std::mem::take(&mut self.reports))
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use binlog_storage::Store;
 use binlog_types::CommitTs;
 
+use crate::compression;
 use crate::fill::{run_writers, write_transactions};
 use crate::latency::Latencies;
 use crate::load::Oracle;
@@ -45,6 +46,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     store.close()?;
     let report = Report::new("fillgc", written.transactions, written.bytes, &meter.usage()?);
     Ok(report
+        .with_write_amplification(compression::ratio(&session.options)?)
         .with_latency(latencies.summary())
         .with("periods", periods)
         .with("written by compaction/payload", rewritten as f64 / written.bytes.max(1) as f64)

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::Bytes;
-
 use crate::fill::{run_writers, write_transactions};
 use crate::latency::Latencies;
 use crate::load::{Oracle, commit, prewrite};
+use crate::payload::Payloads;
 use crate::process::Meter;
 use crate::report::Report;
 use crate::session::Session;
@@ -25,7 +24,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let started = Instant::now();
     run_writers(session, &store, &oracle, &latencies, write_transactions)?;
     let usual_peak = usual_meter.usage()?.peak;
-    let payload = Bytes::from(payload(session.options.seed));
+    let payload = Payloads::new(session.options.payload, session.options.seed, LARGE).payload(1);
     let meter = Meter::start(None)?;
     let begun = Instant::now();
     let (done, written) = std::thread::scope(|scope| {
@@ -63,16 +62,4 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
             "an op is a small transaction beside the large ones; latencies are of one write of \
              them",
         ))
-}
-
-/// A payload of [`LARGE`] bytes. Half of it is compressible.
-fn payload(seed: u64) -> Vec<u8> {
-    use rand::{RngCore as _, SeedableRng as _};
-    let mut rng = rand::rngs::SmallRng::seed_from_u64(seed);
-    let mut payload = vec![b'x'; LARGE];
-    for chunk in payload.chunks_mut(1024) {
-        let half = chunk.len() / 2;
-        rng.fill_bytes(&mut chunk[..half]);
-    }
-    payload
 }

@@ -1,5 +1,6 @@
 //! Writers that send binlogs to a pump, ours or the original.
 
+use crate::compression;
 use crate::report::Report;
 use crate::rpc;
 use crate::session::{Session, Written};
@@ -11,7 +12,9 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     // Stop the pump, if this program started it: then its figures include the work to bring all
     // data into files.
     let stopped = session.stop_pump(&calls.meter)?;
-    let mut report = calls.report("grpcwrite", stopped);
+    let mut report = calls
+        .report("grpcwrite", stopped)
+        .with_write_amplification(compression::ratio(&session.options)?);
     session.written = Some(Written { after, transactions: report.operations });
     if let Some(bare) = session.report("grpcbare") {
         let above = report.cpu_micros_per_op - bare.cpu_micros_per_op;

@@ -4,6 +4,7 @@ mod age;
 mod capture;
 mod capture_cost;
 mod capture_shared;
+mod compress;
 mod decode;
 mod drain;
 mod far;
@@ -15,6 +16,8 @@ mod fillsync;
 mod gc;
 mod growth;
 mod grpcbare;
+mod grpclarge;
+mod grpcoriginal;
 mod grpcpull;
 mod grpcscan;
 mod grpcwrite;
@@ -71,6 +74,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "rawappend", run: rawappend::run, baseline: None,
         about: "baseline: compress, append and fdatasync the same payloads, in batches as large as \
                 in the last fill" },
+    Benchmark { name: "compress", run: compress::run, baseline: None,
+        about: "zstd's ratio and speed on the generated payloads, compared with the recorded ones \
+                in --fixture" },
     Benchmark { name: "readseq", run: readseq::run, baseline: Some("rawiterate"),
         about: "scan all records in order" },
     Benchmark { name: "rawiterate", run: rawiterate::run, baseline: None,
@@ -93,10 +99,14 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "age", run: age::run, baseline: None,
         about: "write, index and count --num transactions in a new store, and in one with \
                 --old-files fabricated files" },
-    Benchmark { name: "grpcwrite", run: grpcwrite::run, baseline: None,
+    Benchmark { name: "grpcwrite", run: grpcwrite::run, baseline: Some("grpcoriginal"),
         about: "--threads writers send prewrites and commits to a pump, ours or the original" },
     Benchmark { name: "grpcbare", run: grpcbare::run, baseline: None,
         about: "baseline: the same calls to a server that answers at once and stores nothing" },
+    Benchmark { name: "grpcoriginal", run: grpcoriginal::run, baseline: None,
+        about: "baseline: the same calls to the Go pump in --original" },
+    Benchmark { name: "grpclarge", run: grpclarge::run, baseline: None,
+        about: "send six transactions of 100 MB to a local pump at once, at each --round-trip" },
     Benchmark { name: "grpcpull", run: grpcpull::run, baseline: None,
         about: "read by PullBinlogs what grpcwrite wrote, or the first --num transactions of the \
                 pump" },
@@ -188,6 +198,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "regions", run: growth::regions, baseline: None,
         about: "a pump captures from a tenth of --num idle regions, then from all, each for \
                 --duration or 10 s" },
+    Benchmark { name: "tenants", run: growth::tenants, baseline: None,
+        about: "a pump in capture mode and a drainer replicate a tenth of --num tables, then all, \
+                each in its own region: writes, DDLs, idling, lag and a restart" },
     Benchmark { name: "copy", run: upkeep::copy, baseline: None,
         about: "a drainer copies --num rows from the real cluster in $BINLOG_CLUSTER; then \
                 Dumpling and a parallel load do" },

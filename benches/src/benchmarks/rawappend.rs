@@ -12,6 +12,7 @@ use parking_lot::{Condvar, Mutex};
 use rustix::fs::{FallocateFlags, fallocate};
 use zstd::zstd_safe::{self, CCtx, CParameter};
 
+use crate::compression;
 use crate::latency::Latencies;
 use crate::load;
 use crate::process::Meter;
@@ -102,6 +103,7 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let (transactions, bytes) = done?.into_iter().fold((0, 0), |(a, b), (c, d)| (a + c, b + d));
     let report = Report::new("rawappend", transactions, bytes, &meter.usage()?);
     Ok(report
+        .with_write_amplification(compression::ratio(options)?)
         .with_latency(latencies.summary())
         .with("writes/batch", 2.0 * transactions as f64 / batches.max(1) as f64))
 }

@@ -70,6 +70,32 @@ fn engine_benchmarks_print_a_report_each() {
 }
 
 #[test]
+fn rounds_end_with_the_median_and_the_range_of_each_figure() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = ["--benchmarks=rawappend,fillsync", "--rounds=3", "--num=200", "--threads=4"];
+    let reports = run(dir.path(), &arguments);
+    let (rounds, [_, summary]) = reports.split_last_chunk().unwrap();
+    let name = "speed/rawappend";
+    let mut ratios = Vec::from_iter(rounds.iter().skip(1).step_by(2).map(|it| figure(it, name)));
+    ratios.sort_by(f64::total_cmp);
+    let spread = ["min", "median", "max"].map(|at| summary["figures"][name][at].as_f64().unwrap());
+    assert_eq!(ratios, spread, "{summary}");
+}
+
+#[test]
+fn only_the_default_payload_compresses_like_recorded_sysbench_binlogs() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixture = concat!("--fixture=", env!("CARGO_MANIFEST_DIR"), "/../testdata/sysbench");
+    for (argument, is_similar) in
+        [("--value-size=1024", true), ("--value-size=16384", true), ("--payload=synthetic", false)]
+    {
+        let reports = run(dir.path(), &["--benchmarks=compress", fixture, argument]);
+        let ratio = figure(&reports[0], "compressed size/recorded");
+        assert_eq!((0.75..1.25).contains(&ratio), is_similar, "{argument}: {ratio}");
+    }
+}
+
+#[test]
 fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
     let dir = tempfile::tempdir().unwrap();
     let pump = format!("--pump={}", sibling("pump").display());
@@ -116,15 +142,18 @@ fn a_reader_gets_every_transaction_through_all_phases_of_a_soak() {
 #[ignore = "needs a server: ./dev test --all"]
 fn the_benchmarks_of_growth_measure_two_sizes() {
     let dir = tempfile::tempdir().unwrap();
-    let reports =
-        run(dir.path(), &["--benchmarks=keyless,tables,regions", "--num=200", "--duration=1"]);
-    for (report, name) in reports.iter().zip(["MariaDB s", "median look s", "pump MB"]) {
+    let reports = run(
+        dir.path(),
+        &["--benchmarks=keyless,tables,regions,tenants", "--num=200", "--duration=1"],
+    );
+    let names = ["MariaDB s", "median look s", "pump MB", "lag max ms"];
+    for (report, name) in reports.iter().zip(names) {
         assert!(
             figure(report, name) > 0.0 && figure(report, &format!("{name} at a tenth")) > 0.0,
             "{report}"
         );
     }
-    assert_eq!(reports.len(), 3);
+    assert_eq!(reports.len(), 4);
 }
 
 #[test]

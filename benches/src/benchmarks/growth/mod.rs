@@ -3,7 +3,9 @@
 mod dropped_column;
 mod keyless;
 mod regions;
+mod schema;
 mod tables;
+mod tenants;
 
 use crate::process::Meter;
 use crate::report::Report;
@@ -26,6 +28,10 @@ pub(super) fn regions(session: &mut Session) -> anyhow::Result<Report> {
 
 pub(super) fn tables(session: &mut Session) -> anyhow::Result<Report> {
     compare("tables", session, tables::measure)
+}
+
+pub(super) fn tenants(session: &mut Session) -> anyhow::Result<Report> {
+    compare("tenants", session, tenants::measure)
 }
 
 fn compare(

@@ -10,6 +10,7 @@ use super::phases::{Activity, CALM, MINUTES, PHASES, Phase, RETENTION_MINUTES, R
 use super::samples::{FOLLOWERS, Sample};
 use crate::latency::{Latencies, Percentiles};
 use crate::plot::{self, Panel};
+use crate::summary;
 
 /// The plot has one percentile for each of these parts of a minute.
 const POINTS_PER_MINUTE: f64 = 6.0;
@@ -60,6 +61,17 @@ impl Results<'_> {
         size * (at.written_transactions - expired.map_or(0.0, |sample| sample.written_transactions))
     }
 
+    /// The worst p99 of the phases that copy a backlog, divided by the median p99 of all others.
+    fn backlog_penalty(&self) -> f64 {
+        let p99s = |copies_backlog| {
+            let phases = PHASES
+                .iter()
+                .filter(move |phase| (phase.activity == Activity::CatchUp) == copies_backlog);
+            phases.map(|phase| millis(self.percentiles(&phase.minutes).p99))
+        };
+        max_of(p99s(true)) / summary::median(p99s(false).collect())
+    }
+
     pub(super) fn figures(&self) -> Vec<(String, f64)> {
         let calm = millis(self.percentiles(&CALM.minutes).p99);
         let mut figures = Vec::new();
@@ -86,6 +98,7 @@ impl Results<'_> {
         }
         let memory = self.memory_before(CALM.minutes.end);
         figures.extend([
+            ("backlog p99/median p99 of the other phases".to_owned(), self.backlog_penalty()),
             ("memory MB at minute 10".to_owned(), memory / 1e6),
             ("memory at the end/at minute 10".to_owned(), self.memory_before(MINUTES) / memory),
             ("most WAL MB".to_owned(), max_of(self.samples.iter().map(|one| one.wal_bytes / 1e6))),
