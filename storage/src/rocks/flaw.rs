@@ -79,17 +79,15 @@ impl Flaw {
         Ok(file)
     }
 
-    /// Backs up the bytes that the repair will truncate, and returns the path of the backup. The
-    /// bytes may have been durable after all: a synced sector that the disk has lost at the end of
-    /// a file looks like a torn write.
-    fn back_up_torn_end(&self) -> Result<PathBuf, Error> {
-        let Flaw { path, offset, .. } = self;
-        let copy = path
-            .with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
+    /// Copies the file from `offset` on to the sibling `name`, and returns the path of the copy.
+    fn back_up(&self, offset: u64, name: impl FnOnce(&str) -> String) -> Result<PathBuf, Error> {
+        let copy = self
+            .path
+            .with_file_name(name(&self.path.file_name().unwrap_or_default().to_string_lossy()));
         let save = || {
-            let mut from = File::open(path)?;
+            let mut from = File::open(&self.path)?;
             let mut to = File::create(&copy)?;
-            from.seek(SeekFrom::Start(*offset))?;
+            from.seek(SeekFrom::Start(offset))?;
             io::copy(&mut from, &mut to).and_then(|_| to.sync_all())
         };
         save().map_err(file_error(&copy))?;
@@ -104,15 +102,25 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
     }
     for flaw in flaws {
         if flaw.kind == FlawKind::TornEnd {
-            let copy = flaw.back_up_torn_end()?;
+            // These bytes may have been durable after all: a synced sector that the disk has lost
+            // at the end of a file looks like a torn write.
+            let copy = flaw.back_up(flaw.offset, |name| format!("cut-off-{name}"))?;
             tracing::warn!(
                 file = %flaw.path.display(), flaw.offset, copy = %copy.display(),
                 "cutting off writes that a power failure has interrupted"
             );
         } else {
-            tracing::error!(%flaw, "correcting a flipped bit. Nothing is lost, but check the disk \
-                and the memory of this machine");
+            // Larger damage can pass for a single bit, and RocksDB deletes the file after recovery.
+            // The suffix keeps the copy from being taken for a file of the database.
+            let copy = flaw.back_up(0, |name| format!("original-{name}.bak"))?;
+            tracing::error!(%flaw, original = %copy.display(), "correcting a flipped bit. Check \
+                the disk and the memory of this machine, and then delete the original");
         }
+    }
+    if !flaws.is_empty() {
+        binlog_disk::sync_dir(dir).map_err(file_error(dir))?;
+    }
+    for flaw in flaws {
         flaw.mend(&flaw.path).and_then(|file| file.sync_all()).map_err(file_error(&flaw.path))?;
     }
     Ok(())

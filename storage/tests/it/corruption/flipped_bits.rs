@@ -186,3 +186,24 @@ fn a_reader_needs_only_one_copy_of_meta() {
         }
     }
 }
+
+#[test]
+fn the_original_of_a_corrected_file_is_kept() {
+    let original = crashed_store();
+    let intact = Store::open_read_only(original.path()).unwrap();
+    let manifest = |path: &PathBuf| path.to_string_lossy().contains("/MANIFEST-");
+    let manifest = files(original.path()).into_iter().find(manifest).unwrap();
+    for file in [newest(original.path(), "log"), manifest] {
+        let dir = copy_of(&original);
+        let name = file.file_name().unwrap().to_str().unwrap();
+        flip_bit(&dir.path().join(name), 100);
+        let damaged = std::fs::read(dir.path().join(name)).unwrap();
+        // The second start must not mistake the copy for a file of the store.
+        for _ in 0..2 {
+            let opened = Store::open(dir.path(), options()).inspect(barrier);
+            assert_eq!(outcome(opened, &intact, name), "unharmed");
+        }
+        let kept = std::fs::read(dir.path().join(format!("original-{name}.bak"))).unwrap();
+        assert!(kept == damaged, "{name}");
+    }
+}
