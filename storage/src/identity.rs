@@ -93,10 +93,10 @@ impl StoreIdentity {
         })
     }
 
-    /// Adds the stamp of a store with this identity to `batch`, in the newest format.
+    /// Adds the stamp of a store with this identity to `batch`, in the current format.
     fn put_stamp(&self, required_features: u64, batch: &mut Batch<'_>) {
         let stamp = meta::Stamp {
-            format: meta::FORMAT,
+            format: meta::format_for(required_features),
             ignorable_features: 0,
             required_features,
             uuid: self.uuid,
@@ -159,11 +159,12 @@ impl StoreIdentity {
             batch.put(Cf::Meta, key, value);
             cursor.advance();
         }
-        if identity.format < meta::FORMAT {
-            identity.format = meta::FORMAT;
+        let features = *identity.features.lock();
+        if identity.format < meta::format_for(features) {
+            identity.format = meta::format_for(features);
             // Existing entries stay readable. The new format prevents earlier versions, which
             // cannot read the new entries, from opening the store.
-            identity.put_stamp(*identity.features.lock(), &mut batch);
+            identity.put_stamp(features, &mut batch);
         }
         identity.incarnation += 1;
         batch.put(Cf::Meta, meta::NODE_ID, &checked::encode(identity.node_id.as_str().as_bytes()));

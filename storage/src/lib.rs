@@ -56,7 +56,7 @@
 //! | column family | content |
 //! |---|---|
 //! | `bundle` | the small prewrites and the commits of a batch, in one compressed entry |
-//! | `pending` | large prewrites, in fragments |
+//! | `pending` | prewrites of 8 KiB or more, in compressed fragments |
 //! | `commit` | commit markers that are not in a bundle |
 //! | `log` | records |
 //! | `schema` | the schema history |

@@ -59,11 +59,11 @@ pub struct Tuning {
     /// anyway, the threshold is half this value. A restart replays about this much of the
     /// write-ahead log. Default: 160 MiB.
     pub prewrite_flush_bytes: usize,
-    /// The size of the cache for payloads of new prewrites. When a transaction commits and its
+    /// The size of the cache for payloads of small prewrites. When a transaction commits and its
     /// payload is not cached, the store reads it back. Default: 32 MiB.
     pub payload_cache_bytes: usize,
-    /// The size of a fragment. Between two fragments of a large transaction, the store commits
-    /// small writes. Default: 1 MiB.
+    /// The size of a fragment, the unit in which a large transaction is compressed, stored and read.
+    /// Default: 1 MiB.
     pub fragment_bytes: usize,
     /// The size limit of a batch. Prewrites larger than half this size are written one fragment at
     /// a time. Default: 8 MiB.

@@ -1,4 +1,4 @@
-//! Holds the state that the threads of a store share: the writer, the flusher and the readers.
+//! Holds the state that the threads of a store share: the writer, its workers and the readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};

@@ -30,9 +30,8 @@ use binlog_types::{CommitTs, StartTs, varint};
 use bytes::Bytes;
 use static_assertions::const_assert_eq;
 
-use super::packed::{self, Compressor};
 use super::reader::Reader;
-use super::{FormatError, checksum};
+use super::{FormatError, checksum, packed};
 
 const FORMAT: u8 = 2;
 const HEADER_LEN: usize = 12;
@@ -110,7 +109,7 @@ impl BundleBuilder {
     }
 
     /// Encodes the value, and starts an empty bundle.
-    pub(crate) fn finish(&mut self, compressor: &mut Compressor) -> &[u8] {
+    pub(crate) fn finish(&mut self) -> &[u8] {
         let out = &mut self.out;
         out.clear();
         out.extend_from_slice(&[FORMAT, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
@@ -124,7 +123,7 @@ impl BundleBuilder {
         out[4..8].copy_from_slice(&checksum.to_be_bytes());
         self.body.extend_from_slice(&self.extras);
         if !self.body.is_empty() {
-            compressor.append_packed(&self.body, out);
+            packed::append_compressed(&self.body, out);
         }
         self.clear();
         &self.out
@@ -274,7 +273,7 @@ mod tests {
             for (start_ts, commit_ts, extra) in &commits {
                 builder.add_commit(*start_ts, *commit_ts, extra);
             }
-            let mut value = builder.finish(&mut Compressor::default()).to_vec();
+            let mut value = builder.finish().to_vec();
             prop_assert_eq!(builder.bytes(), 0);
             let mut expected: Records =
                 records.into_iter().map(|(start, record)| (StartTs::new(start), record)).collect();
@@ -315,7 +314,7 @@ mod tests {
         builder.add_prewrite(StartTs::new(7), b"se", b"ven");
         builder.add_prewrite(StartTs::new(5), b"fi", b"ve");
         builder.add_commit(StartTs::new(6), CommitTs::new(8), b"six");
-        let mut value = builder.finish(&mut Compressor::default()).to_vec();
+        let mut value = builder.finish().to_vec();
         *value.last_mut().unwrap() ^= 1;
         let contents = decode_directory(&value).unwrap();
         assert_eq!(contents.prewrites, [StartTs::new(7), StartTs::new(5)]);
@@ -333,13 +332,13 @@ mod tests {
             let start = (n << 18) + 400_000_000 * second;
             builder.add_commit(StartTs::new(start), CommitTs::new(start + (9 << 18)), &[]);
         }
-        let length = builder.finish(&mut Compressor::default()).len();
+        let length = builder.finish().len();
         assert!(length < 900, "{length}");
     }
 
     #[test]
     fn a_newer_format_is_refused() {
-        let mut value = BundleBuilder::default().finish(&mut Compressor::default()).to_vec();
+        let mut value = BundleBuilder::default().finish().to_vec();
         value[0] = 3;
         assert_eq!(read(&value), Err(FormatError::Newer { found: 3, supported: 2 }));
     }
@@ -352,7 +351,7 @@ mod tests {
         }
         let checksum = checksum(&value[..4], &value[8..]);
         value[4..8].copy_from_slice(&checksum.to_be_bytes());
-        value.extend_from_slice(Compressor::default().pack(b"\0\0\0\x05seven\0\0\0\x04five"));
+        value.extend_from_slice(&packed::pack(b"\0\0\0\x05seven\0\0\0\x04five"));
         let expected =
             [(StartTs::new(5), Bytes::from("five")), (StartTs::new(7), Bytes::from("seven"))];
         assert_eq!(read(&value), Ok((expected.to_vec(), Vec::new())));

@@ -60,7 +60,6 @@ fn no_stored_bytes_make_a_decoder_panic() {
     };
     let mut prewrite = Vec::new();
     let mut lost = Vec::new();
-    let mut compressor = packed::Compressor::default();
     record::encode(&header, b"key", &rows, &mut prewrite);
     let range = Range { after: CommitTs::new(5), through: CommitTs::new(9) };
     marker::encode_lost(range, &mut lost);
@@ -68,8 +67,9 @@ fn no_stored_bytes_make_a_decoder_panic() {
     bundle.add_prewrite(StartTs::new(300), &prewrite, &[]);
     bundle.add_commit(StartTs::new(200), CommitTs::new(400), b"extra");
     let seeds = [
-        bundle.finish(&mut compressor).to_vec(),
-        compressor.pack(&prewrite).to_vec(),
+        bundle.finish().to_vec(),
+        packed::pack(&prewrite),
+        record::encode_compressed(&header, b"key", &rows),
         checked::encode(&meta::encode_ranges(&[range])),
         checked::encode(&[0; 44]),
         prewrite,

@@ -13,7 +13,14 @@ use super::reader::Reader;
 /// 2. Small prewrites are in `bundle`, many in one entry. The store compresses all prewrites
 ///    itself.
 /// 3. Commits are in `bundle`, too.
-pub(crate) const FORMAT: u32 = 3;
+/// 4. A record in `pending` or `log` may have a compressed payload.
+pub(crate) const FORMAT: u32 = 4;
+
+/// The format of a store with these required features. Captured records use nothing from format 4,
+/// so their store stays readable by versions that know only format 3.
+pub(crate) fn format_for(required_features: u64) -> u32 {
+    if required_features & CAPTURED == 0 { FORMAT } else { 3 }
+}
 
 /// Required feature: the records are captured from TiKV, not built from binlogs. Earlier versions
 /// must not open such a store: after a crash, their readers would silently skip missing records.
@@ -94,7 +101,7 @@ impl Stamp {
         let ignorable_features = r.u64()?;
         let required_features = r.u64()?;
         if required_features & !KNOWN_FEATURES != 0 {
-            return Err(FormatError::Newer { found: format + 1, supported: FORMAT });
+            return Err(FormatError::Newer { found: FORMAT + 1, supported: FORMAT });
         }
         let mut uuid = StoreUuid::default();
         uuid.0.copy_from_slice(r.bytes(16)?);

@@ -21,6 +21,7 @@
 
 pub(crate) mod bundle;
 pub(crate) mod checked;
+mod compression;
 #[cfg(test)]
 pub(crate) mod fuzz;
 pub(crate) mod keys;

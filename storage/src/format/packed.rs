@@ -1,7 +1,9 @@
-//! Compresses the values in `pending`, and the body of a [`bundle`](super::bundle).
+//! Encodes the envelope of a value in `pending`, and of the body of a [`bundle`](super::bundle): a
+//! checksum and optional compression.
 //!
-//! RocksDB's compression of the write-ahead log is off. Instead, the store compresses each value
-//! once, before writing it. The small prewrites of a batch are compressed together.
+//! RocksDB's WAL compression is off, because the store compresses prewrites before it writes them.
+//! A bundle is compressed as a whole. In `pending`, the [`record`] has a compressed payload, and the
+//! envelope only adds the checksum. Up to store format 3, the envelope compressed that record.
 //!
 //! ```text
 //! 0  format u8 = 2     1 is an uncompressed `record`, which earlier versions wrote
@@ -13,92 +15,51 @@
 //! ```
 
 use std::borrow::Cow;
-use std::cell::RefCell;
 
 use static_assertions::const_assert_eq;
-use zstd::zstd_safe::{self, CCtx, CParameter, DCtx};
 
 use super::reader::Reader;
-use super::record;
-use super::{FormatError, checksum};
+use super::{FormatError, checksum, compression, record};
 
 const FORMAT: u8 = 2;
 const HEADER_LEN: usize = 12;
 const_assert_eq!(HEADER_LEN, 1 + 1 + 2 + 4 + 4);
 const UNCOMPRESSED: u8 = 0;
 const ZSTD: u8 = 1;
-/// zstd's fastest regular level. On rows it compresses nearly as well as the default level, in half
-/// the time.
-const ZSTD_LEVEL: i32 = 1;
-/// The longest uncompressed body that a reader accepts. Everything that the store writes is
-/// shorter, even the longest key with the largest fragment.
-const MAX_BODY_LEN: usize = 256 << 20;
 
-thread_local! {
-    /// A new context takes longer than a small bundle.
-    static DECOMPRESSOR: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
+/// Appends `raw` in an envelope, compressed if that saves space.
+pub(crate) fn append_compressed(raw: &[u8], out: &mut Vec<u8>) {
+    append(raw, out, |out| compression::compress(raw, out));
 }
 
-/// Compresses values. Reuses the zstd context and the output buffer.
-pub(crate) struct Compressor {
-    context: CCtx<'static>,
-    out: Vec<u8>,
+/// Returns `raw` in an envelope, uncompressed.
+pub(crate) fn wrap(raw: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(HEADER_LEN + raw.len());
+    append(raw, &mut out, |_| false);
+    out
 }
 
-impl std::fmt::Debug for Compressor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Compressor").field("room", &self.out.capacity()).finish_non_exhaustive()
-    }
-}
-
-impl Default for Compressor {
-    fn default() -> Self {
-        let mut context = CCtx::create();
-        // This fails only if zstd does not know the level. Then zstd uses its default level.
-        let _ = context.set_parameter(CParameter::CompressionLevel(ZSTD_LEVEL));
-        Compressor { context, out: Vec::new() }
-    }
-}
-
-impl Compressor {
-    /// Encodes `raw` as a value.
-    pub(crate) fn pack(&mut self, raw: &[u8]) -> &[u8] {
-        let mut out = std::mem::take(&mut self.out);
-        out.clear();
-        self.append_packed(raw, &mut out);
-        self.out = out;
-        &self.out
-    }
-
-    /// Encodes `raw` as a value, at the end of `out`.
-    pub(crate) fn append_packed(&mut self, raw: &[u8], out: &mut Vec<u8>) {
-        let start = out.len();
-        out.extend_from_slice(&[FORMAT, ZSTD, 0, 0, 0, 0, 0, 0]);
-        let length = u32::try_from(raw.len()).expect("values are much shorter than 4 GiB");
-        out.extend_from_slice(&length.to_be_bytes());
-        let codec = compress(&mut self.context, raw, out);
-        let value = &mut out[start..];
-        value[1] = codec;
-        let checksum = checksum(&value[..4], &value[8..]);
-        value[4..8].copy_from_slice(&checksum.to_be_bytes());
-    }
-}
-
-/// Appends `raw`, compressed if that is shorter. Returns the codec.
-fn compress(context: &mut CCtx<'static>, raw: &[u8], out: &mut Vec<u8>) -> u8 {
+/// `compress` either appends the compressed body, or returns `false`.
+fn append(raw: &[u8], out: &mut Vec<u8>, compress: impl FnOnce(&mut Vec<u8>) -> bool) {
     let start = out.len();
-    out.reserve(zstd_safe::compress_bound(raw.len()));
-    // With a cursor, zstd writes into the vector's spare capacity, which need not be zeroed first.
-    let mut end = std::io::Cursor::new(&mut *out);
-    end.set_position(start as u64);
-    match context.compress2(&mut end, raw) {
-        Ok(length) if length < raw.len() => ZSTD,
-        _ => {
-            out.truncate(start);
-            out.extend_from_slice(raw);
-            UNCOMPRESSED
-        }
+    out.extend_from_slice(&[FORMAT, ZSTD, 0, 0, 0, 0, 0, 0]);
+    let length = u32::try_from(raw.len()).expect("values are much shorter than 4 GiB");
+    out.extend_from_slice(&length.to_be_bytes());
+    if !compress(out) {
+        out[start + 1] = UNCOMPRESSED;
+        out.extend_from_slice(raw);
     }
+    let value = &mut out[start..];
+    let checksum = checksum(&value[..4], &value[8..]);
+    value[4..8].copy_from_slice(&checksum.to_be_bytes());
+}
+
+/// Returns `raw` in an envelope, compressed if that saves space.
+#[cfg(test)]
+pub(crate) fn pack(raw: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    append_compressed(raw, &mut out);
+    out
 }
 
 /// Returns the record in a value of `pending`. Early versions of the store wrote the record
@@ -130,19 +91,7 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
     r.bytes(extension)?;
     let body = match codec {
         UNCOMPRESSED => Cow::Borrowed(r.0),
-        ZSTD if length <= MAX_BODY_LEN => {
-            // Check the header's length against the zstd frame's before allocating the buffer.
-            let frame_size = zstd_safe::get_frame_content_size(r.0);
-            if !matches!(frame_size, Ok(Some(size)) if size == length as u64) {
-                return Err(FormatError::Corrupt("its length is not the one in its header"));
-            }
-            let mut out = Vec::with_capacity(length);
-            DECOMPRESSOR
-                .with_borrow_mut(|context| context.decompress(&mut out, r.0))
-                .map_err(|_| FormatError::Corrupt("it cannot be decompressed"))?;
-            Cow::Owned(out)
-        }
-        ZSTD => return Err(FormatError::Corrupt("it is too long when decompressed")),
+        ZSTD => Cow::Owned(compression::decompress(r.0, length)?),
         codec => {
             return Err(FormatError::Newer { found: u32::from(codec), supported: u32::from(ZSTD) });
         }
@@ -167,8 +116,9 @@ mod tests {
             at in any::<proptest::sample::Index>(), bit in 0..8,
         ) {
             let raw = raw.repeat(times);
-            let mut compressor = Compressor::default();
-            let packed = compressor.pack(&raw).to_vec();
+            let wrapped = wrap(&raw);
+            prop_assert_eq!(&*unpack(&wrapped).unwrap(), &raw[..]);
+            let packed = pack(&raw);
             prop_assert!(packed.len() <= HEADER_LEN + raw.len());
             let unpacked = unpack(&packed).unwrap().into_owned();
             prop_assert_eq!(unpacked, raw);
@@ -190,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_wrong_length_is_refused() {
-        let mut bytes = Compressor::default().pack(&[7; 500]).to_vec();
+        let mut bytes = pack(&[7; 500]);
         for length in [499_u32, 501, u32::MAX] {
             bytes[8..12].copy_from_slice(&length.to_be_bytes());
             let checksum = checksum(&bytes[..4], &bytes[8..]);
@@ -202,7 +152,7 @@ mod tests {
     #[test]
     fn plain_records_are_read_and_newer_formats_are_refused() {
         assert_eq!(unpack_pending(&[1, 2, 3]).unwrap().as_ref(), &[1, 2, 3]);
-        let packed = Compressor::default().pack(b"abc").to_vec();
+        let packed = pack(b"abc");
         assert_eq!(unpack_pending(&packed).unwrap().as_ref(), b"abc");
         assert_eq!(unpack_pending(&[]), Err(FormatError::Corrupt("it ends too early")));
         assert_eq!(unpack(&[1, 2, 3]), Err(FormatError::Corrupt("it is not compressed")));

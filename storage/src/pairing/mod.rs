@@ -126,6 +126,8 @@ pub struct Pairing {
     recovered_below: u64,
     /// Whether recovered prewrites still wait for the first timestamp from the oracle.
     awaits_first_offer: bool,
+    /// See [`Pairing::has_backlog`].
+    has_backlog: bool,
     /// The size of all cached payloads.
     cached_bytes: usize,
     cached_bytes_limit: usize,
@@ -156,6 +158,7 @@ impl Pairing {
             lost_outcomes: BTreeMap::new(),
             recovered_below: 0,
             awaits_first_offer: false,
+            has_backlog: false,
             cached_bytes: 0,
             cached_bytes_limit,
         }
@@ -224,8 +227,7 @@ impl Pairing {
     /// Call this only after all writes so far are synced, and repeat it until it returns `None`.
     /// The watermark never stops between records with the same commit_ts.
     pub fn advance(&mut self, max_bytes: u64) -> Option<Advance> {
-        let oldest_unresolved = self.oldest_unresolved_number();
-        let target = self.candidates.take_reached(oldest_unresolved);
+        let target = self.update_target();
         let mut records: Vec<FinishedRecord> = Vec::new();
         let mut bytes = 0;
         let mut reached = target;
@@ -264,16 +266,24 @@ impl Pairing {
         }
         let has_moved = reached > self.watermark;
         self.watermark = self.watermark.max(reached);
+        self.has_backlog = self.watermark < target;
         (has_moved || !records.is_empty()).then_some(Advance { watermark: self.watermark, records })
     }
 
     /// Whether the last [`Pairing::advance`] has stopped at its limit of bytes.
     pub(crate) fn has_backlog(&self) -> bool {
-        self.watermark < self.backlog_end()
+        self.has_backlog
     }
 
-    /// How far the watermark may go now.
-    pub(crate) fn backlog_end(&self) -> CommitTs {
+    /// Computes how far the watermark may advance. Call this only after all writes so far are
+    /// synced.
+    pub(crate) fn update_target(&mut self) -> CommitTs {
+        let oldest_unresolved = self.oldest_unresolved_number();
+        self.candidates.take_reached(oldest_unresolved)
+    }
+
+    /// The last result of [`Pairing::update_target`].
+    pub(crate) fn target(&self) -> CommitTs {
         self.candidates.reached()
     }
 

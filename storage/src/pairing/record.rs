@@ -16,8 +16,7 @@ pub struct PrewriteInfo {
     pub payload_len: u64,
     /// The CRC-32 of the first fragment of the payload.
     pub checksum: u32,
-    /// The payload, if it has only one fragment and the cache has room. Otherwise the store reads
-    /// it back.
+    /// The payload, if it is in a bundle and the cache has room. Otherwise the store reads it back.
     pub cached_payload: Option<Bytes>,
 }
 

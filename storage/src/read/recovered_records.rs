@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::Error;
 use crate::format::keys::LogKey;
-use crate::format::record;
+use crate::format::record::{self, DecodedFragment};
 use crate::pairing::Pairing;
 use crate::pairing::record::{FinishedRecord, RecordKind};
 use crate::read::prewrite_reader::{self, PrewriteReader};
@@ -99,10 +99,10 @@ impl RecoveredRecords {
             .map(|fragment| {
                 let value = prewrite_reader.read_fragment(db, start_ts, info.location, fragment)?;
                 let position = || prewrite_reader::position(start_ts, info.location, fragment);
-                let (header, _, payload) =
-                    record::verify(&value).map_err(|error| error.with_position(position))?;
+                let DecodedFragment { header, payload, .. } =
+                    record::decode(&value).map_err(|error| error.with_position(position))?;
                 let extra = if fragment == 0 { extra_bytes.clone() } else { Bytes::new() };
-                Ok(header.fragment(commit_ts, start_ts, extra, value.slice_ref(payload)))
+                Ok(header.fragment(commit_ts, start_ts, extra, payload))
             })
             .collect()
     }

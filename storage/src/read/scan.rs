@@ -1,5 +1,6 @@
 //! Reads the records of a range from the column family `log`.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use binlog_types::{CommitTs, Fragment, Range, RecordId, StartTs};
 
 use crate::Error;
 use crate::format::keys::LogKey;
-use crate::format::record;
+use crate::format::{FormatError, record};
 use crate::read::arena::Arena;
 use crate::rocks::{Cf, Db, ReadPattern};
 use crate::shared::Shared;
@@ -218,8 +219,14 @@ impl Scan {
                 self.at_end = true;
                 return Ok(());
             }
+            let found = found.map(|(key, value)| (key, record::split(value)));
             // An upper bound on [`Fragment::size`], which `take_buffered` uses to limit a batch.
-            let size = found.as_ref().map_or(0, |(_, value)| record::HEADER_LEN + value.len());
+            let size = match &found {
+                Some((_, Ok((_, extra, payload)))) => {
+                    2 * record::HEADER_LEN + extra.len() + payload.len()
+                }
+                _ => 0,
+            };
             if at_record_start {
                 // Everything below the next record is complete, even if that record turns out to be
                 // corrupt.
@@ -237,9 +244,11 @@ impl Scan {
                 }
                 self.continue_after(record.id());
                 cursor.seek(&self.next_key.encode());
-            } else if let Some((key, value)) = found {
+            } else if let Some((key, parts)) = found {
                 bytes += size;
-                let fragment = decode(&db, key, value, &mut self.arena)?;
+                let fragment = parts
+                    .and_then(|parts| decode(key, parts, &mut self.arena))
+                    .map_err(|error| with_file(error, &db, key))?;
                 self.check_no_fragment_missing(&key)?;
                 if fragment.last {
                     self.continue_after(key.record());
@@ -299,12 +308,21 @@ fn decode_key(key: &[u8]) -> Result<LogKey, Error> {
     LogKey::decode(key).map_err(|error| error.with_position(|| format!("log key {key:02x?}")))
 }
 
-fn decode(db: &Db, key: LogKey, value: &[u8], arena: &mut Arena) -> Result<Fragment, Error> {
-    let (header, extra, payload) = record::verify(value).map_err(|error| {
-        error.with_position(|| {
-            let file = db.file_of(Cf::Log, &key.encode());
-            format!("{} ({})", position(&key), file.as_deref().unwrap_or("in memory"))
-        })
-    })?;
-    Ok(header.fragment(key.commit_ts, key.start_ts, arena.copy(extra), arena.copy(payload)))
+fn decode(
+    key: LogKey,
+    (header, extra, payload): (record::Header, &[u8], record::StoredPayload<'_>),
+    arena: &mut Arena,
+) -> Result<Fragment, FormatError> {
+    let payload = match payload.decode(&header)? {
+        Cow::Borrowed(plain) => arena.copy(plain),
+        Cow::Owned(decompressed) => decompressed.into(),
+    };
+    Ok(header.fragment(key.commit_ts, key.start_ts, arena.copy(extra), payload))
+}
+
+fn with_file(error: FormatError, db: &Db, key: LogKey) -> Error {
+    error.with_position(|| {
+        let file = db.file_of(Cf::Log, &key.encode());
+        format!("{} ({})", position(&key), file.as_deref().unwrap_or("in memory"))
+    })
 }

@@ -74,7 +74,7 @@ fn verify_unresolved(shared: &Shared, db: &Db, report: &mut VerifyReport) {
         if let Ok(key) = PendingKey::decode(key)
             && let Ok(value) = packed::unpack_pending(value)
             && let Ok((header, _, payload)) = record::split(&value)
-            && record::payload_checksum(payload) != header.payload_checksum
+            && payload.decode(&header).is_err()
             && shared.pairing.lock().is_unresolved(key.start_ts)
         {
             let PendingKey { start_ts, fragment } = key;

@@ -8,7 +8,7 @@ use crate::Error;
 use crate::format::keys::PendingKey;
 use crate::format::location::PrewriteLocation;
 use crate::format::packed;
-use crate::format::record::{self, Header};
+use crate::format::record::{self, Header, StoredPayload};
 use crate::pairing::record::PrewriteInfo;
 use crate::read::prewrite_reader;
 use crate::recovery::salvage::{OnUnreadable, Unreadable, UnreadableKind};
@@ -27,7 +27,7 @@ impl FoundPrewrite {
         location: PrewriteLocation,
         header: &Header,
         key: &[u8],
-        payload: &[u8],
+        payload: StoredPayload<'_>,
     ) -> Self {
         let info = PrewriteInfo {
             schema_version: header.schema_version,

@@ -67,7 +67,7 @@ impl DbSettings {
         compaction_speed::limit(&mut options);
         // Otherwise the last reader of a memtable or a file frees it, and that may be the writer.
         options.set_avoid_unnecessary_blocking_io(true);
-        // Only one thread writes batches, so turn off the optimisations for several writers.
+        // Concurrent writes are rare and never share a memtable, so do not optimize for them.
         options.set_allow_concurrent_memtable_write(false);
         options.set_enable_write_thread_adaptive_yield(false);
         // Sync new files in small steps. Otherwise a sync of the write-ahead log would wait for a

@@ -29,7 +29,7 @@ impl Store {
             ("open_transactions".to_owned(), pairing.count_above_watermark() as u64),
             ("open_transactions_limit".to_owned(), shared.tuning.max_tracked_transactions as u64),
             ("held_payload_bytes".to_owned(), pairing.payload_cache_bytes() as u64),
-            ("catching_up".to_owned(), u64::from(shared.watermark() < pairing.backlog_end())),
+            ("catching_up".to_owned(), u64::from(shared.watermark() < pairing.target())),
             ("gaps".to_owned(), pairing.gap_count() as u64),
             ("commits_ahead".to_owned(), pairing.commits_ahead() as u64),
             (

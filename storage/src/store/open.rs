@@ -19,8 +19,6 @@ use crate::recovery::salvage::{self, UnreadableKind};
 use crate::rocks::{Db, DbSettings, Durability};
 use crate::shared::Shared;
 use crate::stored_gaps::StoredGaps;
-use crate::write::flusher::Flusher;
-use crate::write::log_writer::LogWriter;
 use crate::write::writer::Writer;
 use crate::{Error, Options, Tuning};
 
@@ -116,7 +114,6 @@ impl Store {
         );
         let Options { clock, sync, mut tuning, retention, .. } = options;
         tuning.rewrite_after = Some(tuning.rewrite_after(retention));
-        let log_writer = LogWriter::new(Arc::clone(&db), tuning.failpoints.clone());
         let shared = Arc::new(Shared::new(
             Arc::clone(&db),
             identity,
@@ -130,11 +127,7 @@ impl Store {
             stored_gaps,
             None,
         ));
-        let flusher = Flusher::start(Arc::clone(&shared), Arc::clone(&db))?;
-        let mut writer = Writer::new(Arc::clone(&shared), db, log_writer, flusher);
-        // A crash loses the newest records in `log`. Write them again before readers can use the
-        // store. A backlog above the stored watermark waits for the first timestamp of the oracle.
-        writer.advance()?;
+        let writer = Writer::recover(&shared, &db)?;
         let writer_thread = std::thread::Builder::new()
             .name("binlog-writer".to_owned())
             .spawn(move || writer.run())

@@ -18,11 +18,14 @@ impl Store {
     ///
     /// Writes are idempotent. A write that contradicts earlier ones fails with [`Error::Conflict`]
     /// or [`Error::LateCommit`]. Such a failure does not affect the other writes.
+    ///
+    /// This call does not wait for the disk, but it compresses payloads of 8 KiB to 4 MiB, which
+    /// takes a few milliseconds per MiB.
     pub fn submit(&self, writes: Vec<(u64, Write)>, callback: &Arc<dyn WriteCallback>) {
         if writes.is_empty() {
             return;
         }
-        let group = WriteGroup::new(Arc::clone(callback), writes);
+        let group = WriteGroup::new(Arc::clone(callback), writes, &self.shared().tuning);
         if self.shared().recovered_records.is_some() {
             return group.refuse(&Error::ReadOnly);
         }

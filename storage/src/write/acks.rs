@@ -8,7 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crate::metrics::Counters;
-use crate::{Error, Write, WriteCallback, WriteResult};
+use crate::write::fragments::{self, PackedPrewrite};
+use crate::{Error, Tuning, Write, WriteCallback, WriteResult};
 
 type TokenResults = Vec<(u64, WriteResult)>;
 
@@ -40,54 +41,58 @@ impl Drop for PendingAck {
     }
 }
 
+/// A write on its way to a batch.
+pub(crate) struct PendingWrite {
+    pub(super) ack: PendingAck,
+    pub(super) write: Write,
+    /// The fragments of a prewrite, once they are compressed.
+    pub(super) packed: Option<PackedPrewrite>,
+}
+
 /// Writes of one caller that the writer thread has not handled yet.
 pub(crate) struct WriteGroup {
     callback: Arc<dyn WriteCallback>,
-    writes: VecDeque<(u64, Write)>,
+    writes: VecDeque<(u64, Write, Option<PackedPrewrite>)>,
 }
 
 impl WriteGroup {
-    pub(crate) fn new(callback: Arc<dyn WriteCallback>, writes: Vec<(u64, Write)>) -> Self {
-        WriteGroup { callback, writes: writes.into() }
-    }
-
-    /// Wraps a single write in a group, so that it can be deferred.
-    pub(crate) fn of_one(mut ack: PendingAck, write: Write) -> Option<Self> {
-        ack.0
-            .take()
-            .map(|(callback, token)| WriteGroup { callback, writes: [(token, write)].into() })
+    /// Compresses the medium-sized prewrites, on the calling thread.
+    pub(crate) fn new(
+        callback: Arc<dyn WriteCallback>,
+        writes: Vec<(u64, Write)>,
+        tuning: &Tuning,
+    ) -> Self {
+        let pack = |(token, write)| {
+            let packed = fragments::pack_if_medium(&write, tuning);
+            (token, write, packed)
+        };
+        WriteGroup { callback, writes: writes.into_iter().map(pack).collect() }
     }
 
     pub(crate) fn len(&self) -> usize {
         self.writes.len()
     }
 
-    /// The writes that the writer has not taken yet.
-    pub(crate) fn writes(&self) -> impl Iterator<Item = &Write> {
-        self.writes.iter().map(|(_, write)| write)
-    }
-
     /// Delivers `error` for all writes, in one call.
     pub(crate) fn refuse(mut self, error: &Error) {
-        let results = self.writes.drain(..).map(|(token, _)| (token, Err(error.clone()))).collect();
-        self.callback.completed(results);
+        let results = self.writes.drain(..).map(|(token, ..)| (token, Err(error.clone())));
+        self.callback.completed(results.collect());
     }
 }
 
 impl Iterator for WriteGroup {
-    type Item = (PendingAck, Write);
+    type Item = PendingWrite;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.writes
-            .pop_front()
-            .map(|(token, write)| (PendingAck::new(&self.callback, token), write))
+        let (token, write, packed) = self.writes.pop_front()?;
+        Some(PendingWrite { ack: PendingAck::new(&self.callback, token), write, packed })
     }
 }
 
 impl Drop for WriteGroup {
     fn drop(&mut self) {
         if !self.writes.is_empty() {
-            deliver_panic(&self.callback, self.writes.drain(..).map(|(token, _)| token));
+            deliver_panic(&self.callback, self.writes.drain(..).map(|(token, ..)| token));
         }
     }
 }

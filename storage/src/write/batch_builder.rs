@@ -1,7 +1,7 @@
 //! Builds a batch: compares each write with earlier binlogs of its transaction, and adds what is
 //! new.
 
-use binlog_types::{CommitTs, StartTs, Ts};
+use binlog_types::{CommitTs, StartTs};
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 
@@ -9,7 +9,6 @@ use crate::format::bundle::BundleBuilder;
 use crate::format::keys::{BundleId, LogKey, PendingKey, bundle_key, commit_key};
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 use crate::format::marker::{self, MarkerKind};
-use crate::format::packed::Compressor;
 use crate::format::record;
 use crate::pairing::actions::{
     CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
@@ -19,19 +18,11 @@ use crate::pairing::{Pairing, record as pairing_record};
 use crate::rocks::{Batch, Cf, Db};
 use crate::shared::Shared;
 use crate::write::bundles;
-use crate::write::fragments::{PreparedFragments, PrewriteFragment};
+use crate::write::fragments::{Fragments, PackedPrewrite, SizeClass, check_ts};
 use crate::{Commit, Error, Prewrite, Write, WriteResult};
 
-/// The longest primary key, in bytes. This is four times TiKV's limit.
-const MAX_KEY_LEN: usize = 32 << 10;
 /// The maximum length of a commit's extra bytes. TiDB puts the primary key in them.
-const MAX_EXTRA_LEN: usize = MAX_BUNDLED_LEN;
-/// The largest number of fragments of a transaction.
-const MAX_FRAGMENTS: usize = 1 << 20;
-
-/// Prewrites up to this length, including the key, count as small. Many small prewrites share one
-/// entry, called a bundle.
-const MAX_BUNDLED_LEN: usize = 64 << 10;
+const MAX_EXTRA_LEN: usize = 64 << 10;
 /// The size at which a bundle is closed. To read one of its prewrites, the store must read the
 /// whole bundle.
 const MAX_BUNDLE_BYTES: usize = 256 << 10;
@@ -41,7 +32,6 @@ const MAX_BUNDLE_BYTES: usize = 256 << 10;
 pub(crate) struct Buffers {
     value: Vec<u8>,
     bundle_builder: BundleBuilder,
-    compressor: Compressor,
 }
 
 /// A batch that is ready to be written.
@@ -108,9 +98,13 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
     }
 
     /// Checks a write, and adds what has to be stored. An error affects only this write.
-    pub(crate) fn add_write(&mut self, write: Write) -> WriteResult {
+    pub(crate) fn add_write(
+        &mut self,
+        write: Write,
+        packed: Option<PackedPrewrite>,
+    ) -> WriteResult {
         match write {
-            Write::Prewrite(prewrite) => self.add_new_prewrite(prewrite),
+            Write::Prewrite(prewrite) => self.add_prewrite(&prewrite, packed),
             Write::Commit(commit) => self.add_commit(commit, IfLate::RecordGap),
             Write::CommitUnlessLate(commit) => self.add_commit(commit, IfLate::ChangeNothing),
             Write::Rollback(start_ts) => self.add_rollback(start_ts),
@@ -152,82 +146,76 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         }
     }
 
-    fn add_new_prewrite(&mut self, prewrite: Prewrite) -> WriteResult {
-        self.check_transaction_limit()?;
-        self.add_prewrite(prewrite, &PreparedFragments::default())
+    fn add_prewrite(&mut self, prewrite: &Prewrite, packed: Option<PackedPrewrite>) -> WriteResult {
+        let written = packed.as_ref().map_or(0, |packed| packed.written);
+        // The writer has checked the limit for a large prewrite before its first fragment.
+        if written == 0 {
+            check_transaction_limit(self.shared, &self.pairing)?;
+        }
+        let fragments = Fragments::of(prewrite, &self.shared.tuning)?;
+        if fragments.size_class == SizeClass::Small {
+            return self.add_to_bundle(prewrite, &fragments.get(0).0);
+        }
+        let start_ts = prewrite.start_ts;
+        let location = PrewriteLocation::Fragments(fragments.count);
+        let checksum =
+            packed.as_ref().map_or_else(|| fragments.get(0).0.payload_checksum, |it| it.checksum);
+        let is_new = self.register_prewrite(prewrite, location, checksum).inspect_err(|_| {
+            bundles::delete_fragments(start_ts, written, &mut self.batch);
+        })?;
+        if is_new {
+            // A large prewrite skips the packer only if its transaction is known. Then it is new
+            // only if its own commit has overtaken it, which TiDB never causes.
+            let packed = packed.unwrap_or_else(|| fragments.pack_all());
+            self.prewrite_bytes += packed.written_bytes;
+            for (fragment, value) in (written..).zip(&packed.values) {
+                self.prewrite_bytes += value.len();
+                self.batch.put(Cf::Pending, &PendingKey { start_ts, fragment }.encode(), value);
+            }
+        }
+        Ok(())
     }
 
-    /// Whether any binlog of the transaction is known.
-    pub(crate) fn knows(&self, start_ts: StartTs) -> bool {
-        self.pairing.knows(start_ts)
+    fn add_to_bundle(&mut self, prewrite: &Prewrite, header: &record::Header) -> WriteResult {
+        let Prewrite { start_ts, key, payload, .. } = prewrite;
+        let id = self.bundle_for_prewrite(*start_ts);
+        if self.register_prewrite(
+            prewrite,
+            PrewriteLocation::Bundle(id),
+            header.payload_checksum,
+        )? {
+            record::encode(header, key, &[], &mut self.buffers.value);
+            self.buffers.bundle_builder.add_prewrite(*start_ts, &self.buffers.value, payload);
+            self.shared.bundles.lock().count_entry(id);
+        }
+        Ok(())
     }
 
-    /// Checks a large prewrite before its first fragment is written. Returns the number of
-    /// fragments.
-    pub(crate) fn check_large(&self, prewrite: &Prewrite) -> Result<u32, Error> {
-        self.check_transaction_limit()?;
-        count_fragments(prewrite, self.shared.tuning.fragment_bytes)
-    }
-
-    /// Adds a prewrite without checking the limit on tracked transactions.
-    pub(crate) fn add_prewrite(
+    /// Adds a prewrite to the pairing state. Returns `false` if it is a duplicate.
+    fn register_prewrite(
         &mut self,
-        prewrite: Prewrite,
-        prepared: &PreparedFragments,
-    ) -> WriteResult {
-        let fragment_bytes = self.shared.tuning.fragment_bytes.max(1);
-        let fragments = count_fragments(&prewrite, fragment_bytes)?;
-        let Prewrite { start_ts, schema_version, ddl, key, payload } = &prewrite;
-        let is_small =
-            fragments == 1 && record::HEADER_LEN + key.len() + payload.len() <= MAX_BUNDLED_LEN;
-        let location = if is_small {
-            PrewriteLocation::Bundle(self.bundle_for_prewrite(*start_ts))
-        } else {
-            PrewriteLocation::Fragments(fragments)
-        };
-        let first = PrewriteFragment::cut(&prewrite, fragment_bytes, 0);
+        prewrite: &Prewrite,
+        location: PrewriteLocation,
+        checksum: u32,
+    ) -> Result<bool, Error> {
+        let Prewrite { start_ts, schema_version, ddl, key, payload } = prewrite;
+        // Reading a prewrite back from `pending` needs no decompression, so it is not worth caching.
+        let is_bundled = matches!(location, PrewriteLocation::Bundle(_));
         let info = PrewriteInfo {
             schema_version: *schema_version,
             ddl: *ddl,
             has_key: !key.is_empty(),
             location,
             payload_len: payload.len() as u64,
-            checksum: first.header.payload_checksum,
-            cached_payload: (fragments == 1).then(|| payload.clone()),
+            checksum,
+            cached_payload: is_bundled.then(|| payload.clone()),
         };
-        let now = self.shared.clock.monotonic();
-        match self.pairing.add_prewrite(*start_ts, info, now) {
-            Ok(PrewriteAction::Store) => {}
-            Ok(PrewriteAction::AlreadyStored) => {
-                self.duplicates += 1;
-                return Ok(());
-            }
-            Err(error) => {
-                bundles::delete_fragments(*start_ts, prepared.written, &mut self.batch);
-                return Err(error);
-            }
+        let action = self.pairing.add_prewrite(*start_ts, info, self.shared.clock.monotonic())?;
+        match action {
+            PrewriteAction::Store => self.shared.counters.payload_bytes.add(payload.len()),
+            PrewriteAction::AlreadyStored => self.duplicates += 1,
         }
-        self.shared.counters.payload_bytes.add(payload.len());
-        if let PrewriteLocation::Bundle(id) = location {
-            record::encode_head(&first.header, key, &mut self.buffers.value);
-            self.buffers.bundle_builder.add_prewrite(*start_ts, &self.buffers.value, payload);
-            self.shared.bundles.lock().count_entry(id);
-            return Ok(());
-        }
-        if let Some(value) = &prepared.last_value {
-            let key = PendingKey { start_ts: *start_ts, fragment: prepared.written };
-            self.prewrite_bytes += value.len();
-            self.batch.put(Cf::Pending, &key.encode(), value);
-            return Ok(());
-        }
-        self.put_fragment(*start_ts, first);
-        for sequence in 1..fragments {
-            self.put_fragment(
-                *start_ts,
-                PrewriteFragment::cut(&prewrite, fragment_bytes, sequence),
-            );
-        }
-        Ok(())
+        Ok(action == PrewriteAction::Store)
     }
 
     /// Returns the bundle for a small prewrite.
@@ -252,39 +240,6 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
             self.prewrite_bytes += put_bundle(self.shared, id, self.buffers, &mut self.batch);
         }
         *self.open_bundle.get_or_insert_with(|| self.shared.bundles.lock().begin())
-    }
-
-    fn put_fragment(&mut self, start_ts: StartTs, fragment: PrewriteFragment<'_>) {
-        let value = fragment.pack(&mut self.buffers.value, &mut self.buffers.compressor);
-        self.prewrite_bytes += value.len();
-        let key = PendingKey { start_ts, fragment: fragment.header.sequence };
-        self.batch.put(Cf::Pending, &key.encode(), value);
-    }
-
-    /// Fails if the store tracks too many transactions: the transactions above the watermark, plus
-    /// gaps.
-    fn check_transaction_limit(&self) -> Result<(), Error> {
-        let transactions = self.pairing.count_above_watermark();
-        let gaps = self.pairing.gap_count();
-        let limit = self.shared.tuning.max_tracked_transactions;
-        if transactions + gaps < limit {
-            return Ok(());
-        }
-        if gaps > limit / 2 {
-            return Err(Error::TooManyGaps { gaps });
-        }
-        let commits_ahead = self.pairing.commits_ahead();
-        if commits_ahead > limit / 2 {
-            return Err(Error::TooFarAhead {
-                commits: commits_ahead,
-                oracle_ts: self.pairing.oracle_ts(),
-            });
-        }
-        let oldest = self.pairing.unresolved(1, self.shared.clock.monotonic());
-        // If every prewrite has an outcome, this batch moves the watermark, which makes room.
-        oldest.first().map_or(Ok(()), |oldest| {
-            Err(Error::WatermarkStuck { oldest: oldest.start_ts, age: oldest.age, transactions })
-        })
     }
 
     fn add_commit(&mut self, commit: Commit, if_late: IfLate) -> WriteResult {
@@ -438,36 +393,29 @@ fn put_bundle(
         buffers.bundle_builder.clear();
         return 0;
     }
-    let value = buffers.bundle_builder.finish(&mut buffers.compressor);
+    let value = buffers.bundle_builder.finish();
     batch.put(Cf::Bundle, &bundle_key(id), value);
     value.len()
 }
 
-/// Checks the lengths of a prewrite. Returns its number of fragments.
-fn count_fragments(prewrite: &Prewrite, fragment_bytes: usize) -> Result<u32, Error> {
-    let Prewrite { start_ts, key, payload, .. } = prewrite;
-    check_ts(start_ts.ts())?;
-    if key.len() > MAX_KEY_LEN {
-        return Err(Error::invalid(format!(
-            "transaction {start_ts}: its primary key has {} bytes, more than TiKV accepts",
-            key.len()
-        )));
+/// Fails if the store tracks too many transactions: the transactions above the watermark, plus gaps.
+pub(super) fn check_transaction_limit(shared: &Shared, pairing: &Pairing) -> Result<(), Error> {
+    let transactions = pairing.count_above_watermark();
+    let gaps = pairing.gap_count();
+    let limit = shared.tuning.max_tracked_transactions;
+    if transactions + gaps < limit {
+        return Ok(());
     }
-    let count = payload.len().div_ceil(fragment_bytes.max(1)).max(1);
-    match u32::try_from(count) {
-        Ok(fragments) if count <= MAX_FRAGMENTS => Ok(fragments),
-        _ => Err(Error::invalid(format!(
-            "transaction {start_ts}: its payload is too long ({} bytes)",
-            payload.len()
-        ))),
+    if gaps > limit / 2 {
+        return Err(Error::TooManyGaps { gaps });
     }
-}
-
-/// Timestamps are positive and have at most 63 bits, because etcd, MySQL and Go clients store them
-/// as signed numbers.
-fn check_ts(ts: Ts) -> Result<(), Error> {
-    if ts == Ts::ZERO || ts > Ts::MAX {
-        return Err(Error::invalid(format!("{ts} is not a timestamp")));
+    let commits_ahead = pairing.commits_ahead();
+    if commits_ahead > limit / 2 {
+        return Err(Error::TooFarAhead { commits: commits_ahead, oracle_ts: pairing.oracle_ts() });
     }
-    Ok(())
+    let oldest = pairing.unresolved(1, shared.clock.monotonic());
+    // If every prewrite has an outcome, this batch moves the watermark, which makes room.
+    oldest.first().map_or(Ok(()), |oldest| {
+        Err(Error::WatermarkStuck { oldest: oldest.start_ts, age: oldest.age, transactions })
+    })
 }

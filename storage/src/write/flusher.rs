@@ -1,8 +1,9 @@
-//! Flushes memtables on a separate thread, so that the writer need not wait.
+//! The flusher's job: flushes memtables, and deletes the prewrites and commits that this makes
+//! obsolete.
 //!
 //! The flusher works in cycles. Each cycle has these steps:
 //!
-//! 1. Flush the column family `log`. The records that the writer has put there before the cycle are
+//! 1. Flush the column family `log`. The records that the copier has put there before the cycle are
 //!    now durable.
 //! 2. Delete the prewrites and markers of exactly these records: first large prewrites, then
 //!    entries of bundles, then markers in `commit`. So no marker is deleted before its prewrite.
@@ -24,13 +25,7 @@
 //! The deletions need no sync. If a power failure loses them, recovery writes the same records
 //! under the same keys again. Any failure poisons the store.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::JoinHandle;
-
 use binlog_types::CommitTs;
-use parking_lot::{Condvar, Mutex};
 
 use crate::Error;
 use crate::failpoint::FailPoint;
@@ -40,7 +35,7 @@ use crate::format::{checked, meta};
 use crate::rocks::{Batch, Cf, Db, Durability};
 use crate::shared::Shared;
 use crate::write::bundles::{self, ObsoleteEntries};
-use crate::write::log_writer::DeleteAfterFlush;
+use crate::write::copier::DeleteAfterFlush;
 
 /// RocksDB writes one batch at a time, so commits wait for each batch of deletions. This is about
 /// 400 of them.
@@ -48,19 +43,18 @@ const DELETION_BATCH_BYTES: usize = 4 << 10;
 
 /// What to do in one cycle.
 #[derive(Debug, Default)]
-pub(crate) struct Cycle {
+pub(super) struct Cycle {
     /// The prewrites and markers to delete after `log` is flushed.
-    pub(crate) deletions: Vec<DeleteAfterFlush>,
+    pub(super) deletions: Vec<DeleteAfterFlush>,
     /// Whether to flush the other column families, too.
-    pub(crate) flush_others: bool,
+    pub(super) flush_others: bool,
     /// The watermark to store after `log` is flushed, if the store has captured records.
-    pub(crate) captured_through: Option<CommitTs>,
-    /// Whether the writer is copying a backlog.
-    pub(crate) has_backlog: bool,
+    pub(super) captured_through: Option<CommitTs>,
+    /// Whether the copier is copying a backlog.
+    pub(super) has_backlog: bool,
 }
 
-/// Runs a cycle on the calling thread.
-pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), Error> {
+pub(super) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), Error> {
     let Cycle { deletions, flush_others, captured_through, has_backlog } = cycle;
     let failpoints = shared.failpoints();
     failpoints.hit(FailPoint::BeforeLogFlush)?;
@@ -146,84 +140,4 @@ fn delete_in_batches<T>(
         }
     }
     db.write(batch, Durability::Logged)
-}
-
-#[derive(Default)]
-struct CycleState {
-    is_running: Mutex<bool>,
-    ended: Condvar,
-}
-
-/// A handle to the flusher thread, which runs at most one cycle at a time.
-pub(crate) struct Flusher {
-    cycles: Option<Sender<Cycle>>,
-    cycle_state: Arc<CycleState>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Flusher {
-    pub(crate) fn start(shared: Arc<Shared>, db: Arc<Db>) -> Result<Self, Error> {
-        let (cycles, received_cycles) = channel();
-        let cycle_state = Arc::new(CycleState::default());
-        let thread_state = Arc::clone(&cycle_state);
-        let thread = std::thread::Builder::new()
-            .name("binlog-flusher".to_owned())
-            .spawn(move || run_cycles(&shared, &db, &received_cycles, &thread_state))
-            .map_err(|error| Error::Internal {
-                action: "start its flusher thread",
-                message: error.to_string(),
-            })?;
-        Ok(Flusher { cycles: Some(cycles), cycle_state, thread: Some(thread) })
-    }
-
-    pub(crate) fn has_running_cycle(&self) -> bool {
-        *self.cycle_state.is_running.lock()
-    }
-
-    /// Waits until no cycle is running.
-    pub(crate) fn wait_until_idle(&self) {
-        let mut is_running = self.cycle_state.is_running.lock();
-        while *is_running {
-            self.cycle_state.ended.wait(&mut is_running);
-        }
-    }
-
-    /// Starts a cycle. No other cycle may be running.
-    pub(crate) fn start_cycle(&self, cycle: Cycle) {
-        *self.cycle_state.is_running.lock() = true;
-        let sent = self.cycles.as_ref().is_some_and(|cycles| cycles.send(cycle).is_ok());
-        if !sent {
-            // The thread has ended, so it cannot reset `is_running`. Without this,
-            // `wait_until_idle` would never return.
-            *self.cycle_state.is_running.lock() = false;
-        }
-    }
-}
-
-impl Drop for Flusher {
-    fn drop(&mut self) {
-        self.cycles = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-fn run_cycles(shared: &Shared, db: &Db, cycles: &Receiver<Cycle>, cycle_state: &CycleState) {
-    for cycle in cycles {
-        if shared.health.check().is_ok() {
-            let result = catch_unwind(AssertUnwindSafe(|| run_cycle(shared, db, &cycle)));
-            let result = result.unwrap_or_else(|_| {
-                Err(Error::Internal {
-                    action: "flush",
-                    message: "the flusher thread panicked".to_owned(),
-                })
-            });
-            if let Err(error) = result {
-                shared.health.poison(&error);
-            }
-        }
-        *cycle_state.is_running.lock() = false;
-        cycle_state.ended.notify_all();
-    }
 }

@@ -1,25 +1,34 @@
-//! Stores binlogs. One thread, the writer, does this batch by batch:
+//! The write path.
 //!
-//! 1. The writer takes all writes from the `queue`. If it expects more writes soon, it waits up to
-//!    4 ms for them.
-//! 2. `batch_builder` checks them against the pairing state. It packs small prewrites and commits
-//!    into a bundle (`bundles`).
+//! In binlog mode, every TiDB commit waits for one thread, the `writer`. So that thread does group
+//! commit and little else. Work that grows with a payload or with a backlog runs on other threads.
+//!
+//! ```text
+//!  caller ──► queue ──► writer ──► WAL, fsync ──► acknowledgement
+//!                        │  ▲
+//!                        ├──┼─► packer    compresses and writes a large prewrite
+//!                        ├──┼─► copier    copies committed records into `log`
+//!                        └──┴─► flusher   flushes `log`, then deletes prewrites and commits
+//! ```
+//!
+//! 1. The caller compresses a medium-sized prewrite (`fragments`), and puts it into the `queue`.
+//! 2. The writer takes all queued writes. `batch_builder` checks them against the pairing state,
+//!    and packs the small prewrites and the commits into a bundle (`bundles`).
 //! 3. `committer` syncs the batch and acknowledges the writes (`acks`).
-//! 4. `log_writer` copies the records that the watermark can now cover into the column family
-//!    `log`. Then `writer` advances the watermark.
+//! 4. `pipeline` hands the records that the watermark can now cover to the `copier`, and starts the
+//!    `flusher` when the memtables are full.
 //!
-//! A second thread, the `flusher`, writes memtables to files, and then deletes prewrites and
-//! commits. A third one compresses the `fragments` of a large prewrite, and ends with it.
+//! The packer, the copier and the flusher are each a `worker`. Only the writer changes the pairing
+//! state or gives them jobs, so they need no coordination among themselves.
 
 pub(crate) mod acks;
-mod backlog_pause;
-pub(crate) mod batch_builder;
+mod batch_builder;
 pub(crate) mod bundles;
-pub(crate) mod committer;
-pub(crate) mod flusher;
-pub(crate) mod fragments;
-pub(crate) mod log_writer;
-mod pace;
+mod committer;
+mod copier;
+mod flusher;
+mod fragments;
+mod pipeline;
 pub(crate) mod queue;
-mod round;
+mod worker;
 pub(crate) mod writer;

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::mpsc::SyncSender;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use binlog_types::{CommitTs, Fragment};
 use parking_lot::{Condvar, Mutex};
@@ -23,7 +23,7 @@ pub(crate) enum WriterCommand {
         complete_through: CommitTs,
         reply: SyncSender<Result<(), Error>>,
     },
-    /// Try to advance the watermark, because a timestamp was offered.
+    /// Try to advance the watermark, because a timestamp was offered or a worker has finished a job.
     Advance,
     /// Forget the gaps at or below this commit_ts, the new safe point.
     ForgetGaps(CommitTs),
@@ -37,8 +37,6 @@ struct State {
     /// The number of writes in `commands`.
     writes: usize,
     is_closed: bool,
-    /// Ends the running or the next [`Queue::wait_for_write`].
-    is_interrupted: bool,
     /// Set while the writer sleeps. Wake the writer once this many writes are queued, or for an
     /// urgent command. Waking it earlier would waste a system call.
     wake_at_writes: Option<usize>,
@@ -104,32 +102,9 @@ impl Queue {
             group_wait.record_wait(!timed_out);
         }
         state.wake_at_writes = None;
-        group_wait.last_batch_writes = std::mem::take(&mut state.writes);
-        std::mem::take(&mut state.commands)
-    }
-
-    /// Returns when there is a write, after [`Queue::interrupt_wait`], or after `timeout`.
-    pub(crate) fn wait_for_write(&self, timeout: Duration) {
-        let end = Instant::now() + timeout;
-        let mut state = self.state.lock();
-        while state.writes == 0 && !state.is_interrupted && Instant::now() < end {
-            state.wake_at_writes = Some(1);
-            self.ready.wait_until(&mut state, end);
+        if state.writes > 0 {
+            group_wait.last_batch_writes = std::mem::take(&mut state.writes);
         }
-        state.wake_at_writes = None;
-        state.is_interrupted = false;
-    }
-
-    /// Tells the writer that it has other work than writes.
-    pub(crate) fn interrupt_wait(&self) {
-        self.state.lock().is_interrupted = true;
-        self.ready.notify_one();
-    }
-
-    /// Takes all commands without waiting.
-    pub(crate) fn take_now(&self) -> VecDeque<WriterCommand> {
-        let mut state = self.state.lock();
-        state.writes = 0;
         std::mem::take(&mut state.commands)
     }
 
@@ -208,13 +183,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interruption_ends_one_wait_even_if_it_comes_first() {
+    fn a_wake_up_without_writes_does_not_reset_the_expected_batch_size() {
         let queue = Queue::default();
-        queue.interrupt_wait();
-        queue.wait_for_write(Duration::from_secs(3600));
-        let begun = Instant::now();
-        queue.wait_for_write(Duration::from_millis(5));
-        assert!(begun.elapsed() >= Duration::from_millis(5));
+        let mut group_wait = GroupCommitWait { last_batch_writes: 64, ..Default::default() };
+        assert!(queue.push(WriterCommand::Advance).is_ok());
+        assert_eq!(queue.take(&mut group_wait).len(), 1);
+        assert_eq!(group_wait.plan_wait(0).in_flight, 64);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! After a stall of the watermark, no write waits until the whole backlog is in `log`.
+//! After a watermark stall, writes do not wait for the copy of the backlog, unless they outrun it.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use crate::support::{
     Row, commit, crash_image, eventually, metric, prewrite, prewrite_of, rollback, rows, unsynced,
 };
 
-const RECORD_BYTES: usize = 128 << 10;
+const RECORD_BYTES: usize = 16 << 10;
 const RECORDS_PER_STEP: usize = 16;
 const RECORDS: usize = 8 * RECORDS_PER_STEP;
 /// More than half a batch, so the store writes it one fragment at a time.
@@ -60,9 +60,9 @@ impl WriteCallback for Answers {
     }
 }
 
-/// A store whose writer waits before each step of a backlog, until the test lets it go on.
+/// A store whose copier blocks before each step of a backlog, until the test releases it.
 struct CatchingUp {
-    /// Takes a reason for the step to fail. Without the sender, the writer no longer waits.
+    /// Takes a reason for the step to fail. Without the sender, the copier no longer blocks.
     permits: Sender<Option<String>>,
     step_begins: Receiver<()>,
     store: Store,
@@ -108,20 +108,26 @@ impl CatchingUp {
         answers
     }
 
-    /// Runs one step with these writes, and returns the results that arrive before the next step.
-    fn step_with(&self, writes: Vec<Write>) -> Vec<WriteResult> {
+    /// Submits writes, and waits for their results while the copier stays blocked.
+    fn write(&self, writes: Vec<Write>) -> Vec<WriteResult> {
+        let count = writes.len();
         let answers = self.submit(writes);
+        (0..count).map(|_| answers.recv_timeout(PATIENCE).unwrap()).collect()
+    }
+
+    /// Lets the copier finish its step, and waits until the next one begins.
+    fn step(&self) {
         self.permits.send(None).unwrap();
         self.step_begins.recv_timeout(PATIENCE).unwrap();
-        answers.try_iter().collect()
     }
 }
 
 #[test]
-fn all_large_prewrites_pass_after_one_step_and_survive_a_crash() {
+fn large_prewrites_pass_during_a_step_and_survive_a_crash() {
     let catching_up = CatchingUp::before_first_step();
     let large = large_records(3);
-    assert_eq!(catching_up.step_with(prewrites(&large)), vec![Ok(()); 3]);
+    assert_eq!(catching_up.write(prewrites(&large)), vec![Ok(()); 3]);
+    catching_up.step();
     assert_eq!(rows(&catching_up.store).len(), RECORDS_PER_STEP);
 
     let image = crash_image(catching_up.dir.path());
@@ -141,26 +147,37 @@ fn all_large_prewrites_pass_after_one_step_and_survive_a_crash() {
 }
 
 #[test]
-fn writes_that_arrive_with_the_end_of_the_stall_pass_after_one_step() {
-    // Together, these small prewrites fill more than one batch.
-    let small = Vec::from_iter((1000..1009).map(|start| record(start, RECORD_BYTES)));
-    for records in [large_records(2), small] {
+fn writes_that_arrive_with_the_end_of_the_stall_wait_for_no_step() {
+    // Together, these prewrites fill more than one batch.
+    let medium = Vec::from_iter((1000..1009).map(|start| record(start, RECORD_BYTES)));
+    for records in [large_records(2), medium] {
         let catching_up = CatchingUp::stalled();
         let writes = [rollback(STALLING)].into_iter().chain(prewrites(&records));
-        let answers = catching_up.submit(writes.collect());
-        catching_up.step_begins.recv_timeout(PATIENCE).unwrap();
-        catching_up.step_with(Vec::new());
-        assert_eq!(Vec::from_iter(answers.try_iter()), vec![Ok(()); 1 + records.len()]);
+        assert_eq!(catching_up.write(writes.collect()), vec![Ok(()); 1 + records.len()]);
+        assert_eq!(rows(&catching_up.store).len(), 0);
     }
 }
 
 #[test]
-fn the_backlog_shrinks_however_many_large_prewrites_arrive() {
-    let catching_up = CatchingUp::before_first_step();
-    assert_eq!(catching_up.step_with(prewrites(&large_records(8))), vec![Ok(()); 8]);
-    catching_up.step_with(Vec::new());
-    let for_prewrites = 8 * LARGE_BYTES / RECORD_BYTES;
-    assert_eq!(rows(&catching_up.store).len(), 2 * RECORDS_PER_STEP + for_prewrites);
+fn the_backlog_shrinks_however_many_prewrites_arrive() {
+    const FILE_BYTES: usize = RECORDS_PER_STEP * RECORD_BYTES;
+    for bytes in [RECORD_BYTES, LARGE_BYTES] {
+        let catching_up = CatchingUp::before_first_step();
+        for start in (1000..).take(FILE_BYTES / bytes) {
+            assert_eq!(catching_up.write(prewrites(&[record(start, bytes)])), [Ok(())]);
+        }
+        let excess = catching_up.submit(vec![prewrite(2000)]);
+        let too_early = excess.recv_timeout(Duration::from_millis(100));
+        assert!(
+            too_early.is_err(),
+            "after a file's worth of writes, the writer waits for the step"
+        );
+        catching_up.step();
+        assert_eq!(excess.recv_timeout(PATIENCE), Ok(Ok(())));
+        catching_up.step();
+        let copied = rows(&catching_up.store).len();
+        assert_eq!(copied, 4 * RECORDS_PER_STEP, "the second step adds twice the writes");
+    }
 }
 
 #[test]
@@ -175,7 +192,8 @@ fn a_flush_waits_for_the_backlog_and_holds_up_no_prewrite() {
         });
         flush_begins.recv().unwrap();
         for large in large_records(4).chunks(1) {
-            assert_eq!(catching_up.step_with(prewrites(large)), [Ok(())]);
+            assert_eq!(catching_up.write(prewrites(large)), [Ok(())]);
+            catching_up.step();
         }
         assert!(!flush.is_finished());
         catching_up.permits.send(failure.clone()).unwrap();
@@ -222,8 +240,9 @@ fn a_start_restores_what_readers_saw_and_leaves_the_backlog_to_the_running_store
     let catching_up = CatchingUp::before_first_step();
     // The second write stores the watermark of the first step.
     for start in [2000, 2002] {
-        let writes = vec![prewrite(start), rollback(start)];
-        assert_eq!(catching_up.step_with(writes), vec![Ok(()); 2]);
+        let writes = vec![prewrite_of(start, "row".into()), rollback(start)];
+        assert_eq!(catching_up.write(writes), vec![Ok(()); 2]);
+        catching_up.step();
     }
     let image = crash_image(catching_up.dir.path());
 
@@ -240,15 +259,16 @@ fn a_start_restores_what_readers_saw_and_leaves_the_backlog_to_the_running_store
 }
 
 #[test]
-fn the_backlog_shrinks_however_many_small_prewrites_arrive() {
-    let catching_up = CatchingUp::before_first_step();
-    let small = |first| {
-        let records = (first..).take(2 * RECORDS_PER_STEP).map(|start| record(start, RECORD_BYTES));
-        prewrites(&Vec::from_iter(records))
-    };
-    let accepted = [1000, 2000].map(|first| catching_up.step_with(small(first)).len());
-    assert_eq!(accepted, [2 * RECORDS_PER_STEP, 0]);
-    assert!(rows(&catching_up.store).len() >= 2 * accepted[0]);
+fn a_panic_of_the_copier_poisons_the_store_and_loses_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = Store::open(dir.path(), unsynced()).unwrap();
+    let _guard = store.on_watermark(Box::new(|_| panic!("a bug in the layer above")));
+    store.write(prewrite(10)).unwrap();
+    store.write(commit(10, 11)).unwrap();
+    eventually("the store notices", || store.poison_reason().is_some());
+    assert!(store.poison_reason().unwrap().contains("the copier thread panicked"));
+    assert!(store.flush().is_err() && store.close().is_err());
+    assert_eq!(rows(&Store::open(dir.path(), unsynced()).unwrap()), [Row::of(10, 11)]);
 }
 
 /// How many column families have no automatic compactions, by RocksDB's latest record of its options.
@@ -267,7 +287,7 @@ fn families_without_compactions(dir: &TempDir) -> usize {
 fn no_compaction_rewrites_the_prewrites_of_a_backlog() {
     let catching_up = CatchingUp::before_first_step();
     assert_eq!(families_without_compactions(&catching_up.dir), 0);
-    catching_up.step_with(Vec::new());
+    catching_up.step();
     eventually("the compactions wait", || families_without_compactions(&catching_up.dir) == 2);
     let CatchingUp { permits, store, dir, .. } = catching_up;
     drop(permits);
@@ -279,7 +299,7 @@ fn no_compaction_rewrites_the_prewrites_of_a_backlog() {
 #[test]
 fn the_space_of_a_backlog_returns_without_new_writes() {
     let mut options = unsynced();
-    options.tuning = Tuning { log_file_bytes: 4 << 20, ..Tuning::default() };
+    options.tuning = Tuning { log_file_bytes: RECORDS * RECORD_BYTES / 4, ..Tuning::default() };
     let dir = tempfile::tempdir().unwrap();
     let store = Store::open(dir.path(), options).unwrap();
     write_backlog(&store);

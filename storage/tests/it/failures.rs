@@ -244,6 +244,7 @@ fn small_writes_are_committed_between_the_fragments_of_a_large_prewrite() {
     hooked.tuning.failpoints = FailPoints::new({
         let sink = Arc::clone(&sink);
         let handle = Arc::clone(&handle);
+        let order = Arc::clone(&order);
         let passes = AtomicUsize::new(0);
         move |at| {
             if at == FailPoint::AfterFragment {
@@ -256,6 +257,10 @@ fn small_writes_are_committed_between_the_fragments_of_a_large_prewrite() {
                         (6, rollback(30)),
                     ],
                     6 => vec![(7, commit(20, 98))],
+                    7 => {
+                        eventually("the small writes pass", || order.0.lock().unwrap().len() == 2);
+                        vec![]
+                    }
                     _ => vec![],
                 };
                 handle.lock().unwrap().as_ref().unwrap().submit(writes, &sink);
@@ -386,7 +391,7 @@ fn a_failure_between_the_fragments_of_a_large_prewrite_fails_all_waiting_writes(
         let broken = Arc::new(AtomicUsize::new(0));
         move |at| {
             if at == FailPoint::AfterFragment && pieces.fetch_add(1, Ordering::SeqCst) == 3 {
-                // These writes are more than one batch. Some of them must be deferred.
+                // These writes are more than one batch. One is held, and one goes to the packer.
                 let mut first = vec![(2, rollback(10)), (3, prewrite_of(200, large_payload(200)))];
                 first.extend((4..=63).map(|n| (n, prewrite_of(1000 + n, vec![1; 900].into()))));
                 let second =

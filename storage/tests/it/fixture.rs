@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::support::*;
 
 /// The newest format. [`write`] creates its directory.
-const NEWEST: u32 = 3;
+const NEWEST: u32 = 4;
 const SAFE_POINT: u64 = 60;
 const LARGE: u64 = 300;
 const FILLER: u64 = 320;

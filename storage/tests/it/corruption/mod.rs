@@ -2,6 +2,7 @@
 
 mod bundles;
 mod commit_markers;
+mod compressed_records;
 mod flipped_bits;
 mod later_format;
 mod records;
