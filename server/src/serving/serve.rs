@@ -31,9 +31,9 @@ use crate::serving::request_dispatcher::RequestDispatcher;
 use crate::writing::store_writer::StoreWriter;
 
 /// The HTTP/2 flow-control window of one stream. A request sends at most this much in a round trip,
-/// which is 26 MB/s at 20 ms. One that waits for memory buffers as much, because hyper cannot
+/// which is 52 MB/s at 20 ms. One that waits for memory buffers as much, because hyper cannot
 /// widen the window of a single stream later.
-const STREAM_WINDOW: u32 = 512 << 10;
+const STREAM_WINDOW: u32 = 1 << 20;
 /// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests
 /// do not block others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;

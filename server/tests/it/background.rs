@@ -86,8 +86,9 @@ async fn scans_and_pulls_count_their_time_and_do_not_rest_without_writes() {
     }
 }
 
-/// TiDB waits 15 s. At 20 ms, that is 750 round trips for 100 MB. This link is slower, so that the
-/// processor does not decide, and the limit is 400 for 100 MB.
+/// TiDB waits 15 s, or 750 round trips of 20 ms. The memory budget admits two transactions of 100 MB
+/// at a time, so for six to succeed, each needs well under 250 round trips. The limit here is 175.
+/// This link is slower, so that the CPU does not decide.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_transaction_needs_few_round_trips() {
     const ROUND_TRIP: Duration = Duration::from_millis(300);
@@ -95,8 +96,8 @@ async fn a_large_transaction_needs_few_round_trips() {
     let port = pump.addr.rsplit(':').next().unwrap().parse().unwrap();
     let link = FarServer::before_port(port, ROUND_TRIP).unwrap();
     let mut client = Client::connect(&format!("127.0.0.1:{}", link.client().port())).await;
-    let large = prewrite(client.ts().await, 1, 8_000_000);
-    timeout(32 * ROUND_TRIP, client.send(&large)).await.expect("it is too slow").unwrap();
+    let large = prewrite(client.ts().await, 1, 16_000_000);
+    timeout(28 * ROUND_TRIP, client.send(&large)).await.expect("it is too slow").unwrap();
     drop(client);
     pump.stop().await;
 }
