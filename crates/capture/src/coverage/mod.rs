@@ -333,6 +333,10 @@ impl Coverage {
         if self.actions.is_empty() && now >= self.plan_at {
             self.plan_at = now + PLAN_INTERVAL;
             self.plan_actions(now);
+        } else if self.actions.is_empty() {
+            // Refill the free scan slots at once. Otherwise the timer would limit a start to 1,600
+            // regions per second and store.
+            self.subscribe(now);
         }
         self.actions.pop_front()
     }
