@@ -1,8 +1,9 @@
-//! Lets a new memtable reuse the pages of the last one.
+//! Tunes jemalloc so that a new memtable reuses the pages of the previous one.
 //!
-//! By default, jemalloc gives a free run of 8 MiB back to the kernel at once. So each flush would
-//! unmap a memtable, and the writer would take a page fault for every 4 KiB that it stores. With
-//! background threads, jemalloc gives such pages back over ten seconds.
+//! By default, jemalloc returns a free 8 MiB extent to the kernel immediately. Every flush would
+//! therefore unmap a memtable, and the writer would take a page fault for every 4 KiB that it
+//! stores. With background threads enabled, jemalloc releases such pages gradually over ten
+//! seconds.
 
 use std::hint::black_box;
 
@@ -11,7 +12,7 @@ const OVERSIZE_BYTES: usize = 8 << 20;
 
 /// Makes jemalloc keep freed pages for a few seconds, except the pages of very large allocations.
 pub fn keep_freed_pages() {
-    // If the separate arena exists before the threads, it still frees a large request at once.
+    // An oversize arena that is created before the threads still frees large requests immediately.
     drop(black_box(Vec::<u8>::with_capacity(OVERSIZE_BYTES)));
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::warn!(%error, "cannot start the allocator's threads; writes need more CPU");

@@ -1,4 +1,4 @@
-//! Runs work that must leave the processors to the writes, and starts it again after a panic.
+//! Runs background work at a lower CPU priority than writes, and restarts it after a panic.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,26 +10,26 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// The pause after a panic doubles between these limits.
+/// Bounds of the exponential backoff after a panic.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// A write passes several threads, and each may wait until a running thread ends its time slice.
-/// The default slice has milliseconds, whatever the nice value. This is the shortest one that Linux
-/// accepts. Before version 6.12, Linux ignores it.
+/// A write passes through several threads, each of which may have to wait for a running thread's
+/// time slice to end. The default slice lasts milliseconds regardless of the nice value, so we
+/// request the shortest one that Linux accepts. Linux before 6.12 ignores the request.
 const TIME_SLICE: Duration = Duration::from_micros(100);
 
-/// How far a thread gives way to the writes. The number is its nice value.
+/// The scheduling priority of a background thread. The discriminant is its nice value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Priority {
-    /// Keeps a tenth of a busy processor, in short slices. For work that somebody waits for.
+    /// Gets a tenth of a contended CPU, in short slices. For work that something is waiting on.
     Low = 10,
-    /// Uses only spare time, and leaves its processor as soon as another thread wakes up.
+    /// Runs only on an idle CPU, and is preempted as soon as another thread wakes up.
     Lowest = 19,
 }
 
 impl Priority {
-    /// Gives it to the calling thread, and to the threads that this one starts.
+    /// Applies this priority to the calling thread. Threads that it spawns inherit the priority.
     pub fn apply(self) {
         let policy = match self {
             Priority::Low => libc::SCHED_OTHER,
@@ -68,14 +68,14 @@ fn set_scheduling(policy: libc::c_int, nice: i32) -> io::Result<()> {
     }
 }
 
-/// Work with a thread of its own, because a nice value applies to a whole thread.
+/// A task that runs on a dedicated thread, because a nice value applies to a whole thread.
 pub(crate) struct BackgroundThread {
     pub(crate) name: &'static str,
     pub(crate) priority: Priority,
     pub(crate) panics: IntCounter,
 }
 
-/// Tells the work when to end.
+/// The cancellation signal of a background thread.
 pub(crate) struct Stop {
     pub(crate) token: CancellationToken,
     runtime: Handle,
@@ -86,7 +86,7 @@ impl Stop {
         self.token.is_cancelled()
     }
 
-    /// Ends early if the work must stop.
+    /// Sleeps for `pause`, or until the work is canceled.
     pub(crate) fn sleep(&self, pause: Duration) {
         self.runtime.block_on(async {
             tokio::select! {
@@ -100,7 +100,8 @@ impl Stop {
 }
 
 impl BackgroundThread {
-    /// Runs `work` until it returns. It is told to stop with `stop`, or when the caller is aborted.
+    /// Runs `work` until it returns, restarting it after a panic. The work is signaled to stop when
+    /// `stop` is canceled or the calling task is aborted.
     pub(crate) async fn run(
         self,
         stop: &CancellationToken,

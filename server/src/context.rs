@@ -38,7 +38,7 @@ pub(crate) struct Context {
     pub(crate) clock: ClockHandle,
     pub(crate) node: RunningNode,
     pub(crate) store: Store,
-    /// The store with its index and its archive. Readers use this.
+    /// The store together with its index and archive. All readers go through this.
     pub(crate) history: History,
     pub(crate) archive: ArchiveControl,
     pub(crate) saving: Mutex<SavingState>,
@@ -54,10 +54,10 @@ pub(crate) struct Context {
     pub(crate) timestamp_request: Arc<TimestampRequest>,
     pub(crate) schema: SchemaNotifier,
     pub(crate) captured_tables: binlog_catalog::CapturedTables,
-    /// The other pumps at the last poll of [`crate::membership::known_pumps`].
+    /// The other capturing pumps, as of the last poll by [`crate::membership::known_pumps`].
     pub(crate) other_captures: Mutex<OtherCaptures>,
     pub(crate) schema_outline: crate::schema_outline::SchemaOutline,
-    /// Why the capture does not advance. None if it does, or if the pump receives binlogs.
+    /// Why capture is stalled. `None` if it is advancing, or in binlog mode.
     pub(crate) capture_problem: Mutex<Option<String>>,
     /// The last record that the indexer could not decode since the pump started.
     pub(crate) last_undecodable: Mutex<Option<CommitTs>>,
@@ -83,7 +83,7 @@ impl Context {
         self.clock.monotonic().saturating_sub(start)
     }
 
-    /// Why the pump refuses prewrites. None: it accepts them.
+    /// Returns why the pump rejects prewrites, or `None` if it accepts them.
     pub(crate) fn why_not_ready(&self) -> Option<String> {
         if let Some(reason) = self.store.poison_reason() {
             Some(format!("the pump refuses writes until it is restarted: {reason}"))
@@ -163,7 +163,7 @@ impl SchemaNotifier {
         Arc::clone(&self.job_requests)
     }
 
-    /// Returns when somebody has called [`SchemaNotifier::request_poll`].
+    /// Waits for a call to [`SchemaNotifier::request_poll`].
     pub(crate) async fn wait_for_poll_request(&self) {
         self.poll_request.notified().await;
     }
@@ -179,7 +179,7 @@ pub(crate) struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// The pump refuses prewrites when `limit` bytes or fewer are free. 0: never.
+    /// The pump rejects prewrites when at most `limit` bytes are free. 0 disables the check.
     pub(crate) fn new(limit: u64) -> Self {
         DiskSpace {
             available: AtomicU64::new(u64::MAX),
@@ -209,7 +209,7 @@ pub(crate) struct DiskShortage {
 }
 
 impl fmt::Display for DiskShortage {
-    /// Uses the same error text as the Go version of TiDB Binlog.
+    /// Uses the same error text as the Go implementation.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DiskShortage { available, limit } = self;
         write!(f, "no available space, available: {available}, StopWriteAtAvailableSpace: {limit}")
@@ -225,10 +225,10 @@ pub(crate) struct Samples {
     pub(crate) peers: Sample<Vec<Peer>>,
 }
 
-/// What [`crate::retention::saving`] shares with the readers of its copies.
+/// State that [`crate::retention::saving`] shares with the readers of saved copies.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavingState {
-    /// None: the pump has never saved any, or cannot open them.
+    /// `None` if the pump has never saved a copy, or cannot open the copy store.
     pub(crate) copies: Option<Arc<CopyStore>>,
     pub(crate) problem: Option<String>,
 }
@@ -277,7 +277,7 @@ impl GcTrigger {
         true
     }
 
-    /// Returns when somebody has requested a GC run.
+    /// Waits until a GC run is requested.
     pub(crate) async fn wait_for_request(&self) {
         self.request.notified().await;
     }

@@ -1,18 +1,18 @@
-//! The pump's data directory: its locks, the node's name, and the file that keeps the Go version of
-//! TiDB Binlog from starting there.
+//! The pump's data directory: its locks, the node ID, and the file that prevents the Go
+//! implementation of TiDB Binlog ("original" in identifiers) from starting in it.
 //!
 //! ```text
 //! DATA-DIR/.lock        locked while the pump runs
-//! DATA-DIR/.node        the node's name
+//! DATA-DIR/.node        the node ID
 //! DATA-DIR/binlog/      the store
-//! DATA-DIR/archive/     temporary copies of objects of the archive
-//! DATA-DIR/kv/, value/  the files of a pump of the Go version ("the original"), if one ran here
+//! DATA-DIR/archive/     temporary copies of archive objects
+//! DATA-DIR/kv/, value/  the files of a Go pump, if one has run here
 //! ```
 //!
-//! The original cannot read `binlog/`. If it ran here while our pump is only paused, drainers would
-//! miss the binlogs that they have not read yet. So until our pump is offline, `value/` also
-//! contains the *barrier*: a file whose name makes the original's start fail. The original shows
-//! this name in its error.
+//! A Go pump cannot read `binlog/`. If it ran here while this pump is merely paused, drainers would
+//! miss the binlogs that they have not consumed yet. Until this pump is offline, `value/` therefore
+//! also contains the *barrier*: a file whose name makes a Go pump fail at startup, with that name
+//! in its error message.
 
 use std::fs::{self, File};
 use std::io;
@@ -24,7 +24,7 @@ use binlog_types::NodeId;
 
 use crate::Error;
 
-/// The file name of the barrier. The original's error says `parse file
+/// The file name of the barrier. A Go pump fails with `parse file
 /// take-the-other-pump-offline-first.vlog err: …`.
 const BARRIER_NAME: &str = "take-the-other-pump-offline-first.vlog";
 /// The barrier's content, for an operator who opens it.
@@ -61,7 +61,7 @@ impl DataDir {
         Ok(DataDir { path: path.to_owned(), _lock: lock, _original_lock: lock_original(path)? })
     }
 
-    /// Writes the barrier, so that the original cannot start here.
+    /// Writes the barrier, so that a Go pump cannot start in this directory.
     pub(crate) fn block_original(&self) -> Result<(), Error> {
         let barrier = self.path.join("value").join(BARRIER_NAME);
         create_dir(&self.path.join("value"))
@@ -69,7 +69,7 @@ impl DataDir {
             .map_err(Error::file("write", barrier))
     }
 
-    /// Deletes the barrier. Call this once nobody needs the binlogs of the store.
+    /// Deletes the barrier. Call this once the store's binlogs are no longer needed.
     pub(crate) fn unblock_original(&self) -> Result<(), Error> {
         let barrier = self.path.join("value").join(BARRIER_NAME);
         match fs::remove_file(&barrier) {
@@ -99,9 +99,9 @@ impl DataDir {
         &self.path
     }
 
-    /// Returns the node's name. The first start takes the configured name, or `HOSTNAME:PORT`, and
-    /// writes it to `.node`. Later starts read the name from `.node`, so that changed settings do
-    /// not create a second node by accident.
+    /// Returns the node ID. The first start uses the configured ID, or `HOSTNAME:PORT`, and
+    /// persists it in `.node`. Later starts read it from there, so that a configuration change
+    /// cannot accidentally create a second node.
     pub(crate) fn node_id(
         &self,
         configured: Option<&NodeId>,
@@ -140,8 +140,8 @@ impl DataDir {
     }
 }
 
-/// Locks the original's key-value store, if it exists. A running original holds this lock. Its
-/// `.lock` file is not a reliable sign, because Go's garbage collector releases that lock two
+/// Locks the Go pump's key-value store, if there is one. A running Go pump holds this lock. Its
+/// `.lock` file is not a reliable indicator, because Go's garbage collector releases that lock two
 /// minutes after startup.
 fn lock_original(data_dir: &Path) -> Result<Option<FileLock>, Error> {
     let path = data_dir.join("kv/LOCK");

@@ -1,11 +1,11 @@
-//! Why a pump does not start, or stops with an error.
+//! Errors that prevent a pump from starting, or that terminate it.
 
 use std::path::PathBuf;
 
 use binlog_types::{ClusterId, CommitTs, NodeId};
 
-/// An error that ends the process. Each text includes its cause, so there is no separate source.
-/// Errors of single requests are gRPC statuses, see `grpc::status`.
+/// A fatal error. Each message includes its cause, so there is no separate `source`. Per-request
+/// errors are gRPC statuses; see `grpc::status`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -54,16 +54,16 @@ pub enum Error {
         /// The id of the configured cluster.
         configured: ClusterId,
     },
-    /// Binlogs of TiDB and changes captured from TiKV would meet in one store or one cluster.
+    /// Binlog mode and capture mode would be mixed in one store or one cluster.
     #[error(
         "binlogs of TiDB and the capture from TiKV cannot be mixed, because every change would be \
          stored twice; {0}"
     )]
     MixedSources(String),
-    /// The first capture cannot begin.
+    /// Capture cannot start for the first time.
     #[error("cannot capture from TiKV: {0}")]
     Capture(binlog_capture::Error),
-    /// The bucket of the archive refuses the pump.
+    /// The archive's bucket rejects the pump.
     #[error("archive: {0}")]
     Archive(binlog_archive::Error),
     /// The pump cannot listen on its address.
@@ -90,7 +90,7 @@ pub enum Error {
         /// Why it failed.
         cause: binlog_storage::Error,
     },
-    /// The operating system refused something, such as a thread.
+    /// An operating system call failed, such as spawning a thread.
     #[error("cannot {action}: {cause}")]
     System {
         /// What failed, such as `start a service thread`.
@@ -101,14 +101,14 @@ pub enum Error {
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] binlog_cli::tls::TlsError),
-    /// A signal stopped the pump during its start.
+    /// A signal stopped the pump during startup.
     #[error("a signal stopped the pump before it was online")]
     Interrupted,
 }
 
 impl Error {
     /// Whether the pump failed to listen, to fetch its first timestamp or to register. For these
-    /// errors, the Go version of TiDB Binlog exits with 2 instead of 1.
+    /// errors, the Go implementation exits with 2 instead of 1.
     pub fn is_start_failure(&self) -> bool {
         matches!(
             self,
@@ -117,17 +117,17 @@ impl Error {
         )
     }
 
-    /// For `map_err`: wraps an error of a call to the cluster.
+    /// For `map_err`: wraps the error of a cluster call.
     pub(crate) fn cluster(action: &'static str) -> impl FnOnce(binlog_cluster::Error) -> Self {
         move |cause| Error::Cluster { action, cause }
     }
 
-    /// For `map_err`: wraps an error of the store.
+    /// For `map_err`: wraps a store error.
     pub(crate) fn store(action: &'static str) -> impl FnOnce(binlog_storage::Error) -> Self {
         move |cause| Error::Store { action, cause }
     }
 
-    /// For `map_err`: wraps an error of a file.
+    /// For `map_err`: wraps a file error.
     pub(crate) fn file(
         action: &'static str,
         path: impl Into<PathBuf>,
@@ -136,19 +136,21 @@ impl Error {
         move |cause| Error::File { action, path, cause }
     }
 
-    /// For `map_err`: wraps an error of the operating system.
+    /// For `map_err`: wraps an operating system error.
     pub(crate) fn system(action: &'static str) -> impl FnOnce(std::io::Error) -> Self {
         move |cause| Error::System { action, cause }
     }
 }
 
-/// The action of [`Error::Cluster`] when the pump cannot fetch its first timestamp, in the
-/// original's words.
+/// The action of [`Error::Cluster`] when the pump cannot fetch its first timestamp. The wording
+/// matches the Go implementation.
 pub(crate) const FIRST_TSO_ACTION: &str = "fail to get tso from pd";
-/// The action of [`Error::Cluster`] when the pump cannot register, in the original's words.
+/// The action of [`Error::Cluster`] when the pump cannot register. The wording matches the Go
+/// implementation.
 pub(crate) const REGISTER_ACTION: &str = "fail to register node to etcd";
 
-/// An error's text with all its causes. The transport's own text is only "transport error".
+/// Formats an error with its chain of causes. By itself, a transport error only says "transport
+/// error".
 pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

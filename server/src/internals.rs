@@ -1,5 +1,5 @@
-//! Exports the parts of the resolver that do no I/O for `testing/simulation`, and the pump's use of
-//! memory and processors for `benches`.
+//! Exports the resolver's I/O-free parts for `testing/simulation`, and the pump's allocator and CPU
+//! priority tuning for `benches`.
 //!
 //! This module is internal: its items may change in any release.
 

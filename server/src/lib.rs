@@ -1,4 +1,4 @@
-//! The pump: stores the binlogs that TiDB writes, and serves them in order of commit_ts.
+//! The pump: stores the changes of a TiDB cluster, and serves them in commit_ts order.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -8,19 +8,26 @@
 //! drainer ◄──PullBinlogs, Scan── grpc ◄─────────────────── storage
 //! ```
 //!
-//! The storage engine is synchronous and has its own threads. This crate builds the server around
-//! it, with one folder for each job:
+//! In binlog mode the pump is on TiDB's commit path, so every write must be durable with low tail
+//! latency while consumers scan the same store. Commits also arrive out of order, or not at all,
+//! yet consumers need a complete, ordered stream. The pump therefore batches writes into group
+//! commits, runs scans and background tasks at a lower priority, asks TiKV for the outcome of
+//! unresolved prewrites, and serves records only up to the watermark. In capture mode, it obtains
+//! the changes from TiKV by change data capture (CDC) instead.
 //!
-//! - `run` starts and stops all parts. Read it first, for the order of the steps.
+//! The storage engine is synchronous and has its own threads. This crate builds the server around
+//! it, with one module per responsibility:
+//!
+//! - `run` starts and stops all components. Read it first, for the order of the steps.
 //! - `settings` declares and validates the configuration.
 //! - `membership` joins and leaves the cluster.
-//! - `serving` answers gRPC and HTTP.
-//! - `writing` gets changes into the store, and lets the watermark advance.
-//! - `retention` archives and deletes old binlogs.
-//! - `reporting` has the metrics and the page.
-//! - `takeover` reads the data directory of the original's pump.
+//! - `serving` handles gRPC and HTTP requests.
+//! - `writing` writes changes to the store, and advances the watermark.
+//! - `retention` archives and purges old binlogs.
+//! - `reporting` provides the metrics and the status page.
+//! - `takeover` reads the data directory of a pump of PingCAP's Go implementation.
 //!
-//! **Invariant:** a write is acknowledged only after the store has synced it.
+//! **Invariant:** a write is acknowledged only after the store has fsynced it.
 //!
 //! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below
 //! the watermark.

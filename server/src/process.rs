@@ -60,8 +60,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Logs why the pump ends, and returns its exit code: 1 if the pump cannot be created, 2 if it
-/// cannot start. Texts and exit codes are the same as in TiDB Binlog's Go version.
+/// Logs a fatal error and returns the exit code: 1 if the pump cannot be created, 2 if it cannot
+/// start. Messages and exit codes match the Go implementation.
 fn log_failure(error: &Error) -> ExitCode {
     let reason = error.to_string();
     if error.is_start_failure() {

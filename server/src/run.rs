@@ -47,13 +47,13 @@ use crate::writing::resolver::outcome_client::OutcomeClient;
 use crate::writing::watermark::WatermarkNotifier;
 use crate::writing::{capture, indexer, schema_follower, timestamps};
 
-/// How long open requests may take when the pump stops.
+/// The grace period for in-flight requests at shutdown.
 const OPEN_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The memory budget for requests that are not stored yet. It is much larger than a batch of the
 /// store.
 const REQUEST_BUDGET_BYTES: u64 = 256 << 20;
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
-/// How many connections may wait to be accepted.
+/// The listen backlog.
 const MAX_UNACCEPTED_CONNECTIONS: u32 = 1024;
 const BACKGROUND_TASKS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -87,8 +87,8 @@ pub struct Pump {
     config: Config,
 }
 
-/// Closes the store of a pump that is dropped while it runs. Otherwise, the last of its threads
-/// would do that some time later, and RocksDB aborts a process that exits meanwhile.
+/// Closes the store if a running pump is dropped. Otherwise the pump's last thread would close it
+/// at some later point, and RocksDB aborts a process that exits in the meantime.
 #[derive(Debug)]
 struct CloseOnDrop(SharedContext);
 
@@ -178,8 +178,8 @@ async fn start_unless_shutdown(
     match take_over_name(&cluster_access, &data_dir, &store, settings.accepted_loss, now).await {
         Ok(previous_state) => node.set_state(previous_state),
         Err(error) => {
-            // If drainers still need binlogs of the last pump with this name, that pump has to run
-            // again. So release the name.
+            // If drainers still need binlogs from the previous pump with this node ID, that pump
+            // has to run again, so release the lease.
             let _ = lease.release().await;
             return Err(error);
         }
@@ -231,8 +231,8 @@ async fn start_unless_shutdown(
         settings,
     });
     saving::open(&context).await;
-    // Listen only now, when the pump can answer. Before that, connections are refused, so TiDB uses
-    // another pump instead of waiting.
+    // Listen only once the pump can serve requests. Until then, connections are refused, so TiDB
+    // fails over to another pump instead of waiting.
     let listener = tcp_socket
         .listen(MAX_UNACCEPTED_CONNECTIONS)
         .map_err(|cause| Error::Listen { addr: context.settings.addr.to_string(), cause })?;
@@ -350,13 +350,13 @@ impl Pump {
         Ok(())
     }
 
-    /// Serves until `shutdown` ends, or until an operator pauses or closes the pump. Then stops it.
+    /// Serves until `shutdown` completes or an operator pauses or closes the pump, and then stops
+    /// it.
     ///
-    /// If a write fails because the disk is full, the pump stops and starts again once there is
-    /// room.
+    /// If a write fails because the disk is full, the pump restarts once space is available.
     ///
     /// # Errors
-    /// When the store cannot be closed cleanly, or the pump cannot start again.
+    /// When the store cannot be closed cleanly, or the pump cannot restart.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
         let stop = &CancellationToken::new();
         stop_on(shutdown, stop, self.run(stop)).await
@@ -419,12 +419,12 @@ impl Pump {
         AfterServing::Stop
     }
 
-    /// Stops the pump in this order: publish the new state, end the streams, answer open requests,
-    /// end the background tasks, publish the final state, close the store.
+    /// Stops the pump in this order: publish the new state, end the streams, finish in-flight
+    /// requests, stop the background tasks, publish the final state, close the store.
     async fn stop(mut self) -> Result<(), Error> {
         let context = self.context;
-        // TiDB uses another pump as soon as it sees the new state, so publish it while this pump
-        // still answers.
+        // TiDB switches to another pump as soon as it sees the new state, so publish it while this
+        // pump is still serving.
         if context.registration_ts().raw() > 0 {
             let publishing = registrar::publish(&context, context.store.watermark().ts());
             if !matches!(tokio::time::timeout(PUBLISH_TIMEOUT, publishing).await, Ok(Ok(_))) {

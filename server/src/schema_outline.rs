@@ -127,8 +127,8 @@ fn read(store: &Store, id: SchemaId) -> Result<Option<(SchemaId, Summary)>, Erro
     Ok(Some((id, summary.unwrap_or_default())))
 }
 
-/// Omits the tables that never had a name which `tables` selects, unless a DDL ties them to a table
-/// that is kept. Also omits the DDL jobs that changed only omitted tables. Lists the omitted ids in
+/// Omits the tables that never had a name selected by `tables`, unless a DDL links them to a table
+/// that is kept. Also omits the DDL jobs that changed only omitted tables. Lists the omitted IDs in
 /// `chosen`.
 fn without_other_tables<'a>(
     entries: &[Entry<'a>],

@@ -37,14 +37,14 @@ pub(crate) async fn connect_to_cluster(settings: &Settings) -> Result<ClusterAcc
     Ok(ClusterAccess { cluster: pd.cluster_id(), registry, embedded: None, pd: Some(pd) })
 }
 
-/// Connects to PD. When a whole cluster starts, PD may start later than the pumps. So this retries
-/// for as long as the Go version of TiDB Binlog does.
+/// Connects to PD. When a whole cluster starts, PD may come up after the pumps, so this retries for
+/// as long as the Go implementation does.
 async fn connect_to_pd(settings: &Settings) -> Result<PdClient, Error> {
     let mut attempts = 1;
     loop {
         match PdClient::connect(&settings.pd_urls, &settings.security).await {
             Ok(pd) => return Ok(pd),
-            // Try again without a pause: the attempt has taken ten seconds.
+            // Retry without backoff: the failed attempt already took ten seconds.
             Err(error) if error.is_retryable() && attempts < MAX_PD_ATTEMPTS => {
                 tracing::warn!(%error, attempts, "PD does not answer yet; trying again");
                 attempts += 1;

@@ -1,4 +1,4 @@
-//! Makes a closing pump wait until every drainer has read all its binlogs.
+//! The drain: a closing pump waits until every drainer has consumed all its binlogs.
 
 use std::time::Duration;
 
@@ -18,9 +18,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of unresolved transactions listed in the status and in the log.
 const MAX_LISTED_TRANSACTIONS: usize = 10;
 
-/// Waits until all transactions of this pump have ended, every drainer that is not offline has read
-/// them, and the archive has them. A pump that captures also waits until others have its tables.
-/// Waits at most for `drain-timeout`.
+/// Waits until all of this pump's transactions are resolved, consumed by every drainer that is not
+/// offline, and archived. In capture mode, also waits until other pumps capture its tables. Gives
+/// up after `drain-timeout`.
 pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
     *context.drain.status.lock() = Some(DrainStatus::default());
     let time_limit = async {
@@ -40,8 +40,8 @@ pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
 async fn drain(context: &SharedContext) {
     let mut reporter = StatusReporter::new(context);
     let final_ts = loop {
-        // Another pump has this one's tables only from its own start on. So it must have them
-        // before `final_ts` is chosen.
+        // A successor covers this pump's tables only from the time it starts capturing them, so it
+        // must be in place before `final_ts` is chosen.
         let was_replaced = check_successors(context).await.is_ok();
         let final_ts = wait_for_drainers(context, &mut reporter).await;
         if was_replaced && check_successors(context).await.is_ok() {
@@ -88,8 +88,8 @@ async fn wait_for_successors(context: &SharedContext, final_ts: CommitTs) {
     }
 }
 
-/// Says what to wait for if drainers would go on with pumps that lack tables of this one. The last
-/// pump of a cluster needs no successor.
+/// Fails with a description of what to wait for if the drainers would be left with pumps that do
+/// not capture all of this pump's tables. The last pump of a cluster needs no successor.
 async fn check_successors(context: &SharedContext) -> Result<(), String> {
     if context.settings.capture.is_none() {
         return Ok(());

@@ -17,13 +17,13 @@ pub(crate) struct DrainStatus {
     pub(super) until: u64,
     /// The drainers that have not read up to `until`.
     pub(crate) drainers: Vec<LaggingDrainer>,
-    /// A message if the drainers' checkpoints cannot be read, if the archive is behind, or if no
-    /// other pump has this one's tables. Otherwise empty.
+    /// Set if the drainers' checkpoints cannot be read, the archive is lagging, or no other pump
+    /// captures this pump's tables. Otherwise empty.
     pub(super) error: String,
 }
 
 impl DrainStatus {
-    /// What keeps the pump from going offline, in words.
+    /// Describes what prevents the pump from going offline.
     pub(crate) fn waits_for(&self) -> String {
         if !self.error.is_empty() {
             return self.error.clone();
@@ -57,7 +57,7 @@ pub(crate) enum DrainResult {
     Complete,
     /// An operator ended the wait.
     Forced(DrainStatus),
-    /// `drain-timeout` is over.
+    /// `drain-timeout` has expired.
     TimedOut(DrainStatus),
 }
 

@@ -1,6 +1,7 @@
-//! Notes physical imports in the registry, and narrows each to the tables that it can have touched.
+//! Records physical imports in the registry, and narrows the scope of each one to the tables that
+//! it may have modified.
 //!
-//! The registry holds all the state, so any pump can finish what another one has begun.
+//! All state is kept in the registry, so any pump can finish what another one has started.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,9 +17,9 @@ use tokio::time::Instant;
 use crate::context::{Context, SharedContext};
 use crate::schema_outline::{ReaderStart, Wanted};
 
-/// How often a running import is noted again.
+/// How often the entry of a running import is refreshed.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// How often to look again while readers wait for the tables of an import.
+/// The poll interval while readers are waiting for the scope of an import.
 const PENDING_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a pump may take to notice an import.
 const SLACK_MILLIS: u64 = 1000;
@@ -60,7 +61,7 @@ pub(crate) async fn run(context: SharedContext, now: Ts) {
 struct Tracker {
     context: SharedContext,
     watch: ImportWatch,
-    /// The imports that were seen, and are not in the registry yet.
+    /// Imports that have been observed but not yet recorded in the registry.
     unnoted: Vec<ImportTask>,
     noted_at: CommitTs,
     polled_at: Option<Instant>,
@@ -72,13 +73,14 @@ struct Tracker {
 }
 
 impl Tracker {
-    /// Waits at most `patience` for a change, and updates the registry. Returns the next patience.
+    /// Waits at most `patience` for a change, and updates the registry. Returns the timeout for the
+    /// next call.
     async fn step(&mut self, patience: Duration, has_failed: bool) -> Result<Duration, Failure> {
         if !patience.is_zero() {
             self.unnoted.extend(self.watch.changed(patience).await?);
         }
         let now = self.context.time.now().await?;
-        // Timestamps would also show a jump of PD's clock as a stall.
+        // Use the monotonic clock: with timestamps, a jump of PD's clock would look like a stall.
         let elapsed = self.polled_at.replace(Instant::now()).map(|last| last.elapsed());
         if has_failed || elapsed > Some(patience + Duration::from_millis(SLACK_MILLIS)) {
             self.stalled_since.get_or_insert(self.noted_at);
@@ -88,8 +90,8 @@ impl Tracker {
         let running = self.watch.running().await?;
         self.unnoted.extend_from_slice(&running);
         let registry = &self.context.registry;
-        // An ingestion can take less time than a restart. A capture finds the table of an
-        // `IMPORT INTO` in TiDB's list of imports.
+        // An ingestion may have completed while the pump was restarting. In capture mode, the table
+        // of an `IMPORT INTO` is found in TiDB's list of imports instead.
         if !self.has_watched && self.context.settings.capture.is_none() {
             self.unnoted.extend(running.iter().filter_map(ImportTask::unobserved));
         }
@@ -127,7 +129,7 @@ impl Tracker {
         for (task, import) in open().filter(|(_, import)| import.first_seen() <= known_through) {
             let period = period_of(import);
             let has_ended = !running.contains(task) && period.through <= known_through;
-            // The schema history does not say which of two restores has done what.
+            // The schema history cannot attribute a change to one of two concurrent restores.
             let is_concurrent = |(name, other): (&ImportTask, &Import)| {
                 let own = Range { after: import.first_seen(), through: import.last_seen() };
                 name != task && name.is_restore() && other.touches(own)
@@ -152,7 +154,7 @@ fn period_of(import: &Import) -> Range {
     Range { after, through: import.last_seen() }
 }
 
-/// Adds the store's new schema objects to `history`. Leaves out what was obsolete at `start`.
+/// Adds the store's new schema objects to `history`, except those already obsolete at `start`.
 fn updated(
     mut history: SchemaHistory,
     context: &Context,

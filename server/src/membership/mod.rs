@@ -1,10 +1,10 @@
-//! The pump as a node of its cluster: how it joins, keeps its entry in the registry, and leaves.
+//! Cluster membership: how the pump joins its cluster, maintains its registry entry, and leaves.
 //!
 //! At startup, `cluster_access` connects to PD or the embedded cluster, and `oracle` provides
 //! timestamps. `registrar` registers the pump, notifies drainers through `node_channel`, and sends
-//! heartbeats. `registry_copy` and `known_pumps` save facts about the other nodes in the store.
-//! `selections` compares the tables of the pumps that capture. `imports` notes physical imports in
-//! the registry.
+//! heartbeats. `registry_copy` and `known_pumps` persist information about the other nodes in the
+//! store. `selections` compares the table selections of capturing pumps. `imports` records physical
+//! imports in the registry.
 //!
 //! Before the pump goes offline, `drain` waits for the drainers, and reports its progress in
 //! `drain_status`.

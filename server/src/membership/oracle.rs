@@ -1,10 +1,10 @@
-//! The source of timestamps: PD, another pump, or this pump if it runs the oracle of an embedded
-//! cluster.
+//! The source of timestamps: PD, another pump, or this pump if it runs the timestamp oracle of an
+//! embedded cluster.
 //!
-//! An embedded cluster has no PD, so one of its pumps runs the oracle. It gives out
-//! `max(clock, last timestamp + 1)`. Every timestamp stays below a ceiling, which is saved in the
-//! cluster's directory. The next oracle, after a restart or in another pump, starts above the saved
-//! ceiling. So every timestamp is unique, even if a clock goes back.
+//! An embedded cluster has no PD, so one of its pumps runs the oracle, which allocates `max(clock,
+//! last timestamp + 1)`. Timestamps never exceed a ceiling that is persisted in the cluster
+//! directory, and the next oracle, whether after a restart or in another pump, starts above that
+//! ceiling. Timestamps are therefore unique even if a clock goes backward.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub(crate) struct TimeSource {
     other_oracle: binlog_cluster::Oracle,
     /// Set while this pump runs the oracle.
     embedded: RwLock<Option<Arc<EmbeddedOracle>>>,
-    /// Once this is cancelled, the pump does not wait for the oracle of another pump, which may
-    /// have stopped, too.
+    /// Once this is canceled, the pump stops waiting for another pump's oracle, which may have
+    /// stopped too.
     stop: CancellationToken,
 }
 
@@ -109,7 +109,7 @@ pub(crate) struct EmbeddedOracle {
     allocator: Mutex<Allocator>,
     /// Locked to read or raise the ceiling, and only by the task that holds `allocator`.
     oracle_lock: Arc<parking_lot::Mutex<OracleLock>>,
-    /// The main runtime. The blocking pool of a caller may have the low priority of readers.
+    /// The main runtime. The caller's blocking pool may run at the readers' low priority.
     runtime: tokio::runtime::Handle,
 }
 

@@ -21,8 +21,8 @@ use crate::takeover;
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_NOTIFY_ATTEMPTS: usize = 3;
 const FIRST_NOTIFY_PAUSE: Duration = Duration::from_secs(1);
-/// Drainers read the registry at least this often. After this time, even a drainer that missed the
-/// notification has discovered this pump, or waits for the registry.
+/// Drainers poll the registry at least this often. After this interval, even a drainer that missed
+/// the notification has either discovered this pump or is blocked on the registry.
 const DRAINERS_POLL_INTERVAL: Duration = Duration::from_secs(12);
 /// How long another pump is assumed to be running after it has overwritten this pump's registry
 /// entry.
@@ -51,15 +51,16 @@ pub(crate) async fn register(context: &SharedContext, now: Ts) -> Result<(), Err
     context.node.set_state(NodeState::Online);
     publish(context, now).await?;
     if context.settings.capture.is_some() {
-        // Two pumps that start together may not have seen each other before. Now at least one does.
+        // Two pumps that start concurrently may have missed each other in the earlier check. Now
+        // that this one is registered, at least one of them sees the other.
         let others = OtherCaptures::read(&context.registry, context.node.id()).await?;
         others.mark_if_shared(&context.settings.captured_tables, &context.store, &context.node)?;
     }
     takeover::record_owner(&context.store).await
 }
 
-/// Notifies the drainers that this pump is online. A drainer of TiDB Binlog's Go version that has
-/// seen it as `paused` would otherwise read nothing from it for up to ten seconds.
+/// Notifies the drainers that this pump is online. Otherwise, a Go drainer that has seen it as
+/// `paused` would not read from it for up to ten seconds.
 pub(crate) async fn notify_online(context: SharedContext) {
     context.stop.run_until_cancelled(notify_drainers(&context)).await;
 }
@@ -93,7 +94,7 @@ pub(crate) async fn publish(context: &SharedContext, now: Ts) -> Result<Option<N
         .map_err(Error::cluster(REGISTER_ACTION))
 }
 
-/// Renews the name lease until the pump stops. A pump that loses its name keeps serving, because
+/// Renews the name lease until the pump stops. A pump that loses its lease keeps serving, because
 /// drainers need its binlogs.
 pub(crate) async fn hold_name(context: SharedContext, mut lease: NameLease) {
     while let Err(error) = lease.hold(context.stop.cancelled()).await {
@@ -133,8 +134,8 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
     }
 }
 
-/// Detects other pumps that use this pump's name. Pumps of the Go version do not check whether a
-/// name is in use.
+/// Detects other pumps that use this pump's node ID. Go pumps do not check whether an ID is already
+/// in use.
 #[derive(Debug, Default)]
 struct Rivals {
     /// When another pump's entry was last found in place of ours.
@@ -199,7 +200,7 @@ async fn notify_drainers(context: &SharedContext) -> bool {
                 Ok(Err(error)) => error,
                 Err(_) => format!("no answer within {NOTIFY_TIMEOUT:?}"),
             };
-            // The Go version refuses to start in this case, so one dead drainer blocks all new
+            // The Go implementation refuses to start here, so one dead drainer blocks all new
             // pumps. We start anyway, because a running drainer discovers this pump at its next
             // registry poll.
             tracing::warn!(drainer = %drainer.node_id, host = drainer.host, error, "fail to notify \

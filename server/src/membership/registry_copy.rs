@@ -93,8 +93,8 @@ impl RegistryCopy {
     }
 
     /// Updates the copy, and restores the entries that the registry has lost. Call this before
-    /// writing this pump's entry: whoever finds the entry then also finds the pumps that this one
-    /// knows.
+    /// writing this pump's entry, so that any reader that sees the entry also sees all the pumps
+    /// that this one knows of.
     pub(crate) async fn refresh(&self) -> Result<(), Error> {
         self.nodes(NodeKind::Pump).await?;
         self.nodes(NodeKind::Drainer).await?;

@@ -1,9 +1,10 @@
-//! Compares this pump's tables with the tables of the other pumps in the registry.
+//! Compares this pump's table selection with those of the other pumps in the registry.
 //!
-//! Readers of earlier releases take each record from the pump that sends it first, so they must not
-//! read pumps with different tables together. A pump with [`Feature::SharedCluster`] refuses them.
+//! Readers from earlier releases take each record from whichever pump sends it first, so they must
+//! not merge pumps with different selections. A pump with [`Feature::SharedCluster`] rejects such
+//! readers.
 //!
-//! **Invariant:** of two pumps that run with different tables, at least one has that feature.
+//! **Invariant:** if two running pumps have different selections, at least one has that feature.
 
 use binlog_catalog::internals::Coverage;
 use binlog_catalog::{CapturedTables, TableList};
@@ -20,7 +21,7 @@ pub(crate) fn label(tables: &TableList) -> Option<String> {
     (!tables.is_all()).then(|| tables.to_string())
 }
 
-/// The entries of the other pumps that capture.
+/// The registry entries of the other pumps in capture mode.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OtherCaptures(Vec<NodeStatus>);
 
@@ -35,8 +36,8 @@ impl OtherCaptures {
         Ok(Self::among(&pumps.map_err(Error::cluster("cannot list the pumps"))?, own_id))
     }
 
-    /// The selections of the pumps that stay in the cluster. A paused pump counts, because it
-    /// continues where it has stopped.
+    /// The selections of the pumps that remain in the cluster. Paused pumps are included, because
+    /// they resume where they stopped.
     pub(crate) fn selections(&self) -> Vec<TableList> {
         self.0
             .iter()
@@ -52,7 +53,7 @@ impl OtherCaptures {
         store: &Store,
         node: &RunningNode,
     ) -> Result<(), Error> {
-        // A pump that has stopped makes this check itself when it starts again.
+        // A stopped pump performs this check itself when it restarts.
         let conflicts = |pump: &NodeStatus| {
             !matches!(pump.state, NodeState::Paused | NodeState::Offline)
                 && !pump.is_sharing()
@@ -76,7 +77,7 @@ impl OtherCaptures {
     }
 }
 
-/// Names tables of `wanted` that none of the `selections` has. `None`: together they have all.
+/// Describes the tables in `wanted` that no selection covers. Returns `None` if all are covered.
 pub(crate) fn uncovered(wanted: &TableList, selections: &[TableList]) -> Option<String> {
     let pumps: Vec<CapturedTables> = selections.iter().map(CapturedTables::always).collect();
     let coverage = Coverage::new(&wanted.lists(), &Vec::from_iter(&pumps));

@@ -1,4 +1,5 @@
-//! Shows recent accidents as a metric, so that an alert can name the table and the command.
+//! Exports recent accidents as a metric, so that an alert can name the table and the recovery
+//! command.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,10 +21,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of exported accidents. Each one creates a series in Prometheus, and an alert.
 const MAX_SHOWN: usize = 20;
 
-/// A pump does not know the address of TiDB.
+/// Contains placeholders, because a pump does not know TiDB's address.
 const RESCUE_COMMAND: &str = "reparo rescue -live mysql://USER@HOST:PORT";
 
-/// What an alert says.
+/// The labels of one alert.
 struct Alert {
     table: String,
     kind: &'static str,
@@ -31,7 +32,7 @@ struct Alert {
     command: String,
 }
 
-/// A metric, and the labels of its present series.
+/// A metric, and the label sets of the series that it currently exports.
 struct Series {
     gauges: IntGaugeVec,
     shown: Vec<[String; 6]>,
@@ -97,7 +98,7 @@ fn of_incident(incident: &Incident) -> Alert {
 }
 
 impl Series {
-    /// Removes what a watcher has shown before its panic.
+    /// Clears the series left behind by a watcher that panicked.
     fn new(gauges: &IntGaugeVec) -> Self {
         gauges.reset();
         Series { gauges: gauges.clone(), shown: Vec::new() }
@@ -118,8 +119,8 @@ impl Series {
     }
 }
 
-/// The flags with which reparo reads what the pumps have. The TLS files have their paths on this
-/// machine.
+/// The flags that reparo needs to read from the cluster's pumps. TLS file paths are those on this
+/// host.
 fn source_flags(context: &Context, accident: &Accident) -> String {
     let settings = &context.settings;
     let cluster_dir = settings.cluster_dir.clone().unwrap_or_default();
@@ -132,8 +133,9 @@ fn source_flags(context: &Context, accident: &Accident) -> String {
     flags
 }
 
-/// The value of `-table` for an undo in `hit_table`. It has the tables of all pumps, because the
-/// transaction may have changed any of them. `None`: together, the pumps have all tables.
+/// The value of `-table` for an undo in `hit_table`. It lists the tables of all pumps, because the
+/// transaction may have changed any of them. Returns `None` if the pumps together capture all
+/// tables.
 fn tables_to_name(selections: &[TableList], hit_table: &str) -> Option<String> {
     if selections.iter().any(TableList::is_all) {
         return None;
@@ -141,7 +143,7 @@ fn tables_to_name(selections: &[TableList], hit_table: &str) -> Option<String> {
     uncovered(&TableList::default(), selections)?;
     let mut names: BTreeSet<&str> =
         selections.iter().flat_map(TableList::entries).map(String::as_str).collect();
-    // `-table` cannot except tables.
+    // `-table` cannot express exclusions.
     if selections.iter().any(TableList::has_exclusions) {
         names.retain(|name| {
             TableList::parse(&[], &[(*name).to_owned()])

@@ -1,5 +1,5 @@
-//! The pump's metrics, with the names that they have in the Go version of TiDB Binlog ("the
-//! original"). The store's own metrics are exported as `binlog_pump_storage_*`.
+//! The pump's metrics, named as in the Go implementation. The store's own metrics are exported as
+//! `binlog_pump_storage_*`.
 
 use binlog_cli::{RuntimeMetrics, with_go_bucket_bounds};
 use binlog_storage::{BatchObserver, BatchReport, Store};
@@ -49,8 +49,8 @@ pub(crate) struct Metrics {
     pub(crate) tasks: TaskMetrics,
 }
 
-/// Metrics of the batches that the store writes and syncs. The original times three separate steps.
-/// We have only one step, and report its duration under all three labels.
+/// Metrics of the store's group commits. The Go implementation times three separate steps; we have
+/// only one, and report its duration under all three labels.
 #[derive(Clone, Debug)]
 struct BatchHistograms {
     size: Histogram,
@@ -175,8 +175,8 @@ impl Metrics {
             rpc_duration,
             registry,
         };
-        // We have no slow chaser, but the original's dashboards expect these metrics. The "drainer"
-        // in the second name is the original's mistake.
+        // We have no slow chaser, but the Go implementation's dashboards expect these metrics. The
+        // "drainer" in the second name is a mistake inherited from it.
         let chaser_steps = IntCounterVec::new(
             Opts::new(
                 "binlog_pump_storage_slow_chaser_count",
@@ -254,7 +254,7 @@ impl Metrics {
     }
 }
 
-/// Converts a timestamp for a gauge, as the original does: to milliseconds.
+/// Converts a timestamp to milliseconds for a gauge, as the Go implementation does.
 pub(crate) fn as_gauge(ts: CommitTs) -> i64 {
     i64::try_from(ts.ts().physical()).unwrap_or(i64::MAX)
 }
@@ -277,8 +277,8 @@ impl Collector for StoreMetrics {
         let counters = self.store.counters();
         let mut gauges = self.store.metrics();
         gauges.retain(|(name, _)| !counters.iter().any(|(counter, _)| counter == name));
-        // The original's gauge has this name. A Pushgateway refuses metrics that have a series
-        // twice.
+        // The gauge inherited from the Go implementation already has this name, and a Pushgateway
+        // rejects duplicate series.
         gauges.retain(|(name, _)| name != "max_commit_ts");
         gauges.push(("queued_bytes".to_owned(), self.budget.reserved_bytes()));
         let mut families = Vec::new();

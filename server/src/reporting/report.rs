@@ -1,4 +1,4 @@
-//! What the pump reports about itself, on its page and in the metrics for alerts.
+//! The pump's status report, which feeds its status page and the metrics for alerts.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::context::{Context, SharedContext};
 /// transaction that is just committing.
 const OLD_PREWRITE_AGE: Duration = Duration::from_secs(3);
 
-/// Keeps the samples of the store and the registry fresh, until the pump stops.
+/// Periodically samples the store and the registry, until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
     let samples = &context.samples;
     let history = context.history.clone();
@@ -36,8 +36,8 @@ fn read_store(history: &History) -> Result<StoreReport, String> {
     let pump = store.node_id();
     let gaps = snapshot.gaps();
     let newest_gap_end = gaps.iter().map(|gap| gap.range.through).max().unwrap_or_default();
-    // Omit gaps at or below the safe point, because the store keeps the gaps of purged ranges for
-    // ever.
+    // Omit gaps at or below the safe point, because the store retains the gaps of purged ranges
+    // forever.
     let gaps = gaps.into_iter().filter(|gap| gap.range.through > snapshot.safe_point());
     let gaps = gaps.map(|gap| SourceGap { holder: pump.to_string(), gap });
     Ok(StoreReport {
@@ -70,7 +70,7 @@ async fn read_peers(context: &Context) -> Result<Vec<Peer>, String> {
     Ok(peers)
 }
 
-/// The pump's state now. This waits for neither the store nor the network.
+/// Returns the pump's current state without blocking on the store or the network.
 pub(crate) fn current(context: &Context) -> Report {
     let Context { settings, samples, metrics, .. } = context;
     let store = samples.store.value();

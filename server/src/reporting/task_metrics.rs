@@ -1,4 +1,4 @@
-//! Shows how far the watcher, the indexer and the saver are behind, and how often they panic.
+//! Lag and panic metrics for the background tasks: the watcher, the indexer and the saver.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,14 +45,14 @@ impl TaskMetrics {
         BackgroundThread { name, priority, panics: self.panics.with_label_values(&[name]) }
     }
 
-    /// A reader of a new store begins at 0, which is no time.
+    /// Ignores position 0, where a reader of a new store starts, because it is not a real time.
     pub(crate) fn set_position(&self, task: &'static str, position: CommitTs) {
         if position > CommitTs::ZERO {
             self.positions.lock().insert(task, position);
         }
     }
 
-    /// Call this for each scrape, so that the lag of a task that hangs grows, too.
+    /// Call this on every scrape, so that the lag keeps growing if a task hangs.
     pub(super) fn update_lags(&self, watermark: CommitTs) {
         for (task, position) in self.positions.lock().iter() {
             let millis = watermark.ts().physical().saturating_sub(position.ts().physical());

@@ -1,5 +1,5 @@
-//! Refuses prewrites and runs GC while the disk of the data directory is nearly full. Notices when
-//! a disk that was completely full has room again.
+//! Rejects prewrites and triggers GC while the data directory's disk is nearly full, and detects
+//! when a completely full disk has free space again.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Deletes binlogs that are older than the retention and that no drainer needs, unless an operator
-//! holds them. With an archive, binlogs also stay until they are uploaded.
+//! Purges binlogs that are older than the retention period and that no drainer needs, unless a hold
+//! is active. If there is an archive, binlogs are also kept until they have been uploaded.
 
 use std::time::Duration;
 
@@ -16,11 +16,12 @@ use crate::serving::grpc::schema;
 /// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts
 /// often still runs GC.
 const FIRST_RUN_AFTER: Duration = Duration::from_secs(90);
-/// Each run deletes about a thousandth of the store, within these limits.
+/// Each run deletes about a thousandth of the store. The resulting interval is clamped to the
+/// bounds below.
 const RUNS_PER_RETENTION: u32 = 1000;
 const MIN_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_INTERVAL: Duration = Duration::from_secs(600);
-/// The schema history is read whole for its GC, so that runs less often.
+/// Schema GC reads the entire schema history, so it runs less often.
 const SCHEMA_INTERVAL: Duration = Duration::from_secs(3600);
 
 fn interval(retention: Retention) -> Duration {
@@ -112,7 +113,7 @@ async fn repeat(context: &SharedContext) {
     }
 }
 
-/// Compacts tombstones and overdue files, and leaves the safe point where it is.
+/// Compacts tombstones and overdue files without advancing the safe point.
 async fn free_space(context: &SharedContext) {
     let store = context.store.clone();
     if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.gc(CommitTs::ZERO)).await {
@@ -120,7 +121,7 @@ async fn free_space(context: &SharedContext) {
     }
 }
 
-/// `None`: no record may be deleted now.
+/// Returns `None` if no record may be deleted now.
 async fn plan_run(context: &SharedContext) -> Option<GcPlan> {
     let drainers = match context.registry_copy.drainers().await {
         Ok(drainers) => drainers,

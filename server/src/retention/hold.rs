@@ -1,5 +1,5 @@
-//! Reads the hold from the registry, and reports it in the log and the metrics. A hold is an
-//! operator's order that suspends GC on all pumps.
+//! Reads the hold from the registry, and reports it in the log and the metrics. An operator sets a
+//! hold to suspend GC on all pumps.
 
 use std::time::Duration;
 

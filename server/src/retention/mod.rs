@@ -1,9 +1,9 @@
 //! Decides how long binlogs are kept.
 //!
-//! `gc` deletes old binlogs, and measures their age with `run_time`. It pauses during an operator's
-//! `hold`, and waits until `archive` has uploaded the binlogs. `disk_monitor` checks the disk
-//! through `free_space`, and triggers GC when space is low. `saving` keeps copies of what DDLs have
-//! removed.
+//! `gc` purges old binlogs, and measures their age with `run_time`. It is suspended during an
+//! operator's `hold`, and waits until `archive` has uploaded the binlogs. `disk_monitor` checks the
+//! disk through `free_space`, and triggers GC when space is low. `saving` keeps copies of the data
+//! that DDLs have removed.
 
 pub(crate) mod archive;
 pub(crate) mod disk_monitor;

@@ -1,9 +1,9 @@
-//! Measures the age of binlogs for GC. Only time in which this pump runs counts.
+//! Measures the age of binlogs for GC, counting only the time during which this pump was running.
 //!
-//! The clocks of the oracle and of this machine can jump ahead together, even by weeks. All binlogs
-//! would suddenly look old. The monotonic clock does not jump. So if the oracle's time advances
-//! faster than the monotonic clock, the excess does not count as age. The pump's downtime does not
-//! count either: no new binlogs arrived, so no space had to be freed.
+//! The oracle's clock and the local wall clock can jump ahead together, even by weeks, which would
+//! make all binlogs look expired. The monotonic clock does not jump, so whenever the oracle's time
+//! advances faster than it, the excess does not count as age. The pump's downtime does not count
+//! either: no new binlogs arrived, so no space had to be freed.
 
 use std::time::Duration;
 

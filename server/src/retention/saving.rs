@@ -1,4 +1,4 @@
-//! Runs the [`Saver`] beside the store, and reports on it. No failure here stops the pump.
+//! Runs the [`Saver`] in the background and reports its status. Its failures never stop the pump.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -18,19 +18,19 @@ use crate::context::{Context, SharedContext};
 
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
 const NAME: &str = "saver";
-/// A copy ends this far before the pump would refuse writes.
+/// A copy is abandoned this many bytes before low disk space would make the pump reject writes.
 const DISK_MARGIN: u64 = 1 << 30;
 
 fn directory(context: &Context) -> PathBuf {
     context.settings.data_dir.join(DIRECTORY)
 }
 
-/// Without the flag, earlier copies stay readable until they expire.
+/// Even if saving is disabled, existing copies stay readable until they expire.
 fn is_needed(context: &Context) -> bool {
     !context.is_embedded && (context.settings.saving.room > 0 || directory(context).is_dir())
 }
 
-/// Call this before the pump answers, so that no reader takes it for one without copies.
+/// Call this before serving requests, so that no reader concludes that the pump has no copies.
 pub(crate) async fn open(context: &SharedContext) {
     if is_needed(context) {
         let own = context.clone();
@@ -61,7 +61,7 @@ pub(crate) async fn run(context: SharedContext) {
         return;
     }
     let own = context.clone();
-    // With a runtime of its own, the connections to TiKV have the low priority, too.
+    // A dedicated runtime makes the connections to TiKV run at low priority too.
     let has_run = Cell::new(false);
     let work = move |stop: &Stop| {
         if has_run.replace(true) {
@@ -89,7 +89,7 @@ async fn save_and_retry(context: &SharedContext) {
         let Err(error) = save(context).await;
         report_problem(context, &error);
         tokio::time::sleep(PAUSE_AFTER_ERROR).await;
-        // After a failed write, RocksDB refuses all others.
+        // After a failed write, RocksDB rejects all further writes until it is reopened.
         if matches!(error, Error::Store(_)) {
             close(context);
         }

@@ -39,14 +39,14 @@ pub(super) fn correct(store: &Store) -> Result<(), Error> {
                     && (old.schema_version == table.schema_version
                         || !versions_with_job.contains(&old.schema_version))
             };
-            // The oldest version stays, because GC may have deleted its job.
+            // Keep the oldest version, because GC may have deleted its job.
             let later = stored.get(1..).unwrap_or_default().iter().rev();
             let steps = later.skip_while(|old| old.finished_ts >= started).take_while(is_backdated);
             let steps = Vec::from_iter(steps);
             backdated.extend(steps.iter().map(|old| schema_entry(old).schema_id()));
             // Without an older version, GC has deleted the table's version on purpose.
             if !stored.is_empty() {
-                // The job of a RENAME with several tables does not name their databases.
+                // The job of a multi-table RENAME does not name the tables' databases.
                 table.parent_id = steps.first().map_or(table.parent_id, |old| old.parent_id);
                 replacements.push(schema_entry(&table));
             }

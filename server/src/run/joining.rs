@@ -1,4 +1,4 @@
-//! Gets what a starting pump needs from its cluster: its name, and a source of timestamps.
+//! Obtains what a starting pump needs from its cluster: its node ID and a source of timestamps.
 
 use binlog_cluster::{NodeKind, NodeState, Oracle};
 use binlog_storage::Store;
@@ -12,9 +12,9 @@ use crate::membership::oracle::TimeSource;
 use crate::settings::checked::Settings;
 use crate::takeover::Takeover;
 
-/// Takes over this pump's name. Fails if another pump used the name last, and drainers may still
-/// need binlogs that only that pump has. With PD, also keeps a pump of the Go version from starting
-/// in the data directory. Returns the state that the registry has for the name.
+/// Takes over this pump's node ID, and returns its state in the registry. Fails if another pump
+/// used the ID last and drainers may still need binlogs that only that pump has. With PD, also
+/// prevents a Go pump from starting in the data directory.
 pub(super) async fn take_over_name(
     cluster_access: &ClusterAccess,
     data_dir: &DataDir,

@@ -9,7 +9,7 @@ use crate::membership::cluster_access::ClusterAccess;
 use crate::settings::checked::Settings;
 use crate::writing::capture;
 
-/// Opens the store, and checks that it fits the setting `capture`. With that setting, prepares a
+/// Opens the store and checks that it matches the `capture` option. In capture mode, initializes a
 /// new store for captured records.
 pub(super) async fn open_store_for_source(
     data_dir: &DataDir,

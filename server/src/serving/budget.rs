@@ -1,9 +1,9 @@
-//! Limits the memory for requests that are not stored yet: if the disk stalls, clients wait and
-//! memory does not grow.
+//! Bounds the memory used by requests that are not yet stored. If the disk stalls, clients see
+//! backpressure and memory does not grow.
 //!
 //! A large request reserves memory for its whole length before it is read. It may take up to half
-//! of the free memory, so that some is left for others. One request at a time may exceed that
-//! limit, so even the largest requests are accepted. Among waiting clients, the one with the fewest
+//! of the free budget, which leaves room for others. One request at a time may exceed that limit,
+//! so that even the largest requests are accepted. Among waiting clients, the one with the fewest
 //! reserved and requested bytes is served first.
 
 use std::collections::VecDeque;
@@ -65,7 +65,7 @@ impl Drop for Demand {
     }
 }
 
-/// The right to keep a request in memory. The memory is free again when the last clone is dropped.
+/// A reservation of memory for one request. It is released when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestPermit(Arc<Reservation>);
 

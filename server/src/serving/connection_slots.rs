@@ -1,8 +1,8 @@
-//! Limits the number of client connections, so that the store can always open its files.
+//! Limits the number of client connections, so that the store never runs out of file descriptors.
 //!
-//! Every process has a limit of open files, and each connection counts as one. A connection that
-//! has not sent a request yet is closed after a minute, or earlier if a new client needs its slot.
-//! A connection that has sent a request keeps its slot.
+//! Each connection counts against the process's open file limit. A connection that has not sent a
+//! request yet is closed after a minute, or earlier if a new client needs its slot. A connection
+//! that has sent a request keeps its slot.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -24,7 +24,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many idle connections the pump closes when there is no free slot. More than one, so that the
 /// next clients do not have to wait, too.
 const MAX_CLOSED_AT_ONCE: usize = 16;
-/// How long a new client waits until an idle connection has closed.
+/// How long a new client waits for an idle connection to close.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many client connections are possible with this limit of open files.
@@ -79,7 +79,7 @@ impl ConnectionSlots {
         }
     }
 
-    /// Takes a slot for a new connection. None: all slots are in use.
+    /// Takes a slot for a new connection. Returns `None` if all slots are in use.
     pub(crate) async fn take(&mut self) -> Option<Arc<ConnectionSlot>> {
         let mut permit = Arc::clone(&self.free_slots).try_acquire_owned().ok();
         if permit.is_none() && self.close_idle() {

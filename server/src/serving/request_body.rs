@@ -1,9 +1,9 @@
 //! Reads gRPC requests within the memory budget.
 //!
-//! Every message starts with its length. A message of 16 KiB or more needs a permit, and the client
-//! must send the first 16 KiB before it gets one. So a client cannot reserve memory just by sending
-//! a length prefix. While a request waits for its permit, HTTP/2 flow control stops the client.
-//! Smaller messages need no permit.
+//! Every message starts with its length. A message of 16 KiB or more needs a permit, which is
+//! requested only after the first 16 KiB have arrived, so a client cannot reserve memory just by
+//! sending a length prefix. While a request waits for its permit, HTTP/2 flow control applies
+//! backpressure to the client. Smaller messages need no permit.
 
 use std::fmt::Display;
 use std::hint::black_box;
@@ -29,9 +29,9 @@ const PREFIX_BYTES: usize = 5;
 /// The values of the flag.
 const PLAIN: u8 = 0;
 const COMPRESSED: u8 = 1;
-/// The size from which a message needs a permit.
+/// Messages of at least this size need a permit.
 const MIN_PERMIT_BYTES: usize = 16 << 10;
-/// The size from which a message is refused if it cannot be allocated.
+/// Messages of at least this size are rejected if their buffer cannot be allocated.
 const MIN_REFUSED_BYTES: usize = 1 << 20;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -126,7 +126,7 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
     }
 }
 
-/// What grpc-go says of a message above the limit. TiDB looks for this text.
+/// grpc-go's error message for an oversize message. TiDB matches on this text.
 pub(crate) fn oversize_text(size: impl Display, limit: impl Display) -> String {
     format!("grpc: received message larger than max ({size} vs. {limit})")
 }
@@ -216,7 +216,8 @@ impl ArrivalCheck {
     fn is_too_slow(&mut self, cx: &mut Context<'_>, has_data: bool) -> bool {
         if has_data {
             self.checks_without_data = 0;
-            // Only a request that waits can be slow. Most never do, and so register no timer.
+            // Only a request that has to wait for data can be too slow. Most never wait, and so
+            // never register a timer.
             return false;
         }
         while self.timer.poll_tick(cx).is_ready() {

@@ -1,5 +1,5 @@
-//! Sends each request to the service that answers it: gRPC requests by the first part of the path,
-//! all others to the HTTP endpoints.
+//! Routes each request to its service: gRPC requests by the first path segment, and all others to
+//! the HTTP endpoints.
 //!
 //! This is on the hot path of every TiDB write, so it avoids a general-purpose router.
 
@@ -49,7 +49,7 @@ pub(crate) struct RequestDispatcher {
     /// The largest gRPC message that is accepted, in bytes.
     max_message_bytes: usize,
     budget: Budget,
-    /// Who made this connection.
+    /// The peer of this connection.
     caller: Option<Caller>,
     client: Client,
 }

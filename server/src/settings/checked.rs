@@ -15,7 +15,7 @@ use crate::writing::capture::settings::CaptureSettings;
 
 const DEFAULT_PORT: u16 = 8250;
 
-/// The checked settings, with units and defaults.
+/// The validated configuration, with units parsed and defaults applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) node_id: Option<NodeId>,
@@ -26,10 +26,11 @@ pub(crate) struct Settings {
     pub(crate) pd_urls: Vec<String>,
     pub(crate) cluster_dir: Option<PathBuf>,
     pub(crate) data_dir: PathBuf,
-    /// None: the pump receives binlogs from TiDB.
+    /// `None` in binlog mode.
     pub(crate) capture: Option<CaptureSettings>,
     pub(crate) captured_tables: binlog_catalog::TableList,
-    /// While the watermark is below this commit_ts, a start drops unselected tables at once.
+    /// If the watermark is below this commit_ts at startup, the pump immediately stops capturing
+    /// tables that are no longer selected.
     pub(crate) abandon_old_tables: Option<CommitTs>,
     pub(crate) heartbeat_interval: Duration,
     pub(crate) retention: Retention,
@@ -95,10 +96,11 @@ impl Config {
         Ok(binlog_cli::tls::check(&self.security)?)
     }
 
-    /// Checks every setting, and fills in defaults.
+    /// Validates every option, and fills in defaults.
     ///
     /// # Errors
-    /// The first invalid setting. If the original has the same check, the error text is the same.
+    /// The first invalid option. Where the Go implementation has the same check, the message
+    /// matches.
     pub(crate) fn to_settings(&self) -> Result<Settings, Error> {
         let invalid = |text: String| Error::Config(text);
         let retention = parse_gc(&self.gc)?;
@@ -284,7 +286,7 @@ fn parse_duration(name: &str, text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Parses the setting `gc`. The errors are the original's.
+/// Parses the `gc` option. The error messages match the Go implementation.
 fn parse_gc(text: &str) -> Result<Retention, Error> {
     let text = text.trim();
     let digits = text.strip_prefix('-').unwrap_or(text);
@@ -309,8 +311,8 @@ fn service_threads(configured: i64) -> Result<usize, Error> {
     }
 }
 
-/// Returns the path in `unix:///path`. The original accepts the same values, but it listens on the
-/// part before the path.
+/// Returns the path in `unix:///path`. The Go implementation accepts the same values, but listens
+/// on the part before the path.
 fn socket_path(socket: &str) -> Result<PathBuf, Error> {
     let Some((scheme, rest)) = socket.split_once("://") else {
         return Err(Error::Config(format!(

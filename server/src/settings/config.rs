@@ -1,4 +1,4 @@
-//! Declares the pump's settings, as the user writes them.
+//! Declares the pump's configuration options in their raw, unvalidated form.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The pump's help.
+//! The pump's help text.
 
 use binlog_cli::Program;
 use binlog_cli::declare::Section as _;

@@ -1,8 +1,8 @@
-//! Declares and validates the pump's settings.
+//! Declares and validates the pump's configuration.
 //!
-//! `config` declares the flags and the keys of the configuration file. `flags` and `groups` arrange
-//! them in the help. `checked` parses the raw values into the `Settings` that the other modules
-//! use.
+//! `config` declares the flags and the configuration file options. `flags` and `groups` arrange
+//! them in the help text. `checked` parses the raw values into the `Settings` that the other
+//! modules use.
 
 pub(crate) mod checked;
 pub(crate) mod config;

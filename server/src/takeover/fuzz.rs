@@ -1,4 +1,4 @@
-//! The fuzz target for the value log of the original.
+//! The fuzz target for a Go pump's value log.
 
 use binlog_proto::binlog::BinlogType;
 

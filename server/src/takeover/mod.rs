@@ -1,15 +1,15 @@
-//! Checks whether this pump may start if another pump used its name before: a pump of TiDB Binlog's
-//! Go version ("the original"), or one of our pumps with a different store.
+//! Checks whether this pump may start under a node ID that another pump used before: either a Go
+//! pump, or one of our pumps with a different store.
 //!
-//! Drainers may still need binlogs that only the other pump has. So this pump starts only if the
-//! other pump went offline, or if the other pump's files in the data directory show that every
-//! drainer has read its binlogs. A pump goes offline only after every drainer has read its binlogs.
+//! Drainers may still need binlogs that only the other pump has. This pump therefore starts only if
+//! the other pump went offline, which it does only after every drainer has consumed its binlogs, or
+//! if the other pump's files in the data directory show that every drainer has consumed them.
 //!
-//! Restores also need the other pump's binlogs, which this store lacks. So this pump records a gap
-//! for the time in which the other pump ran.
+//! Restores also need the other pump's binlogs, which are missing from this store, so this pump
+//! records a gap for the period in which the other pump ran.
 //!
-//! The registry shows which pump used the name last: our entries contain the uuid of the store, and
-//! the original's entries contain no owner. `value_log` reads the original's files.
+//! The registry shows which pump used the ID last: our entries contain the store's UUID, whereas a
+//! Go pump's entries have no owner. `value_log` reads a Go pump's files.
 
 #[cfg(test)]
 mod fuzz;
@@ -28,7 +28,7 @@ use crate::error::Error;
 /// earlier versions did not write the uuid.
 const WRITES_OWNER_META: &str = "owns-registry-entry";
 
-/// Takes over the name of this pump from the last pump that used it.
+/// Takes over this pump's node ID from the last pump that used it.
 #[derive(Debug)]
 pub(crate) struct Takeover<'a> {
     pub(crate) data_dir: &'a Path,
@@ -46,8 +46,8 @@ pub(crate) struct Takeover<'a> {
 struct OtherPumpBinlogs {
     /// The highest commit_ts that its transactions can have.
     through: CommitTs,
-    /// Describes, for the operator, the binlogs that drainers may still need. None: they have read
-    /// everything.
+    /// An operator-facing description of the binlogs that drainers may still need. `None` if they
+    /// have consumed everything.
     unread: Option<String>,
 }
 
@@ -156,7 +156,7 @@ fn binlogs_of_other_pump(
     let is_offline = state == Some(NodeState::Offline);
     let active_drainers = || drainers.iter().filter(|node| node.state != NodeState::Offline);
     let slowest = active_drainers().min_by_key(|node| node.max_commit_ts);
-    // If the pump is offline and there is no drainer, nobody needs anything.
+    // If the pump is offline and there is no drainer, none of its binlogs are needed.
     let default_position = if is_offline { i64::MAX } else { 0 };
     let read_by_all = slowest.map_or(default_position, |node| node.max_commit_ts);
     let log = value_log::read(files, ReadPositions { read_by_all, resolved_at: max_commit_ts })?;

@@ -1,5 +1,4 @@
-//! Reads the value log of a pump of TiDB Binlog's Go version ("the original"): the types and
-//! timestamps of its binlogs, without their rows.
+//! Reads the value log of a Go pump: the types and timestamps of its binlogs, without their rows.
 //!
 //! `value/*.vlog` contain records. All numbers are little-endian:
 //!
@@ -149,8 +148,8 @@ impl LogReader {
                 offset = header.end(offset);
                 continue;
             }
-            // This is the end, the footer, or a cut-off record. After a cut-off record, search for
-            // the next magic, as the original does.
+            // This is the end of the file, the footer, or a torn record. After a torn record,
+            // search for the next magic number, as the Go implementation does.
             if let Some(record) = unverified.take() {
                 if record.is_complete(&mut file)? {
                     self.summarize(&record);

@@ -1,7 +1,9 @@
-//! How changes get into the store, and when they are final. Binlogs come through `store_writer`,
-//! and TiKV's changes through `capture`. The `resolver` and `timestamps` let the watermark advance,
-//! at once after a `timestamp_request`, and `watermark` then wakes the readers. In the background,
-//! `schema_follower` copies the schema history, and `indexer` indexes new records.
+//! The write path: how changes enter the store, and when they become final.
+//!
+//! Binlogs arrive through `store_writer`, and TiKV's changes through `capture`. `resolver` and
+//! `timestamps` advance the watermark, immediately if there is a `timestamp_request`, and
+//! `watermark` then wakes the readers. In the background, `schema_follower` copies the schema
+//! history, and `indexer` indexes new records.
 
 pub(crate) mod capture;
 pub(crate) mod indexer;

@@ -1,8 +1,8 @@
 //! Passes writes from the async gRPC services to the store's thread, and returns the results.
 //!
-//! Waking another thread takes longer than storing a small binlog. So each service runtime collects
-//! its writes in a vector and hands over all of them at once. The store returns the results of a
-//! whole batch with one wake-up.
+//! Waking another thread takes longer than storing a small binlog, so each service runtime collects
+//! its writes in a vector and hands them over as one batch. Likewise, the store returns the results
+//! of a whole batch with a single wakeup.
 
 use std::sync::Arc;
 

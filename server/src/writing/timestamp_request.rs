@@ -1,30 +1,30 @@
-//! Tells the task that fetches timestamps that somebody waits for a newer one.
+//! Signals to the timestamp task that a commit or a reader is waiting for a newer timestamp.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use binlog_types::CommitTs;
 use tokio::sync::Notify;
 
-/// The requests of commits and readers. They decide when the pump asks the oracle, and never become
-/// the watermark themselves.
+/// Pending requests from commits and readers. They only determine when the pump queries the oracle;
+/// a requested value never becomes the watermark itself.
 #[derive(Debug, Default)]
 pub(crate) struct TimestampRequest {
-    /// The highest commit_ts of the requests that nobody has looked at yet.
+    /// The highest commit_ts among the requests that have not been consumed yet.
     wanted: AtomicU64,
     added: Notify,
 }
 
 impl TimestampRequest {
-    /// Notes that somebody waits for the watermark to reach `wanted`.
+    /// Registers a request for the watermark to reach `wanted`.
     pub(crate) fn add(&self, wanted: CommitTs) {
         self.wanted.fetch_max(wanted.raw(), Ordering::SeqCst);
         self.added.notify_one();
     }
 
-    /// Waits for a request above `offered`, the last timestamp that the store got. Below it, only
-    /// prewrites hold the watermark, and they would hold a newer timestamp, too.
+    /// Waits for a request above `offered`, the last timestamp given to the store. Below `offered`,
+    /// only unresolved prewrites hold back the watermark, and a newer timestamp would not help.
     ///
-    /// This uses the requests up. So one for the future costs one timestamp.
+    /// Requests are consumed, so a request for a future timestamp costs only one oracle call.
     pub(crate) async fn wait_above(&self, offered: CommitTs) {
         while self.wanted.swap(0, Ordering::SeqCst) <= offered.raw() {
             self.added.notified().await;

@@ -1,5 +1,4 @@
-//! Gives the store fresh timestamps, so that its watermark (the last complete position) advances
-//! even while nothing commits.
+//! Feeds fresh timestamps to the store, so that its watermark advances even while nothing commits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,9 +13,9 @@ use crate::retention::run_time::SKIPPED_TIME_META;
 /// The longest time between two timestamps in an embedded cluster. It is short, because local
 /// timestamps are cheap, and readers of several pumps wait for the slowest pump.
 const EMBEDDED_INTERVAL: Duration = Duration::from_millis(100);
-/// The shortest time between two timestamps. One timestamp covers all commits before it, so a busy
-/// pump needs few. Each costs a call to PD and wakes three threads. The limit delays a commit for
-/// readers by at most this interval.
+/// The minimum interval between two timestamps. One timestamp covers all earlier commits, so a busy
+/// pump needs few, and each costs a PD call and wakes three threads. This limit delays a commit's
+/// visibility to readers by at most the interval.
 const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Offers the store a fresh timestamp at startup, whenever a commit or the end of a scan is newer

@@ -1,4 +1,4 @@
-//! The checked settings of a pump's archive.
+//! The validated archive configuration.
 
 use std::time::Duration;
 
@@ -8,15 +8,15 @@ use binlog_types::{Retention, parse_retention};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ArchiveSettings {
     pub(crate) url: BucketUrl,
-    /// How long the archive keeps binlogs. None: for ever.
+    /// How long the archive keeps binlogs. `None` means forever.
     pub(crate) retention: Option<Retention>,
     /// The longest time between two uploads.
     pub(crate) interval: Duration,
 }
 
 impl ArchiveSettings {
-    /// Checks the values of `archive`, `archive-days` and `archive-interval`. None: the pump has no
-    /// archive.
+    /// Validates `archive`, `archive-days` and `archive-interval`. Returns `None` if no archive is
+    /// configured.
     pub(crate) fn parse(url: &str, days: &str, interval: &str) -> Result<Option<Self>, String> {
         if url.trim().is_empty() {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Opens the archive at the start, and then uploads one segment after another.
+//! Opens the archive at startup, and then uploads segments sequentially.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -19,7 +19,7 @@ use crate::data_dir::DataDir;
 use crate::error::Error;
 use crate::settings::checked::Settings;
 
-/// How long the first start waits for the bucket, so that it can refuse wrong settings.
+/// How long the first start waits for the bucket, so that a bad configuration fails early.
 const FIRST_START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a later start waits. Listing an archive takes longer as it grows, and TiDB needs the
 /// pump even while the bucket is down.
@@ -28,20 +28,20 @@ const START_TIMEOUT: Duration = Duration::from_secs(2);
 const SEGMENT_BYTES: usize = 128 << 20;
 /// A segment ends this long before the watermark. By then, the pump has the schema of its records.
 const SCHEMA_DELAY: Duration = Duration::from_secs(10);
-/// The pause after an error doubles between these limits.
+/// Bounds of the exponential backoff after an error.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
-/// The first connection to the archive. It may still be under way.
+/// The initial connection to the archive, which may still be in progress.
 pub(crate) struct FirstConnection {
     connection: oneshot::Receiver<Result<Archiver, binlog_archive::Error>>,
     started_at: CommitTs,
 }
 
-/// Joins the store with its archive, if it has one.
+/// Combines the store with its archive, if one is configured.
 ///
 /// # Errors
-/// When the bucket refuses a pump that has never written to it. Any other problem only delays the
+/// When the bucket rejects a pump that has never written to it. Any other problem only delays the
 /// uploads.
 pub(crate) async fn open(
     store: &Store,
@@ -84,8 +84,7 @@ fn owner(data_dir: &Path) -> String {
     format!("the pump in {}:{}", binlog_cli::hostname().unwrap_or_default(), dir.display())
 }
 
-/// Runs `work` on a thread that the runtime does not wait for. So a bucket that hangs cannot delay
-/// the pump's exit.
+/// Runs `work` on a detached thread, so that an unresponsive bucket cannot delay the pump's exit.
 fn spawn_detached<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> oneshot::Receiver<T> {

@@ -1,7 +1,7 @@
-//! Explains why bytes do not decode as a `binlog.Binlog`, with the same error texts as the Go
-//! version of TiDB Binlog ("the original").
+//! Explains why a payload does not decode as a `binlog.Binlog`, with the same error messages as the
+//! Go implementation.
 
-/// The message's fields, from field number 1: the name in the original, and the wire type.
+/// The Go name and the wire type of each field, starting at field number 1.
 const FIELDS: [(&str, u64); 8] = [
     ("Tp", VARINT),
     ("StartTs", VARINT),
@@ -23,7 +23,7 @@ const FIXED_32: u64 = 5;
 
 const UNEXPECTED_EOF: &str = "unexpected EOF";
 
-/// Returns the first error in `payload`. None: the original would accept it.
+/// Returns the first error in `payload`, or `None` if the Go implementation would accept it.
 pub(super) fn decode_error(payload: &[u8]) -> Option<String> {
     let mut rest = payload;
     while !rest.is_empty() {
@@ -36,7 +36,7 @@ pub(super) fn decode_error(payload: &[u8]) -> Option<String> {
 
 fn read_field(rest: &mut &[u8]) -> Result<(), String> {
     let tag = read_varint(rest)?;
-    // The original reads the field number as a signed number of 32 bits.
+    // The Go implementation reads the field number as a signed 32-bit integer.
     let number = (tag >> 3) as i32;
     let wire_type = tag & 7;
     if wire_type == GROUP_END {
@@ -86,7 +86,7 @@ fn skip_bytes(rest: &mut &[u8], bytes: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// Unlike [`binlog_types::varint`], this drops the bits above 64, as the original does.
+/// Unlike [`binlog_types::varint`], this discards bits beyond 64, as the Go implementation does.
 fn read_varint(rest: &mut &[u8]) -> Result<u64, String> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {

@@ -33,8 +33,8 @@ pub(super) struct OutcomeWrite {
 /// Why a request contains no valid binlog.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum InvalidBinlog {
-    /// The payload does not decode as a binlog. If the Go version of TiDB Binlog also rejects it,
-    /// we use its text.
+    /// The payload does not decode as a binlog. If the Go implementation also rejects it, we use
+    /// its error message.
     #[error("{0}")]
     Undecodable(String),
     /// A type that does not exist.
@@ -63,7 +63,7 @@ impl Request {
         if start == 0 && commit == 0 {
             return Ok(match tp {
                 BinlogType::Prewrite => Request::Ping,
-                // TiDB sends no such binlogs. The pump ignores them, as in the Go version.
+                // TiDB never sends such binlogs. Ignore them, as the Go implementation does.
                 _ => Request::Outcome(OutcomeWrite {
                     write: Write::Rollback(StartTs::ZERO),
                     ddl_job: None,

@@ -1,11 +1,11 @@
-//! The gRPC services: `binlog.Pump`, compatible with the Go version of TiDB Binlog, and our own
+//! The gRPC services: `binlog.Pump`, which is compatible with the Go implementation, and our own
 //! `Store`.
 //!
-//! `pump` answers `WriteBinlog`: `mapping` decodes the binlog, and `malformed` explains decoding
-//! errors. `pull` answers `PullBinlogs`. `store` implements our own services, with the streams in
-//! `scan` and `schema`; `tables` filters a scan. The streams read the disk through `reader`, and
-//! `rest` says how long they pause for the writes. `status` builds the gRPC errors. Uncompressed
-//! writes reach `pump` through `plain_write`.
+//! `pump` handles `WriteBinlog`: `mapping` decodes the binlog, and `malformed` explains decoding
+//! errors. `pull` handles `PullBinlogs`. `store` implements our own services, with the streams in
+//! `scan` and `schema`; `tables` filters a scan. The streams read from disk through `reader`, and
+//! `rest` throttles them in favor of writes. `status` builds the gRPC errors. Uncompressed writes
+//! reach `pump` through the fast path in `plain_write`.
 
 mod malformed;
 mod mapping;

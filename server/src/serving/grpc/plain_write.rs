@@ -1,4 +1,5 @@
-//! Answers a `WriteBinlog` that is not compressed, as TiDB sends it, without tonic.
+//! A fast path that bypasses tonic for uncompressed `WriteBinlog` requests, which is what TiDB
+//! sends.
 //!
 //! tonic would copy the start of the message twice, into a buffer of up to twice its size. Here the
 //! message is copied once, and the store keeps a slice of that buffer.
@@ -19,10 +20,10 @@ use crate::serving::budget::{Budget, Client};
 use crate::serving::request_body::RequestBody;
 
 const STATUS_HEADER: HeaderName = HeaderName::from_static("grpc-status");
-/// A `WriteBinlogResp` without an error has no bytes, so this is only its prefix.
+/// A successful `WriteBinlogResp` encodes to zero bytes, so this is just the gRPC prefix.
 const EMPTY_MESSAGE: &[u8] = &[0; 5];
 
-/// Answers the uncompressed writes of one service thread.
+/// Handles the uncompressed writes of one service thread.
 #[derive(Debug)]
 pub(crate) struct PlainWriteService {
     pub(crate) pump: PumpService,

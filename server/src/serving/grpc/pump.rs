@@ -1,4 +1,4 @@
-//! The `binlog.Pump` service. Its clients are TiDB and the drainers of TiDB Binlog's Go version.
+//! The `binlog.Pump` service, whose clients are TiDB and Go drainers.
 
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
@@ -103,8 +103,8 @@ impl PumpService {
                 }
                 self.write(Write::Prewrite(prewrite), permit).await
             }
-            // The pump accepts outcomes in every state, so that transactions can end while it
-            // closes.
+            // Outcomes are accepted in every state, so that transactions can finish while the pump
+            // is closing.
             mapping::Request::Outcome(OutcomeWrite {
                 write: Write::Rollback(StartTs::ZERO),
                 ..
@@ -161,7 +161,7 @@ impl PumpService {
         }
     }
 
-    /// Answers TiDB's health check by testing that the store can sync a write.
+    /// Serves TiDB's health check by verifying that the store can fsync a write.
     async fn check_disk(&self) -> Result<(), Status> {
         let written = timeout(PROBE_TIMEOUT, self.write(Write::Probe, None)).await;
         written.unwrap_or_else(|_| {
@@ -203,7 +203,7 @@ impl PumpService {
 
 #[tonic::async_trait]
 impl Pump for PumpService {
-    /// Gets only the calls with a `grpc-encoding`. The dispatcher sends the others to
+    /// Receives only calls that have a `grpc-encoding` header. The dispatcher sends the others to
     /// [`PlainWriteService`](super::PlainWriteService).
     async fn write_binlog(
         &self,

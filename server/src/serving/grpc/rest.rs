@@ -1,11 +1,12 @@
-//! Lets a reader rest while writes need the processors.
+//! Throttles scans while writes need the CPU. A *rest* is the pause after a batch.
 //!
-//! A low priority is not enough. A write passes several threads. Linux wakes each of them on an
-//! idle processor if there is one, and a processor with a reader on it does not count as idle. So
-//! two threads of a write wait for each other, while the reader has the other processor to itself.
+//! A low scheduling priority alone is not enough. A write passes through several threads, and Linux
+//! wakes each of them on an idle CPU if there is one, but a CPU that is running a reader does not
+//! count as idle. Two threads of the write path then queue behind each other while the reader has
+//! the other CPU to itself.
 //!
-//! A reader therefore rests after a batch, but only if it had to wait for a processor while writes
-//! arrived. On a machine with spare processors, and in a pump without writes, it runs at full speed.
+//! A reader therefore pauses after a batch, but only if it had to wait for a CPU while writes were
+//! arriving. On a machine with spare CPUs, or in a pump without writes, it runs at full speed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -16,19 +17,22 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::context::Context;
 
-/// A reader that is closer to the watermark follows the writes, in small batches. It never rests.
+/// A reader that lags the watermark by less than this is tailing the writes in small batches, and
+/// is never throttled.
 const MIN_LAG: Duration = Duration::from_secs(1);
-/// A reader rests so many times as long as it has waited for a processor.
+/// A reader pauses for this multiple of the time that it spent waiting for a CPU.
 const REST_PER_WAIT: u32 = 8;
-/// If the writes are few, other programs have kept the processors busy. Resting would not help.
+/// Caps the pause per concurrent write. With few writes, the CPU contention comes from other
+/// processes, and throttling would not help.
 const MAX_REST_PER_WRITE: Duration = Duration::from_millis(1);
-/// Its rests leave a reader a tenth of a processor.
+/// Caps a batch's total time at this multiple of its CPU time, so a throttled reader keeps a tenth
+/// of a CPU.
 const TIME_PER_WORK: u32 = 10;
-/// They also leave it the time to read so many seconds of binlogs in a second. So it catches up
-/// if a tenth is too little, as with gzip.
+/// Throttling never slows a reader below this many seconds of binlogs per second. It therefore
+/// catches up even if a tenth of a CPU is not enough, as with gzip.
 const CATCH_UP_SPEED: u32 = 4;
 
-/// Measures one batch of a reader. It must stay on its thread.
+/// Measures one batch of a reader. It must not move between threads.
 pub(super) struct BatchMeter<'a> {
     writes: &'a AtomicU64,
     writes_before: u64,
@@ -38,8 +42,8 @@ pub(super) struct BatchMeter<'a> {
 }
 
 impl<'a> BatchMeter<'a> {
-    /// Begins a batch after `position`. `None` if the reader follows the writes, or if the kernel
-    /// does not count waits.
+    /// Starts measuring a batch after `position`. Returns `None` if the reader is tailing the
+    /// writes, or if the kernel does not report scheduler wait time.
     pub(super) fn start(context: &'a Context, position: CommitTs) -> Option<Self> {
         let is_behind = time_between(position, context.store.watermark()) > MIN_LAG;
         is_behind.then(|| Self::counting(&context.counts.writes, position))?
@@ -51,7 +55,7 @@ impl<'a> BatchMeter<'a> {
         Some(BatchMeter { writes, writes_before, position, begun: Instant::now(), times })
     }
 
-    /// Ends the batch at `position`. Returns how long the reader must rest before the next one.
+    /// Ends the batch at `position`. Returns how long the reader must pause before the next one.
     pub(super) fn rest(self, context: &Context, position: CommitTs) -> Duration {
         self.end(position).count_rest(&context.metrics.reader_seconds)
     }
@@ -72,16 +76,16 @@ fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
     Duration::from_millis(later.ts().physical().saturating_sub(earlier.ts().physical()))
 }
 
-/// What has happened while a batch was read.
+/// The measurements of one batch.
 #[derive(Clone, Copy, Debug)]
 struct Batch {
-    /// Includes the waits for the disk, and for the archive.
+    /// Wall-clock time, including waits for the disk and the archive.
     elapsed: Duration,
     running: Duration,
-    /// For a processor.
+    /// Time spent waiting for a CPU.
     waiting: Duration,
     writes: u64,
-    /// How much time its binlogs span.
+    /// The time span covered by the batch's binlogs.
     progress: Duration,
 }
 
@@ -104,7 +108,7 @@ impl Batch {
     }
 }
 
-/// How long a thread has run, and how long it has waited for a processor.
+/// A thread's CPU time, and the time that it has spent waiting for a CPU.
 #[derive(Clone, Copy, Debug)]
 struct ThreadTimes {
     running: Duration,
@@ -112,8 +116,9 @@ struct ThreadTimes {
 }
 
 impl ThreadTimes {
-    /// See <https://docs.kernel.org/scheduler/sched-stats.html#proc-pid-schedstat>. The running
-    /// time in that file lacks everything since the last tick.
+    /// See <https://docs.kernel.org/scheduler/sched-stats.html#proc-pid-schedstat>. The CPU time in
+    /// that file omits everything since the last tick, so it is read from the thread's clock
+    /// instead.
     fn now() -> Option<Self> {
         let line = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
         Some(ThreadTimes {

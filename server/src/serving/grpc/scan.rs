@@ -22,8 +22,8 @@ use crate::context::{CountedPuller, SharedContext};
 
 /// The largest batch. Writes on the same service thread wait while it is encoded.
 const MAX_BATCH_BYTES: usize = 1 << 20;
-/// So many batches wait for the connection, or are being read. With only one, the thread that reads
-/// would sleep after each batch.
+/// The number of batches that may be queued for the connection or being read. With only one, the
+/// reading thread would sleep after each batch.
 const QUEUED_BATCHES: usize = 2;
 
 /// The stream of one client.
@@ -105,7 +105,7 @@ impl ScanStream {
         })
     }
 
-    /// Reads the next batches while the connection sends the last one.
+    /// Prefetches the next batches while the connection sends the previous one.
     pub(super) fn into_responses(self) -> impl Stream<Item = Result<wire::ScanResponse, Status>> {
         let (queue, queued) = mpsc::channel(QUEUED_BATCHES);
         let reading = AbortOnDropHandle::new(tokio::spawn(self.read_all(queue)));
@@ -117,7 +117,7 @@ impl ScanStream {
         })
     }
 
-    /// Keeps `queue` full until the range ends, or the client goes away.
+    /// Keeps `queue` full until the range ends or the client disconnects.
     async fn read_all(mut self, queue: mpsc::Sender<wire::ScanResponse>) -> Result<(), Status> {
         while !self.has_ended
             && let Ok(place) = queue.clone().reserve_owned().await
@@ -142,8 +142,8 @@ impl ScanStream {
         Ok(())
     }
 
-    /// Never waits for the client, so a client that has stopped reading holds no thread. Ends
-    /// early if the scan must rest, and returns for how long.
+    /// Reads batches until the queue is full. Never blocks on the client, so a stalled client does
+    /// not occupy a thread. Returns early if the scan is throttled, with the length of the pause.
     fn read_while_there_is_room(
         &mut self,
         mut place: OwnedPermit<wire::ScanResponse>,

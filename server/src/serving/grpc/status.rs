@@ -1,8 +1,8 @@
 //! Converts errors into gRPC statuses.
 //!
-//! The pump of TiDB Binlog's Go version ("the original") answers every failed call with the code
-//! `Unknown` and a text, and TiDB looks for some of these texts. So `binlog.Pump` does the same.
-//! Our own service uses specific codes and typed details.
+//! A Go pump returns the code `Unknown` and a message for every failed call, and TiDB matches on
+//! some of these messages, so `binlog.Pump` does the same. Our own service uses specific codes and
+//! typed details.
 
 use axum::http::{HeaderValue, Response};
 use binlog_proto::store::error_detail::Kind;
@@ -14,13 +14,13 @@ use tonic::{Code, Status};
 
 use crate::serving::request_body::oversize_text;
 
-/// The request is for another cluster. Uses the original's error text.
+/// The request is for another cluster. Uses the Go implementation's message.
 pub(super) fn wrong_cluster(requested: u64, own_cluster: ClusterId, code: Code) -> Status {
     let text = format!("cluster ID are mismatch, {requested} vs {own_cluster}");
     typed_status(code, text, Kind::WrongCluster(WrongCluster { requested, own: own_cluster.0 }))
 }
 
-/// The pump does not accept prewrites in its current state. Uses the original's error text.
+/// The pump does not accept prewrites in its current state. Uses the Go implementation's message.
 pub(super) fn not_online(state: &'static str) -> Status {
     typed_status(
         Code::Unknown,
@@ -99,9 +99,9 @@ pub(super) fn from_store_error(error: &Error) -> Status {
     Status::new(code, error.to_string())
 }
 
-/// Replaces tonic's error for an oversize message with the error of grpc-go, which the original
-/// uses. TiDB looks for the code `ResourceExhausted` and the text
-/// `received message larger than max`. This is the only place that depends on tonic's texts.
+/// Replaces tonic's error for an oversize message with that of grpc-go, which the Go implementation
+/// uses. TiDB looks for the code `ResourceExhausted` and the text `received message larger than
+/// max`. This is the only place that depends on tonic's error messages.
 pub(crate) fn use_original_oversize_error<B>(mut response: Response<B>) -> Response<B> {
     let headers = response.headers_mut();
     if headers.get("grpc-status").is_none_or(|code| code != "11" && code != "8") {

@@ -20,9 +20,10 @@ use crate::settings::checked::Settings;
 
 const PROTOCOL_VERSION: u32 = 1;
 const FEATURES: [&str; 4] = ["scan", "schema", "selection", "tables"];
-/// The search for duplicates gives a cautious answer after half the time for which clients wait.
+/// The time limit of the search for duplicates, after which it returns a conservative answer. This
+/// is half of the clients' timeout.
 const DUPLICATES_LIMIT: Duration = Duration::from_secs(300);
-/// How many prewrites without an outcome `Stats` lists.
+/// The maximum number of unresolved prewrites that `Stats` lists.
 const MAX_LISTED_UNRESOLVED: usize = 1000;
 
 /// Serves one pump's store. Cheap to clone.
@@ -88,7 +89,7 @@ impl StoreService {
     }
 }
 
-/// The settings that a client needs to judge the metrics of the store.
+/// The configured limits that a client needs to interpret the store's metrics.
 fn limits(settings: &Settings) -> Vec<(String, u64)> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let limits = [
@@ -157,7 +158,8 @@ impl Service for StoreService {
         self.check_cluster(request.cluster_id)?;
         let context = self.context.clone();
         let range = request.range.unwrap_or_default().into();
-        // If the client leaves, this future is dropped, but the blocking thread would go on.
+        // If the client disconnects, this future is dropped, but the blocking thread would keep
+        // running.
         let stop = self.context.stop.child_token();
         let _stop_guard = stop.clone().drop_guard();
         let ranges = reader::run_blocking(move || {
@@ -274,8 +276,9 @@ impl wire::tables_server::Tables for StoreService {
         request: Request<wire::CapturedRequest>,
     ) -> Result<Response<wire::CapturedResponse>, Status> {
         self.check_cluster(request.into_inner().cluster_id)?;
-        // Only earlier readers call this. To refuse their scans would not do: they would go on with
-        // the other pumps, and some of their commands do not check what these pumps have.
+        // Only readers from earlier releases call this. Rejecting their scans would not be enough:
+        // they would continue with the other pumps, and some of their commands do not check which
+        // tables those pumps capture.
         if self.context.store.has_feature(Feature::SharedCluster) {
             return Err(Status::failed_precondition(
                 "the pump shares the cluster's tables with other pumps, and this reader cannot \

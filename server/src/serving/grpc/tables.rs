@@ -45,7 +45,7 @@ struct ChangedTable {
 
 impl TableMatcher {
     pub(super) fn new(filter: TableFilter) -> Self {
-        // The last transaction of an undo may change nothing but its mark.
+        // The last transaction of an undo may change nothing but its marker row.
         let filter = filter.with_undo_marks();
         TableMatcher { filter, results: Mutex::default() }
     }

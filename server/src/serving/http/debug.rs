@@ -1,4 +1,4 @@
-//! Endpoints for debugging: single binlogs, and starting GC.
+//! Debugging endpoints: look up a single binlog, and trigger GC.
 
 use std::fmt::Write as _;
 
@@ -15,7 +15,7 @@ use prost::Message;
 use super::text::text;
 use crate::context::SharedContext;
 
-/// The text in place of the rows, if a transaction is too large for this endpoint.
+/// Shown instead of the rows if a transaction is too large for this endpoint.
 const ROWS_TOO_LARGE: &str =
     "\n\n PrewriteValue: \n<more than 4 MiB: `tools dump-range` shows it, once it has committed>";
 

@@ -1,4 +1,4 @@
-//! Endpoints for monitoring: the page, metrics, health and readiness.
+//! Monitoring endpoints: the status page, metrics, health and readiness.
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -8,7 +8,7 @@ use super::text::text;
 use crate::context::SharedContext;
 use crate::reporting::report;
 
-/// `GET /`: the pump's state, for people.
+/// `GET /`: the human-readable status page.
 pub(super) async fn page(State(context): State<SharedContext>) -> Response {
     report::current(&context).page()
 }
@@ -26,8 +26,8 @@ pub(super) async fn metrics(State(context): State<SharedContext>) -> Response {
     }
 }
 
-/// `GET /health`: 200 if the store accepts writes and a capture advances, otherwise 503 with the
-/// reason.
+/// `GET /health`: 200 if the store accepts writes and, in capture mode, capture is advancing.
+/// Otherwise 503 with the reason.
 pub(super) async fn health(State(context): State<SharedContext>) -> Response {
     let reason = if let Some(reason) = context.store.poison_reason() {
         format!("the pump refuses writes until it is restarted: {reason}\n")

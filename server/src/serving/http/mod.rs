@@ -1,9 +1,9 @@
-//! The HTTP endpoints, on the same port as gRPC. Paths, texts and JSON are as in the Go version of
-//! TiDB Binlog ("the original").
+//! The HTTP endpoints, served on the same port as gRPC. Paths, messages and JSON match the Go
+//! implementation.
 //!
-//! This file has the routes and their authorization. The handlers are in `health` (monitoring),
-//! `status` (the registry), `state` (pause and close) and `debug`. `text` builds their plain-text
-//! responses.
+//! This file defines the routes and their authorization. The handlers are in `health` (monitoring),
+//! `status` (the registry), `state` (pause and close), `saved` (saved copies) and `debug`. `text`
+//! builds their plain-text responses.
 
 mod debug;
 mod health;
@@ -46,7 +46,7 @@ pub(crate) fn router(context: SharedContext) -> Router {
 }
 
 /// Handles unknown paths. A gRPC client gets `Unimplemented`, so that it can fall back to another
-/// protocol. Other clients get the original's 404 text.
+/// protocol. Other clients get the Go implementation's 404 response.
 async fn not_found(headers: HeaderMap) -> Response {
     let is_grpc = headers
         .get(header::CONTENT_TYPE)

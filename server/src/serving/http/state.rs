@@ -14,7 +14,7 @@ use crate::context::SharedContext;
 const SUCCESS_CODE: i32 = 200;
 const FAILURE_CODE: i32 = 3;
 
-/// The reply of TiDB Binlog's Go version, with its fields in the same order.
+/// The Go implementation's reply, with the fields in the same order.
 #[derive(Debug, Serialize)]
 struct Reply {
     message: String,
@@ -35,8 +35,8 @@ pub(super) async fn apply(
     caller: Option<Extension<Caller>>,
     headers: HeaderMap,
 ) -> Response {
-    // `force` always needs authorization. The Go version never sends it, so this breaks no existing
-    // client.
+    // `force` always requires authorization. The Go implementation never sends it, so this breaks
+    // no existing client.
     if query.force
         && let Err(refused) =
             context.settings.http_guard.check(caller.map(|Extension(caller)| caller), &headers)

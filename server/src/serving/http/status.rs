@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::context::SharedContext;
 
-/// The reply of TiDB Binlog's Go version, with its fields in the same order.
+/// The Go implementation's reply, with the fields in the same order.
 #[derive(Debug, Serialize)]
 struct StatusReply {
     status: Option<BTreeMap<String, NodeStatus>>,
@@ -56,8 +56,8 @@ pub(super) async fn drainers(State(context): State<SharedContext>) -> Response {
     json_line(&(!nodes.is_empty()).then_some(nodes))
 }
 
-/// Reads the registry. Removes the owner from each entry, because entries of the Go version have
-/// none.
+/// Reads the registry. Removes the owner from each entry, because the Go implementation's entries
+/// have none.
 async fn list_nodes(
     context: &SharedContext,
     kind: NodeKind,
@@ -66,7 +66,7 @@ async fn list_nodes(
     Ok(nodes.into_iter().map(|node| NodeStatus { label: None, ..node }).collect())
 }
 
-/// Returns compact JSON with a line feed, as plain text like the Go version.
+/// Returns compact JSON and a newline, as plain text like the Go implementation.
 pub(super) fn json_line<T: Serialize>(value: &T) -> Response {
     match serde_json::to_string(value) {
         Ok(mut json) => {

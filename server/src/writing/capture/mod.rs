@@ -1,8 +1,9 @@
-//! Fills the store from TiKV's change feed. The crate `binlog-capture` makes the records.
+//! Capture mode: fills the store from TiKV's change feed. The `binlog-capture` crate builds the
+//! records.
 //!
 //! At startup, `settings`, `start` and `tables` check the configuration against the store and the
-//! cluster, and choose where the capture begins. This file runs the capture loop, while
-//! `safe_point` keeps TiKV's GC from overtaking it.
+//! cluster, and choose the start position. This file runs the capture loop, while `safe_point`
+//! keeps TiKV's GC from overtaking it.
 
 mod safe_point;
 pub(crate) mod settings;
@@ -26,7 +27,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 const STALL_TIME: Duration = Duration::from_secs(30);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why the capture has to begin again.
+/// Why capture has to restart.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error(transparent)]
@@ -39,10 +40,10 @@ enum Failure {
     DiskFull(String),
 }
 
-/// Captures until the pump stops. This blocks its thread.
+/// Captures until the pump stops. Blocks the calling thread.
 ///
-/// After a failure, the capture begins again at the watermark. The pump keeps serving the records
-/// that it has.
+/// After a failure, capture restarts from the watermark. Meanwhile, the pump keeps serving the
+/// records that it has.
 pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureSettings) {
     let mut safe_point = SafePoint::new(pd.clone(), context.node.id(), settings.gc_ttl);
     let keep_capturing = async {

@@ -1,8 +1,8 @@
-//! Holds back TiKV's GC for the capture, with a service safe point at PD.
+//! Holds back TiKV's GC for capture, using a service safe point in PD.
 //!
-//! TiKV does not report that it has deleted versions. A scan just lacks them. So the pump stores a
-//! batch only if the safe point is in force, or if PD confirms after the batch has arrived that GC
-//! has not passed the capture.
+//! TiKV does not report that versions have been garbage-collected; a scan silently omits them. The
+//! pump therefore stores a batch only while the safe point is in force, or if PD confirms after the
+//! batch has arrived that GC has not passed the capture position.
 
 use std::time::Duration;
 

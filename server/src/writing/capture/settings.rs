@@ -1,4 +1,4 @@
-//! The checked settings of a pump that captures.
+//! The validated configuration of capture mode.
 
 use std::time::Duration;
 
@@ -11,15 +11,14 @@ const MIN_GC_TTL: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CaptureSettings {
-    /// Where a new store begins. None: the pump chooses.
+    /// The start position of a new store. If `None`, the pump chooses one.
     pub(crate) after: Option<CommitTs>,
     /// How far the capture may fall behind while it holds back TiKV's GC.
     pub(crate) gc_ttl: Duration,
 }
 
 impl CaptureSettings {
-    /// Checks the values of `capture`, `capture-after` and `capture-gc-ttl`. None: the pump does
-    /// not capture.
+    /// Validates `capture`, `capture-after` and `capture-gc-ttl`. Returns `None` in binlog mode.
     pub(crate) fn parse(
         captures: bool,
         after: &str,

@@ -14,8 +14,8 @@ use super::safe_point::SafePoint;
 use super::settings::CaptureSettings;
 use crate::error::Error;
 
-/// Checks that the store, the other pumps and the TiDB servers all use the same way to get the
-/// changes.
+/// Checks that the store, the other pumps and the TiDB servers agree on the mode: capture or
+/// binlog.
 pub(crate) async fn check_source(
     captures: bool,
     store: &Store,
@@ -78,8 +78,8 @@ pub(crate) async fn check_source(
     Ok(())
 }
 
-/// Returns the commit_ts after which a new store begins, and makes TiKV keep the later versions.
-/// Also checks that TiKV can be read, so that a wrong certificate stops the start.
+/// Returns the commit_ts after which a new store begins, and makes TiKV retain the later versions.
+/// Also checks that TiKV is readable, so that a wrong certificate fails at startup.
 pub(crate) async fn first_position(
     settings: CaptureSettings,
     rollback_after: std::time::Duration,

@@ -1,8 +1,8 @@
-//! Stores a change of the captured tables when the pump starts.
+//! Persists a change of the table selection when the pump starts.
 //!
-//! A change takes effect at the moment of the start, and the capture finishes the time before it
-//! with the old tables. The watermark would not do: after a crash, readers and the archive are
-//! beyond it, and the pump that takes a table over may have begun later.
+//! A change takes effect at the startup timestamp, and capture uses the old selection until it gets
+//! there. Switching at the watermark would be incorrect: after a crash, readers and the archive are
+//! already past it, and a pump that takes over a table may have started later.
 
 use binlog_catalog::{CapturedTables, TableList};
 use binlog_cluster::{Registry, RunningNode};
@@ -15,8 +15,8 @@ use crate::error::Error;
 use crate::membership::selections::{OtherCaptures, uncovered};
 use crate::settings::checked::Settings;
 
-/// Saves the tables of `settings` as the tables that are captured after `now`. Returns the history
-/// of all lists. Call this before the capture begins.
+/// Persists the tables in `settings` as the selection after `now`, and returns the history of all
+/// selections. Call this before capture starts.
 pub(crate) async fn save(
     settings: &Settings,
     store: &Store,
@@ -76,8 +76,8 @@ fn warn_of_dropped_tables(old: &TableList, new: &TableList, others: &OtherCaptur
     }
 }
 
-/// Lets earlier versions open the store again. Call this when the watermark has reached the last
-/// change of the tables.
+/// Allows earlier releases to open the store again. Call this once the watermark has reached the
+/// last change of the selection.
 pub(super) fn finish_change(store: &Store) -> Result<(), binlog_storage::Error> {
     if store.has_feature(Feature::PendingChange) {
         store.flush()?;
@@ -87,8 +87,8 @@ pub(super) fn finish_change(store: &Store) -> Result<(), binlog_storage::Error> 
     Ok(())
 }
 
-/// Adds the way out to a `problem` of the capture, if tables that are no longer selected may cause
-/// it.
+/// Appends a remedy to a capture `problem` that may be caused by tables that are no longer
+/// selected.
 pub(super) fn with_way_out(context: &Context, problem: String) -> String {
     let old = context.captured_tables.list_after(context.store.watermark());
     let selected = std::slice::from_ref(&context.settings.captured_tables);

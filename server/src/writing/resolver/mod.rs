@@ -1,8 +1,8 @@
-//! Finds the outcome of prewrites for which TiDB sent neither a commit nor a rollback, and confirms
+//! Resolves prewrites for which TiDB sent neither a commit nor a rollback, and confirms the
 //! rollbacks that TiDB reports.
 //!
-//! The resolver normally asks TiKV with `MvccGetByKey`, which changes nothing. It uses
-//! `CheckTxnStatus` in three cases:
+//! An unresolved prewrite holds back the watermark, so the resolver asks TiKV for its outcome. It
+//! normally uses the read-only `MvccGetByKey`, and uses `CheckTxnStatus` in three cases:
 //!
 //! - The transaction is locked. TiKV rolls it back only if the lock has been expired for
 //!   `rollback-after`.
@@ -10,10 +10,10 @@
 //!   has committed.
 //! - The transaction is so old that it will never lock its primary key. TiKV rolls it back.
 //!
-//! While there are unresolved prewrites, a service safe point at PD keeps TiKV from deleting their
-//! outcome ([`service_safe_point`]). If GC deleted an outcome earlier, for example while this pump
-//! was down, nobody knows whether the transaction committed. The pump then stores a gap, never a
-//! rollback.
+//! While there are unresolved prewrites, a service safe point in PD keeps TiKV's GC from deleting
+//! their outcomes ([`service_safe_point`]). If GC has already deleted an outcome, for example while
+//! this pump was down, it is impossible to tell whether the transaction committed. The pump then
+//! records a gap, never a rollback.
 //!
 //! `schedule` decides when to query TiKV, and `outcome_client` sends the query. For a commit below
 //! the watermark, `other_pumps` checks whether another pump has the transaction. Each query runs in
@@ -46,7 +46,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The maximum number of unresolved prewrites per check. The oldest come first, because they hold
 /// back the watermark.
 const MAX_UNRESOLVED: usize = 1000;
-/// How many queries to TiKV run at the same time.
+/// The maximum number of concurrent queries to TiKV.
 const MAX_QUERIES: usize = 64;
 /// How long [`Resolver::confirm_rollback`] waits before it asks again about a transaction that is
 /// still locked. TiDB usually removes the lock within milliseconds. The pause doubles with each
@@ -202,8 +202,8 @@ impl Resolver {
         reply
     }
 
-    /// Reads the primary key of a prewrite. None if the transaction has an outcome by now, if the
-    /// key cannot be read, or if the pump stops.
+    /// Reads the primary key of a prewrite. Returns `None` if the transaction has been resolved in
+    /// the meantime, the key cannot be read, or the pump is stopping.
     async fn primary_key(&self, start_ts: StartTs) -> Option<Bytes> {
         let store = self.context.store.clone();
         let read = tokio::task::spawn_blocking(move || store.primary_key(start_ts)).await.ok()?;

@@ -59,8 +59,8 @@ pub(super) async fn find_transaction(
         match result {
             Ok((pump, Ok(Ok(true)))) => return Location::In(pump),
             Ok((_, Ok(Ok(false)))) => {}
-            // The stream fails if the pump lacks the binlogs at this commit_ts. Treat that as "not
-            // found".
+            // The stream fails if that pump is missing the binlogs at this commit_ts. Treat that as
+            // "not found".
             Ok((pump, Ok(Err(error)))) => {
                 tracing::info!(%pump, %error, "cannot read the transaction from another pump, so \
                     it counts as missing there")

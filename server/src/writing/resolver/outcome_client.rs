@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 use super::schedule::OutcomeReply;
 
-/// How many rollbacks TiKV is asked to confirm at the same time.
+/// The maximum number of concurrent rollback confirmations.
 const MAX_ROLLBACK_QUERIES: usize = 64;
 /// TiKV is certain to keep an outcome for this long after the transaction's start. This is half of
 /// TiDB's minimum GC lifetime of ten minutes.
@@ -38,7 +38,7 @@ impl OutcomeClient {
         }
     }
 
-    /// Reads the versions of the transaction's primary key. This changes nothing in TiKV.
+    /// Reads the MVCC versions of the transaction's primary key. This has no side effects in TiKV.
     pub(super) async fn query_versions(
         &self,
         start_ts: StartTs,
@@ -61,8 +61,8 @@ impl OutcomeClient {
         rollback_if_not_exist: bool,
     ) -> Result<OutcomeReply, Error> {
         let start_ts = prewrite.start_ts;
-        // Never ask about a start_ts from the future. TiKV would store a rollback at that time, and
-        // nobody could write the key until then. Newer versions of TiKV even panic.
+        // Never query a start_ts in the future. TiKV would write a rollback record at that
+        // timestamp, which blocks all writes to the key until then. Newer TiKV versions even panic.
         if start_ts.ts() > now {
             return Ok(OutcomeReply::NeverBegan);
         }
@@ -116,8 +116,8 @@ pub fn needs_gc_safe_point(status: TxnStatus, prewrite: &Unresolved, now: Ts) ->
         && age(prewrite.start_ts, now) >= MIN_OUTCOME_LIFETIME
 }
 
-/// Reads the answer to `CheckTxnStatus`. `lost_through` is TiKV's GC safe point, if GC may have
-/// deleted the outcome.
+/// Interprets the response to `CheckTxnStatus`. `lost_through` is TiKV's GC safe point, if GC may
+/// have deleted the outcome.
 pub fn read_status(
     status: TxnStatus,
     prewrite: &Unresolved,

@@ -29,7 +29,7 @@ const RECOVERED_HOPELESS_AFTER: Duration = Duration::from_secs(60);
 /// A request that asks TiKV for an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutcomeQuery {
-    /// `MvccGetByKey`, which changes nothing.
+    /// `MvccGetByKey`, which is read-only.
     Versions,
     /// `CheckTxnStatus`, which rolls back expired locks.
     Status {
@@ -63,7 +63,7 @@ pub enum OutcomeReply {
     Unknown,
 }
 
-/// Remembers which prewrites TiKV was asked about.
+/// Tracks the query state and the retry time of each unresolved prewrite.
 #[derive(Debug, Default)]
 pub struct Schedule {
     queries: HashMap<StartTs, QueryState>,

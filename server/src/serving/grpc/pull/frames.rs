@@ -1,9 +1,9 @@
 //! Encodes the messages of `PullBinlogs` from the store's fragments.
 //!
-//! `PullBinlogs` sends a transaction as one message, whatever its size. If it has several
-//! fragments, the pump sends them while it reads them: first the length of the whole message, then
-//! fragment by fragment. So at most one batch is in memory. Such a message is not compressed,
-//! because its length comes first and would not be known yet.
+//! `PullBinlogs` sends a transaction as one message, whatever its size. A transaction with several
+//! fragments is streamed as it is read, first the length of the whole message and then fragment by
+//! fragment, so at most one batch is in memory. Such a message is not compressed, because its
+//! compressed length would have to be known in advance.
 
 use std::collections::VecDeque;
 use std::io::Write as _;
@@ -121,8 +121,8 @@ impl MessageEncoder {
         fragments.into_iter().map(with_length).collect()
     }
 
-    /// Warns about a second record with the same commit_ts. A drainer of TiDB Binlog's Go version
-    /// skips it, because it looks like a repetition.
+    /// Warns about a second record with the same commit_ts, which a Go drainer skips as a
+    /// duplicate.
     fn warn_if_skipped(&mut self, fragment: &Fragment) {
         let Fragment { commit_ts, start_ts, .. } = *fragment;
         if fragment.sequence == 0 && !fragment.fake && commit_ts == self.last_commit_ts {

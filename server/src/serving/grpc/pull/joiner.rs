@@ -1,9 +1,10 @@
-//! Gives captured records strictly rising commit_ts, for drainers of TiDB Binlog's Go version.
-//! Those drainers drop a binlog that has the same commit_ts as the one before it.
+//! Gives captured records strictly increasing commit_ts values, because a Go drainer drops a binlog
+//! that has the same commit_ts as its predecessor.
 //!
-//! - Consecutive transactions with one commit_ts become one binlog. They never change the same row.
-//! - A DDL must be a binlog of its own. If its commit_ts is already in use, the DDL moves to the
-//!   next timestamp. This can also shift the following binlogs.
+//! - Consecutive transactions with the same commit_ts are merged into one binlog. They never change
+//!   the same row.
+//! - A DDL must be a separate binlog. If its commit_ts is already in use, the DDL moves to the next
+//!   timestamp, which can also shift the following binlogs.
 //!
 //! The result depends only on the records, so all pumps send the same binlogs.
 
@@ -20,7 +21,7 @@ use crate::serving::grpc::reader::ReadError;
 /// The scan begins this many timestamps before a drainer's position, because records there may have
 /// been shifted above the position.
 const LOOK_BACK: u64 = 64;
-/// The first byte of a transaction's payload: the key of the field `prewrite_value`.
+/// The first byte of a transaction's payload: the protobuf key of `prewrite_value`.
 const VALUE_KEY: u8 = 5 << 3 | 2;
 /// The bytes after that field: `ddl_job_id` and `ddl_schema_state`, both 0.
 const NO_DDL: &[u8] = &[7 << 3, 0, 8 << 3, 0];
@@ -35,7 +36,7 @@ pub(super) struct SizedFragment {
 
 #[derive(Debug)]
 pub(super) struct Joiner {
-    /// The drainer has the binlogs up to here.
+    /// The drainer's position: it already has all binlogs up to this commit_ts.
     after: CommitTs,
     /// The position after which the caller must begin to scan. See [`LOOK_BACK`].
     pub(super) scan_after: CommitTs,

@@ -1,11 +1,11 @@
-//! `binlog.Pump/PullBinlogs`: sends whole transactions to a drainer of TiDB Binlog's Go version,
-//! until the drainer or the pump stops.
+//! `binlog.Pump/PullBinlogs`: streams whole transactions to a Go drainer until the drainer or the
+//! pump stops.
 //!
 //! This module encodes the responses itself, because tonic would build each message in memory. A
-//! transaction can have gigabytes, and a drainer may read slowly.
+//! transaction can be gigabytes in size, and a drainer may read slowly.
 //!
-//! This file checks the request. `stream` then reads the store, and `frames` encodes the messages.
-//! Captured records first pass through `joiner`, which makes each commit_ts unique.
+//! This file validates the request. `stream` then reads the store, and `frames` encodes the
+//! messages. Captured records first pass through `joiner`, which makes each commit_ts unique.
 
 mod frames;
 mod joiner;
@@ -121,7 +121,7 @@ impl PullService {
             ));
         }
         let offset = request.start_from.as_ref().map_or(0, |pos| pos.offset);
-        // Like the Go version, treat a negative offset as 0.
+        // Like the Go implementation, treat a negative offset as 0.
         let after = CommitTs::new(u64::try_from(offset).unwrap_or(0));
         let safe_point = self.context.history.safe_point();
         if after >= safe_point {
@@ -199,8 +199,8 @@ async fn next_frame(pull: Option<Pull>) -> Option<(Result<Frame<Bytes>, Status>,
             status
         }
     };
-    // A status cannot be sent inside a message. So end the stream there. The drainer gets the
-    // status when it connects again.
+    // A status cannot be sent in the middle of a message, so abort the stream. The drainer gets the
+    // status when it reconnects.
     if stream.is_unfinished() {
         return Some((Err(status), None));
     }

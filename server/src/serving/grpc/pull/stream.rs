@@ -1,5 +1,5 @@
-//! Reads the store for one drainer. While no transactions commit, adds fake binlogs: they only show
-//! the drainer how far this pump is.
+//! Reads the store for one drainer. While no transactions commit, it sends fake binlogs: heartbeats
+//! that tell the drainer how far this pump has advanced.
 
 use std::collections::VecDeque;
 use std::sync::LazyLock;
@@ -24,12 +24,13 @@ use crate::settings::config::PurgedPull;
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
-/// One for each core. More reads at once would only need more memory, and take more from writes.
+/// Limits concurrent reads to one per core. More would only use more memory and take more CPU from
+/// writes.
 static READ_TURNS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new(std::thread::available_parallelism().map_or(1, usize::from)));
 
-/// The stream of one drainer. It reads the next batch only when the connection has taken the last
-/// one. So at most one batch is in memory, however large a transaction is.
+/// The stream of one drainer. It reads the next batch only after the connection has taken the
+/// previous one, so at most one batch is in memory, however large a transaction is.
 #[derive(Debug)]
 pub(super) struct PullStream {
     context: SharedContext,
@@ -45,9 +46,9 @@ pub(super) struct PullStream {
     /// Encodes the messages. None only while a batch is read, and after a read was cancelled.
     encoder: Option<MessageEncoder>,
     ready_chunks: VecDeque<Bytes>,
-    /// The error that follows after `ready_chunks`.
+    /// The error to return after `ready_chunks`.
     pending_error: Option<ReadError>,
-    /// The end of the rest that follows after `ready_chunks`.
+    /// The end of the throttling pause that follows `ready_chunks`.
     rests_until: Option<Instant>,
 }
 
@@ -129,7 +130,8 @@ impl PullStream {
         let Some(mut encoder) = self.encoder.take() else { return Err(status::stopping().into()) };
         let context = self.context.clone();
         let read = move |scan: &mut Scan| {
-            // Not in the stream's own future, which a stuck client may keep from being polled.
+            // Acquire the permit here rather than in the stream's future, which a stuck client may
+            // keep from being polled.
             let _turn = Handle::current().block_on(READ_TURNS.acquire());
             let meter = BatchMeter::start(&context, scan.complete_through());
             let encoded = encoder.read(scan, MAX_BATCH_BYTES);
