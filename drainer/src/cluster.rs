@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use crate::Error;
 use crate::settings::checked::Settings;
 
-/// With a relay log, the source counts as gone if PD names no leader for this long.
+/// With a relay log, the upstream is considered lost if PD reports no leader for this long.
 pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug)]

@@ -25,18 +25,19 @@ use crate::metrics::Metrics;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
 
-/// The registry's imports that concern this run.
+/// The imports in the registry that are relevant to this run.
 #[derive(Debug, Default)]
 pub(crate) struct KnownImports {
-    /// The imports that have ended by here do not count.
+    /// Imports that ended at or before this position are ignored.
     pub(crate) after: CommitTs,
     pub(crate) imports: BTreeMap<ImportTask, Import>,
 }
 
-/// Once the destination has been busy for this long, the status names it as the bottleneck.
+/// Once the downstream has been busy for this long, the status reports it as the bottleneck.
 const BUSY_AFTER: Duration = Duration::from_secs(3);
 
-/// Sends the result of a request to the task that made it. An error is a text for operators.
+/// Sends the result of a request back to the requesting task. An error is an operator-facing
+/// message.
 pub(crate) type ReplySender = oneshot::Sender<Result<(), String>>;
 
 /// An updated list of pumps. The fetch task signals `in_use` once it has adopted the list.
@@ -55,16 +56,17 @@ pub(crate) struct Context {
     pub(crate) disks: Sample<Vec<Disk>>,
     pub(crate) reader_state: Arc<ReaderStateFile>,
     pub(crate) clock: ClockHandle,
-    /// Cancelled when the drainer stops: it fetches no more, but applies what it has fetched.
+    /// Canceled when the drainer stops. It then stops fetching, but applies what it has fetched.
     pub(crate) stop: CancellationToken,
-    /// Makes the drainer look for pumps in the registry at once.
+    /// Triggers an immediate lookup of the pumps in the registry.
     pub(crate) discovery_requests: mpsc::Sender<ReplySender>,
     /// When the list of pumps expires. Until then, no pump outside the list can have binlogs.
     pub(crate) members_valid_until: watch::Sender<Instant>,
     /// The commit_ts values to skip: the values in `ignore-txn-commit-ts`, and the values that
     /// operators added at run time.
     pub(crate) skipped_commits: SkippedCommits,
-    /// The sink's tables in doubt, once it is open.
+    /// The suspect tables: those that may be inconsistent with the upstream. Set once the sink is
+    /// open.
     pub(crate) doubts: OnceLock<Doubts>,
     /// See [`binlog_sink::Sink::consistent_from`].
     pub(crate) consistent_from: OnceLock<CommitTs>,
@@ -76,19 +78,19 @@ pub(crate) struct Context {
     pub(crate) members: Mutex<Vec<Member>>,
     pub(crate) tables: Arc<TableStates>,
     pub(crate) imports: Mutex<KnownImports>,
-    /// The durable end of MySQL's binlog files, if they are the destination.
+    /// The durable end of the MySQL binlog, if that is the downstream.
     pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
     pub(crate) mysql_clients: Arc<Clients>,
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
     pub(crate) first_copy: Arc<FirstCopyStatus>,
-    /// The positions after which running copies need the binlogs.
+    /// The positions after which running table copies still need the binlogs.
     pub(crate) kept_binlogs: Leases,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
-    /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet,
-    /// or the present.
+    /// The position at which this run started, used until a checkpoint is saved. 0 if it is not
+    /// known yet, or if the run starts at the current time.
     start_position: AtomicU64,
-    /// Everything at or below this commit_ts is durable in the destination.
+    /// Everything at or below this commit_ts is durable downstream.
     applied_through: AtomicU64,
     /// The status of the stream. None before the stream has started.
     stream_status: Mutex<Option<StreamStatus>>,
@@ -98,11 +100,11 @@ pub(crate) struct Context {
     startup_wait: Mutex<String>,
     /// When a transaction was last applied, by the monotonic clock.
     last_applied_at: Mutex<Duration>,
-    /// Since when the destination has had work, by the monotonic clock. None: it has none.
+    /// The monotonic time since which the downstream has been busy, or `None` if it is idle.
     busy_since: Mutex<Option<Duration>>,
 }
 
-/// The other ends of a context's channels.
+/// The receiving ends of a context's channels.
 pub(crate) struct Requests {
     pub(crate) discovery: mpsc::Receiver<ReplySender>,
     pub(crate) pauses: mpsc::Receiver<PauseRequest>,
@@ -173,12 +175,14 @@ impl Context {
         self.checkpoint().max(CommitTs::new(self.start_position.load(Ordering::SeqCst)))
     }
 
-    /// The progress of the first copy, until its snapshot is the checkpoint and it has cleaned up.
+    /// The progress of the initial load. It counts as running until its snapshot timestamp has
+    /// become the checkpoint and it has cleaned up.
     pub(crate) fn running_first_copy(&self) -> Option<FirstCopyProgress> {
         self.first_copy.running(self.settings.copies_first(), self.checkpoint())
     }
 
-    /// Pumps must keep the binlogs above this position, and must not go offline with them.
+    /// Pumps must retain the binlogs above this position, and must not go offline while they hold
+    /// any.
     pub(crate) fn kept_position(&self) -> CommitTs {
         match self.kept_binlogs.lowest() {
             Some(leased) if self.running_first_copy().is_some() => leased,
@@ -205,7 +209,7 @@ impl Context {
         self.request_advance(CommitTs::new(self.wanted_position.load(Ordering::SeqCst)));
     }
 
-    /// Lets the stream reach `wanted`, a timestamp of the oracle, without waiting for idle pumps.
+    /// Lets the stream advance to `wanted`, an oracle timestamp, without waiting for idle pumps.
     pub(crate) fn request_advance(&self, wanted: CommitTs) {
         self.wanted_position.fetch_max(wanted.raw(), Ordering::SeqCst);
         if let Some(status) = self.stream_status() {
@@ -230,17 +234,17 @@ impl Context {
         }
     }
 
-    /// Whether the list of pumps is so recent that the stream may advance.
+    /// Whether the list of pumps is fresh enough for the stream to advance.
     pub(crate) fn knows_all_pumps(&self) -> bool {
         Instant::now() < *self.members_valid_until.borrow()
     }
 
-    /// Why MySQL's binlog has halted, if it has.
+    /// Why the MySQL binlog has halted, if it has.
     pub(crate) fn halt(&self) -> Option<String> {
         self.binlog_tail.borrow().halt.clone()
     }
 
-    /// What the drainer is waiting for, as a text for operators.
+    /// An operator-facing description of what the drainer is waiting for.
     pub(crate) fn waits_for(&self) -> String {
         if let Some(reason) = self.halt() {
             return format!("an operator: {reason}");
@@ -262,10 +266,10 @@ impl Context {
         }
     }
 
-    /// Skips the transaction or DDL at `commit_ts`, now and after restarts.
+    /// Skips the transaction or DDL at `commit_ts`. The skip persists across restarts.
     ///
     /// # Errors
-    /// A text for the operator.
+    /// An operator-facing message.
     pub(crate) fn skip(&self, commit_ts: CommitTs) -> Result<(), String> {
         let checkpoint = self.checkpoint();
         if commit_ts <= checkpoint {
@@ -279,8 +283,7 @@ impl Context {
         Ok(())
     }
 
-    /// Takes the orders to skip that binlogctl has left in the registry while this drainer did not
-    /// run.
+    /// Picks up the skip requests that binlogctl left in the registry while this drainer was down.
     pub(crate) async fn take_ordered_skips(&self) -> Result<(), Error> {
         let registry = &self.cluster.registry;
         let id = self.node.id();
@@ -299,10 +302,10 @@ impl Context {
         self.doubts.get().map(Doubts::list).unwrap_or_default()
     }
 
-    /// Ends the doubts about a table, now and after restarts.
+    /// Clears a table's suspect flags. The change persists across restarts.
     ///
     /// # Errors
-    /// A text for the operator.
+    /// An operator-facing message.
     pub(crate) async fn trust(&self, table: &str) -> Result<(), String> {
         let is_aside = |doubt: &Doubt| {
             doubt.cause == DoubtCause::SetAside && doubt.name().folded() == table.folded()
@@ -325,7 +328,7 @@ impl Context {
         *self.last_applied_at.lock() = self.clock.monotonic();
     }
 
-    /// Whether all tables are replicated, and no transaction has come for `synced_after`.
+    /// Whether all tables are being replicated, and no transaction has arrived for `synced_after`.
     pub(crate) fn is_synced(&self) -> bool {
         let quiet_for = self.clock.monotonic().saturating_sub(*self.last_applied_at.lock());
         quiet_for > self.settings.synced_after
@@ -334,8 +337,8 @@ impl Context {
             && !self.doubts.get().is_some_and(Doubts::has_tables_aside)
     }
 
-    /// PD's time. An embedded cluster has the time of this machine, and may have no running pump to
-    /// ask.
+    /// The current time according to PD. An embedded cluster uses the local clock, because it may
+    /// have no running pump to ask.
     pub(crate) async fn cluster_now(&self) -> Result<Ts, binlog_cluster::Error> {
         match self.settings.cluster_dir {
             Some(_) => Ok(self.approximate_now()),
@@ -343,20 +346,21 @@ impl Context {
         }
     }
 
-    /// Reads the registry now, and waits until the stream uses its pumps. None: the drainer stops.
+    /// Reads the registry now, and waits until the stream has adopted its list of pumps. Returns
+    /// `None` if the drainer is stopping.
     pub(crate) async fn discover_pumps(&self) -> Option<Result<(), String>> {
         let (reply_sender, reply) = oneshot::channel();
         self.discovery_requests.send(reply_sender).await.ok()?;
         reply.await.ok()
     }
 
-    /// This machine's time as a timestamp. It is not exact: use it only for messages and the
+    /// The local clock as a timestamp. It is approximate, so use it only for messages and the
     /// registry.
     pub(crate) fn approximate_now(&self) -> Ts {
         Ts::compose(self.clock.unix_millis(), 0)
     }
 
-    /// How to read snapshots of TiDB. `None`: there is no `-source`.
+    /// The options for reading upstream snapshots, or `None` without `-source`.
     pub(crate) fn source_options(&self) -> Option<SourceOptions> {
         Some(SourceOptions {
             server: self.settings.source.as_ref()?.server.clone(),

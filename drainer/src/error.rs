@@ -1,4 +1,4 @@
-//! Why a drainer does not start, or stops with an error.
+//! Errors that prevent a drainer from starting, or that terminate it.
 
 use std::path::PathBuf;
 
@@ -33,10 +33,10 @@ pub enum Error {
     Listen {
         /// The address.
         addr: String,
-        /// Why.
+        /// Why it failed.
         source: std::io::Error,
     },
-    /// PD, etcd or the embedded cluster cannot be reached during the start.
+    /// PD, etcd or the embedded cluster is unreachable at startup.
     #[error("cannot {action}: {source}")]
     ClusterUnavailable {
         /// What the drainer tried to do.
@@ -50,10 +50,10 @@ pub enum Error {
         "another process has taken this drainer's name, and may write to the same destination: {0}"
     )]
     NameTaken(binlog_cluster::Error),
-    /// The destination cannot be opened.
+    /// The downstream cannot be opened.
     #[error("cannot open the destination: {0}")]
     DestinationUnavailable(binlog_sink::Error),
-    /// The registry knows a position of this drainer, but the destination has no checkpoint.
+    /// The registry has a position for this drainer, but the downstream has no checkpoint.
     #[error(
         "the destination has no checkpoint, but this drainer has replicated up to commit_ts \
          {position}. A start at the present would skip binlogs. Check that this is the right \
@@ -65,32 +65,34 @@ pub enum Error {
         /// The position in the registry.
         position: CommitTs,
     },
-    /// The first copy has failed, or the drainer cannot prepare for copies.
+    /// Replica maintenance failed: the initial load failed, or the drainer cannot prepare for table
+    /// copies.
     #[error("{why}")]
     Upkeep {
         /// What has happened, and what to do.
         why: String,
-        /// Whether a later start may succeed without help.
+        /// Whether a later start may succeed without operator intervention.
         is_transient: bool,
     },
-    /// The destination has failed while a copy was taking the place of its table, or while a repair
-    /// was committing.
+    /// The downstream failed while a finished copy was replacing its table, or while a repair was
+    /// committing.
     #[error(
         "the swap of a copy may be half done, or the commit of a repair. Start the drainer again, \
          and it finishes the swap"
     )]
     SwapUnfinished,
-    /// The drainer writes MySQL's binlog, and a table may differ from the source from here on.
+    /// The drainer writes the MySQL binlog, and a table is suspect from this point on: it may be
+    /// inconsistent with the upstream.
     #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with \
              -accept-doubts-through {since}, and give the clients a new snapshot of the table",
             since = .0.since)]
     InDoubt(binlog_types::Doubt),
-    /// The destination refused a change.
+    /// The downstream rejected a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}{}", advice(source))]
     ApplyFailed {
         /// Everything at or below this position is applied.
         after: CommitTs,
-        /// Why.
+        /// Why it failed.
         source: binlog_sink::Error,
     },
     /// The stream of events from the pumps ended with an error.
@@ -99,26 +101,27 @@ pub enum Error {
     /// The relay log cannot be used.
     #[error(transparent)]
     Relay(#[from] RelayError),
-    /// PD did not answer at the start, and the relay log has repaired the destination.
+    /// PD was unreachable at startup, and the relay log has brought the downstream to a consistent
+    /// state.
     #[error(
         "the source cluster is gone. The destination is consistent: it equals the source at \
          commit_ts {commit_ts} ({})",
         utc(commit_ts.ts())
     )]
     Recovered {
-        /// The destination has exactly the events up to here.
+        /// The downstream contains exactly the events up to this commit_ts.
         commit_ts: CommitTs,
     },
-    /// PD did not answer at the start, and the relay log could not repair the destination.
+    /// PD was unreachable at startup, and recovery from the relay log failed.
     #[error("the source cluster is gone, and the destination may be inconsistent: {0}")]
     NotRecovered(Box<Error>),
-    /// A defect: the metrics could not be created.
+    /// A bug: the metrics could not be created.
     #[error("cannot create the metrics: {0}")]
     Metrics(#[from] prometheus::Error),
     /// The TLS files cannot be used.
     #[error(transparent)]
     Tls(#[from] binlog_cli::tls::TlsError),
-    /// A defect: a task panicked.
+    /// A bug: a task panicked.
     #[error("the drainer's {0} task has crashed, which is a defect; start the drainer again")]
     TaskPanicked(&'static str),
 }

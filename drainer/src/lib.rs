@@ -1,4 +1,4 @@
-//! The drainer: replicates the merged stream of all pumps into a database, into binlog files, or to
+//! The drainer: replicates the merged stream of all pumps to a database, to binlog files, or to
 //! Kafka.
 //!
 //! This crate is internal: its items may change in any release.
@@ -9,19 +9,27 @@
 //!    └───────────────── heartbeat: state, checkpoint ◄──────────────────┘
 //! ```
 //!
-//! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the
-//! sink. The checkpoint covers only events that are durable in the destination. It advances even if
-//! nothing is committed. [`Drainer::start`] and [`Drainer::run_until`] show the order of starting
-//! and stopping.
+//! Changes are spread over a changing set of pumps, and must reach the downstream in commit order,
+//! with none lost across crashes. The drainer is a two-stage pipeline: `fetch` reads, merges and
+//! decodes the next batches while `apply` submits the previous ones to the sink. A bounded queue
+//! and a memory budget provide backpressure. The checkpoint covers only events that are durable
+//! downstream, and advances even if nothing is committed. A restart resumes from it, and the
+//! position that the heartbeat publishes tells the pumps which binlogs to retain.
+//! [`Drainer::start`] and [`Drainer::run_until`] show the startup and shutdown order.
 //!
 //! `fetch` and `apply` are in `replication`, and use the filters and routes of `binlog_selection`.
 //! With a relay log, `apply` first writes the events to `relay`. `membership` talks to the
-//! registry, and `serving` answers HTTP and gRPC. With `-source`, `binlog_upkeep` copies and
-//! compares tables. With `-mysql-addr`, `binlog_mysql_server` serves MySQL's binlog. All tasks
-//! share one `context`, which has the `settings`.
+//! registry, and `serving` handles HTTP and gRPC. With `-source`, `binlog_upkeep` performs replica
+//! maintenance: table copies, consistency checks and repair. With `-mysql-addr`,
+//! `binlog_mysql_server` serves the MySQL binlog. All tasks share one `context`, which holds the
+//! `settings`.
 //!
-//! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a
-//! setting or an operator says so.
+//! In identifiers, *source* and *destination* mean upstream and downstream, a *doubt* flags a
+//! suspect table (one that may be inconsistent with the upstream), *set aside* means quarantined,
+//! and *first copy* is the initial load.
+//!
+//! **Invariant:** everything at or below a saved checkpoint has been applied, or skipped because of
+//! the configuration or an operator's request.
 
 mod cluster;
 mod context;

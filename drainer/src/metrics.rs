@@ -1,5 +1,4 @@
-//! The drainer's metrics. They have the same names as in the Go version of TiDB Binlog ("the
-//! original").
+//! The drainer's metrics, named as in the Go implementation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use prometheus::{
 
 use crate::Error;
 
-/// The original's names for the queues of its workers.
+/// The Go implementation's names for its worker queues.
 const WORKER_QUEUES: [&str; 10] = [
     "worker_0", "worker_1", "worker_2", "worker_3", "worker_4", "worker_5", "worker_6", "worker_7",
     "worker_8", "worker_9",
@@ -34,7 +33,7 @@ pub(crate) struct Metrics {
     checkpoint_delay: Histogram,
     pub(crate) apply_duration: Histogram,
     queue_sizes: GaugeVec,
-    /// Always 0. The original counts skipped records of its relay log here, and its dashboards
+    /// Always 0. The Go implementation counts skipped relay log records here, and its dashboards
     /// expect the metric.
     corrupt_files: IntCounter,
     pumps: Arc<PumpMetrics>,
@@ -58,7 +57,7 @@ impl ReceiveObserver for PumpMetrics {
     }
 }
 
-/// Measures the statements in the destination.
+/// Measures the statements executed downstream.
 #[derive(Debug)]
 struct QueryMetrics {
     durations: HistogramVec,
@@ -210,14 +209,14 @@ impl Metrics {
         Arc::<PumpMetrics>::clone(&self.pumps)
     }
 
-    /// Returns an observer that measures each statement in the destination.
+    /// Returns an observer that measures each statement executed downstream.
     pub(crate) fn statement_observer(&self) -> Arc<dyn StatementObserver> {
         Arc::<QueryMetrics>::clone(&self.queries)
     }
 
     /// Reports the number of batches waiting for the sink, and the number of jobs in the sink. The
-    /// original has one queue per worker and reports up to ten. Our workers share one queue, so its
-    /// length is split evenly among them.
+    /// Go implementation has one queue per worker and reports up to ten. Our workers share one
+    /// queue, so its length is split evenly among them.
     pub(crate) fn set_queue_sizes(&self, batches: usize, jobs: usize, workers: usize) {
         self.queue_sizes.with_label_values(&["syncer_input"]).set(batches as f64);
         self.queue_sizes.with_label_values(&["workers"]).set(jobs as f64);

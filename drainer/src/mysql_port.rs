@@ -1,4 +1,4 @@
-//! Gives the MySQL server its view of the running drainer.
+//! Connects the MySQL protocol server to the running drainer.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::error::{Error, refuse};
 use crate::settings::destination::Output;
 
-/// Prepares the server. Checks the TLS files and the source.
+/// Prepares the server, and checks the TLS files and the upstream.
 pub(crate) async fn open(context: &Arc<Context>, port: &PortSettings) -> Result<Arc<Port>, Error> {
     let Context { settings, cluster, .. } = &**context;
     let (Output::Files(files), Some(binlog)) = (&settings.destination, &settings.binlog) else {
@@ -38,7 +38,7 @@ pub(crate) async fn open(context: &Arc<Context>, port: &PortSettings) -> Result<
     Ok(binlog_mysql_server::open(server_context, port.clone(), source).await?)
 }
 
-/// Answers the HTTP endpoint `/locate`. May read one whole file.
+/// Serves the HTTP endpoint `/locate`. May read one whole file.
 pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value, String> {
     let (Output::Files(files), Some(_)) = (&context.settings.destination, &context.settings.binlog)
     else {

@@ -1,6 +1,6 @@
-//! Reads and writes the file `pumps.json` in the drainer's data directory. It contains the last
-//! known entry and store of each pump, the missing binlogs (gaps) that the operator has accepted,
-//! and the transactions to skip.
+//! Reads and writes `pumps.json` in the drainer's data directory. The file holds each pump's last
+//! known registry entry and store, the gaps (missing binlogs) that the operator has accepted, and
+//! the transactions to skip.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -130,7 +130,7 @@ impl FileContent {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SkippedCommit {
     commit_ts: u64,
-    /// When the operator asked for it, in milliseconds since 1970.
+    /// When the operator requested the skip, in milliseconds since the Unix epoch.
     asked_at: u64,
 }
 
@@ -201,13 +201,13 @@ impl ReaderStateFile {
         self.content.lock().trims_after.map_or(CommitTs::MAX, CommitTs::new)
     }
 
-    /// Whether the last run had other filters.
+    /// Whether the last run used different filters.
     pub(crate) fn had_other_selection(&self, selection: &str) -> bool {
         self.content.lock().selection.as_ref().is_some_and(|earlier| earlier != selection)
     }
 
-    /// Saves the filters of this run. Returns whether other filters have counted the rows of the
-    /// transaction that is `partly_applied`.
+    /// Saves this run's filters. Returns whether the row progress of the `partly_applied`
+    /// transaction was counted under different filters.
     pub(crate) fn note_selection(
         &self,
         selection: &str,
@@ -224,12 +224,12 @@ impl ReaderStateFile {
         Ok(partly_applied.is_some() && self.content.lock().reselected_in == partly_applied)
     }
 
-    /// Sets [`ReaderStateFile::trims_after`], once for the data directory. An earlier version may
-    /// have applied a part of any transaction up to `now`, and has counted the rows of all tables.
+    /// Sets [`ReaderStateFile::trims_after`], once per data directory. An earlier release may have
+    /// partially applied any transaction up to `now`, and counted its row progress over all tables.
     pub(crate) fn start_trimming(&self, now: CommitTs) -> Result<(), Error> {
         let mut content = self.content.lock();
         if content.stores.is_empty() {
-            // Nothing is read before a store is saved, and that saves this, too.
+            // Nothing is read before a store is saved, and that write persists this value too.
             content.trims_after.get_or_insert(0);
         }
         if content.trims_after.is_some() {
@@ -275,7 +275,7 @@ impl ReaderStateFile {
     /// Adds `commit_ts` to the transactions and DDLs to skip.
     ///
     /// # Errors
-    /// When the file cannot be written. The text is for the operator.
+    /// When the file cannot be written. The message is operator-facing.
     pub(crate) fn add_skip(&self, commit_ts: CommitTs, now_millis: u64) -> Result<(), String> {
         let commit_ts = commit_ts.raw();
         if self.skips().iter().any(|skip| skip.commit_ts == commit_ts) {

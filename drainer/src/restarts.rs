@@ -1,4 +1,4 @@
-//! Starts a drainer again from its checkpoint, if the destination may have lost changes.
+//! Restarts a drainer from its checkpoint if the downstream may have lost changes.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use tokio::time::Instant;
 use crate::run::{Drainer, StopCause};
 use crate::{Config, Error};
 
-/// How long the drainer tries to open the destination again after a failover.
+/// How long the drainer keeps trying to reopen the downstream after a failover.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(300);
-/// How often the drainer begins one large transaction.
+/// The maximum number of attempts at one large transaction.
 const MAX_ATTEMPTS: u32 = 10;
 
 /// Counts how often the same large transaction was interrupted.
@@ -30,8 +30,8 @@ impl Interruptions {
 }
 
 /// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If
-/// the destination may have lost changes, for example after a failover, the drainer starts again
-/// from the checkpoint in the destination.
+/// the downstream may have lost changes, for example after a failover, the drainer restarts from
+/// the checkpoint stored there.
 ///
 /// # Errors
 /// When the drainer cannot start or cannot continue. See [`Error::exit_code`].
@@ -55,7 +55,8 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
         }
         let reopening_since = Instant::now();
         drainer = loop {
-            // The start may wait minutes for the destination. The drainer has applied nothing yet.
+            // Startup may wait minutes for the downstream. It is safe to cancel, because nothing
+            // has been applied yet.
             let started = tokio::select! {
                 () = &mut shutdown => return Ok(()),
                 started = Drainer::start(config.clone()) => started,

@@ -28,16 +28,15 @@ use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
 use crate::{Config, Error, mysql_port, relay, upkeep_context};
 
-/// How many decoded batches may wait between the fetching and the applying task. The memory budget
-/// limits them, too.
+/// The maximum number of decoded batches queued between the fetch and apply tasks. The memory
+/// budget also limits them.
 const MAX_QUEUED_BATCHES: usize = 16;
 /// How long a stopping drainer keeps submitting fetched events to the sink. The next start fetches
 /// the rest again.
 const STOP_SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The extra time after `STOP_SUBMIT_TIMEOUT` in which the destination may apply the submitted
-/// events.
+/// The grace period after `STOP_SUBMIT_TIMEOUT` for the downstream to apply the submitted events.
 const APPLY_GRACE: Duration = Duration::from_secs(20);
-/// How long a stopping drainer waits for the registry, and for open requests.
+/// How long a stopping drainer waits for the registry, and for in-flight requests.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A running drainer. Dropping it without [`Drainer::run_until`] has the effect of a crash.
@@ -61,7 +60,8 @@ pub struct Drainer {
 struct Claims {
     /// Renews the lease on the drainer's name.
     name_renewal: TaskHandle,
-    /// Cancelled when the drainer writes nothing more. Then another process may take the name.
+    /// Canceled once the drainer has stopped writing, after which another process may take the
+    /// lease.
     release_name: CancellationToken,
     /// Held until the drainer has stopped.
     _directories: Vec<DirLock>,
@@ -83,7 +83,7 @@ impl Drainer {
     /// # Errors
     /// When the drainer cannot start.
     pub async fn start(config: Config) -> Result<Self, Error> {
-        // Boxed, because the start holds all parts of a drainer at once.
+        // Boxed, because the startup future holds all of a drainer's components at once.
         Box::pin(Self::assemble(config)).await
     }
 
@@ -136,8 +136,8 @@ impl Drainer {
         let release_name = CancellationToken::new();
         let name_renewal = tokio::spawn(registrar::hold_name(release_name.clone(), lease));
         let claims = Claims { name_renewal, release_name, _directories: directories };
-        // Read the checkpoint only after taking the name. Until then, another drainer with this
-        // name may change it.
+        // Read the checkpoint only after acquiring the name lease. Until then, another drainer with
+        // this node ID may change it.
         let opened = match open_sink(&context).await {
             Ok(opened) => opened,
             Err(error) => {
@@ -245,13 +245,12 @@ impl Drainer {
         self.context.checkpoint()
     }
 
-    /// Everything at or below this position is durable in the destination. The checkpoint follows
-    /// it.
+    /// Everything at or below this position is durable downstream. The checkpoint trails it.
     pub fn applied_through(&self) -> binlog_types::CommitTs {
         self.context.applied_through()
     }
 
-    /// What the drainer is waiting for, as a text for operators.
+    /// An operator-facing description of what the drainer is waiting for.
     pub fn waits_for(&self) -> String {
         self.context.waits_for()
     }
@@ -295,8 +294,8 @@ impl Drainer {
             end = &mut self.upkeep => failure = task_error("upkeep", end),
             end = &mut self.serving => failure = task_error("serve", end),
             end = &mut self.claims.name_renewal => {
-                // Another drainer may write to the destination now. So stop at once, as in a crash,
-                // without any further writes.
+                // Another drainer may now be writing to the downstream, so stop immediately, as in
+                // a crash, without any further writes.
                 let error =
                     task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
                 tracing::error!(%error, "the drainer stops at once");
@@ -340,7 +339,8 @@ impl Drainer {
                 }
             }
         }
-        // Abort the upkeep only after the applying task, which waits for a running swap to end.
+        // Abort replica maintenance only after the apply task, which waits for a running swap to
+        // finish.
         self.upkeep.abort();
         // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final
         // registry entry.
@@ -351,7 +351,7 @@ impl Drainer {
         }
         let finish =
             self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
-        // If PD does not answer, the hold expires by itself.
+        // If PD does not respond, the hold on TiKV's GC expires by itself.
         let release = timeout(CLOSE_TIMEOUT, upkeep_context::release_gc(&self.context));
         let (finished, _) = tokio::join!(timeout(CLOSE_TIMEOUT, finish), release);
         if finished.is_err() {
@@ -402,8 +402,8 @@ fn task_error(name: &'static str, result: Result<Result<(), Error>, JoinError>) 
     }
 }
 
-/// Locks the data directory, and the directory of binlog files or of the relay log if that is
-/// another one.
+/// Locks the data directory, and the directory of the binlog files or the relay log if it is a
+/// different one.
 fn lock_directories(settings: &Settings) -> Result<Vec<DirLock>, Error> {
     let mut locks = vec![DirLock::take(&settings.data_dir)?];
     if let Output::Files(files) = &settings.destination
@@ -429,7 +429,7 @@ async fn listen(addr: &HostPort) -> Result<(TcpListener, SocketAddr), Error> {
     Ok((listener, addr))
 }
 
-/// Repairs the destination from the relay log. Returns the reason why the drainer ends.
+/// Recovers the downstream from the relay log. Returns the reason why the drainer exits.
 async fn recover(settings: &Settings) -> Error {
     tracing::warn!(pd_urls = ?settings.pd_urls, waited = ?SOURCE_TIMEOUT, "the source cluster is \
         gone: PD does not answer. Bringing the destination to a consistent point from the relay \

@@ -1,4 +1,4 @@
-//! Gives the upkeep its view of the running drainer.
+//! Connects replica maintenance (`binlog_upkeep`) to the running drainer.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use crate::context::Context;
 use crate::settings::destination::Output;
 
-/// Returns `None` if the destination is no database.
+/// Returns `None` if the downstream is not a database.
 pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext>> {
     let Context { settings, cluster, .. } = &**context;
     let Output::Database(destination) = &settings.destination else { return None };
@@ -37,7 +37,7 @@ pub(crate) fn upkeep_context(context: &Arc<Context>) -> Option<Arc<UpkeepContext
     }))
 }
 
-/// Ends the upkeep's hold on TiKV's GC, unless the next run needs it.
+/// Releases replica maintenance's hold on TiKV's GC, unless the next run needs it.
 pub(crate) async fn release_gc(context: &Arc<Context>) {
     if let Some(context) = upkeep_context(context) {
         binlog_upkeep::release_gc(&context).await;

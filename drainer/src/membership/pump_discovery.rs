@@ -69,7 +69,7 @@ async fn update_members(
     known_members: &mut Option<Vec<Member>>,
     new_members: &mpsc::Sender<NewMembers>,
 ) -> Result<(), String> {
-    // A pump that vanishes from the registry without going offline may have unread binlogs.
+    // A pump that vanishes from the registry without going offline may have unconsumed binlogs.
     let listing = context.cluster.registry.listing_with(NodeKind::Pump, known_entries).await;
     let listing = listing.map_err(|e| e.to_string())?;
     // An invalid entry may belong to a pump with unread binlogs, so fail instead of ignoring the
@@ -77,8 +77,8 @@ async fn update_members(
     if let Some((key, why)) = listing.invalid_entries.first() {
         return Err(format!("the registry entry {key} is invalid: {why}; correct or delete it"));
     }
-    // Leave out only offline pumps: drainers have read all their binlogs. A paused pump still
-    // counts.
+    // Exclude only offline pumps, whose binlogs have all been consumed. A paused pump is still a
+    // member.
     let (offline, active): (Vec<_>, Vec<_>) =
         listing.nodes.into_iter().partition(|node| node.state == NodeState::Offline);
     for node in &offline {

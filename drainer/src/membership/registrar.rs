@@ -1,4 +1,4 @@
-//! Keeps this drainer's name and entry in the registry.
+//! Maintains this drainer's name lease and registry entry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,8 @@ pub(crate) fn node(
     if starts_from_now(settings) { node.with_label(FROM_NOW_LABEL, "-1".to_owned()) } else { node }
 }
 
-/// Leaves the server out: after a failover, another address should have the same checkpoint.
+/// Identifies where the checkpoint is stored. The server address is omitted, because after a
+/// failover the same checkpoint is expected at another address.
 fn checkpoint_place(settings: &Settings) -> String {
     match settings.destination {
         Output::Database(_) => {
@@ -57,16 +58,18 @@ fn starts_from_now(settings: &Settings) -> bool {
     settings.initial_commit_ts.is_none() && !settings.follows_restore
 }
 
-/// Takes this drainer's name. Two drainers with one name would both write to the destination.
+/// Acquires this drainer's name lease. Without it, two drainers with the same node ID would both
+/// write to the downstream.
 ///
 /// # Errors
-/// When another process has the name, or the registry cannot be reached.
+/// When another process holds the lease, or the registry cannot be reached.
 pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cluster::Error> {
     context.node.claim_name(HEARTBEAT_INTERVAL, context.cluster_now().await?).await
 }
 
-/// Checks that this drainer has not replicated before, or that the operator asks for a new start.
-/// Otherwise its checkpoint is lost, and a start at the present would skip binlogs.
+/// Checks that this drainer has never replicated before, or that the operator explicitly requests a
+/// fresh start. Otherwise its checkpoint has been lost, and starting at the current time would skip
+/// binlogs.
 pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     let entry = own_entry(context).await?;
     let Some(entry) =
@@ -77,8 +80,9 @@ pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     let position = CommitTs::new(entry.max_commit_ts.unsigned_abs());
     let place = checkpoint_place(&context.settings);
     let has_new_place = entry.label(CHECKPOINT_LABEL).is_some_and(|earlier| earlier != place);
-    // The original's sample file has -1. If the last run had it too, nobody has asked for anything.
-    // The entry of an earlier release has no labels, and so does not tell.
+    // The Go implementation's sample configuration sets -1, so the value is a request only if the
+    // last run did not use it. Entries from earlier releases have no labels, so they cannot tell
+    // us.
     let asks_for_now = starts_from_now(&context.settings)
         && entry.label(CHECKPOINT_LABEL).is_some()
         && entry.label(FROM_NOW_LABEL).is_none();
@@ -94,8 +98,9 @@ pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns a doubt if the settings lead back to a checkpoint that the last run has not kept up. That
-/// is right if they also lead to other tables, so the drainer goes on.
+/// Returns a suspect flag for all tables if the configuration points back to a stale checkpoint
+/// that the last run did not update. That is legitimate if it also points to different tables, so
+/// the drainer continues.
 pub(crate) async fn doubt_older_checkpoint(
     context: &Context,
     checkpoint: CommitTs,
@@ -113,8 +118,8 @@ pub(crate) async fn doubt_older_checkpoint(
              they get the changes in between twice, and tables without a key get duplicate rows. \
              Compare them with the source"
         );
-        // The last run may have come further than its entry says. An earlier comparison would miss
-        // the duplicates that are still to come.
+        // The last run may have advanced further than its entry shows, so use the current time. An
+        // earlier consistency check would miss the duplicates that are yet to be written.
         let now = context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?;
         let reason = format!(
             "a run with the checkpoint {last_place} may have applied the changes after commit_ts \
@@ -130,11 +135,11 @@ async fn own_entry(context: &Context) -> Result<Option<NodeStatus>, Error> {
     entry.map_err(Error::cluster("read this drainer's entry in the registry"))
 }
 
-/// Holds the name until `release` is cancelled. The drainer must not write to the destination after
-/// that.
+/// Holds the name lease until `release` is canceled. The drainer must not write to the downstream
+/// after that.
 ///
 /// # Errors
-/// [`Error::NameTaken`] if the lease has expired and another process has taken the name.
+/// [`Error::NameTaken`] if the lease has expired and another process has acquired it.
 pub(crate) async fn hold_name(
     release: CancellationToken,
     mut lease: NameLease,
@@ -147,8 +152,8 @@ pub(crate) async fn publish(context: &Context) -> Result<(), binlog_cluster::Err
     context.node.publish(context.kept_position(), context.approximate_now()).await.map(|_| ())
 }
 
-/// Publishes the entry every second until the drainer stops. An outage of the registry is no reason
-/// to stop: pumps keep all binlogs after the last position that they have seen.
+/// Publishes the entry every second until the drainer stops. A registry outage is not fatal,
+/// because pumps retain all binlogs after the last position that they have seen.
 pub(crate) async fn heartbeat(context: Arc<Context>) -> Result<(), Error> {
     while context.stop.run_until_cancelled(tokio::time::sleep(HEARTBEAT_INTERVAL)).await.is_some() {
         if let Err(error) = publish(&context).await {

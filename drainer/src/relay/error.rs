@@ -1,4 +1,4 @@
-//! Why the relay log cannot be written, or cannot repair the destination.
+//! Errors in writing the relay log, or in recovering the downstream from it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ pub enum RelayError {
         /// What is wrong with them.
         why: String,
     },
-    /// The log is applied, but some tables lack earlier changes.
+    /// The log has been applied, but quarantined tables are missing earlier changes.
     #[error("these tables are set aside, and lack changes: {}. The other tables have all changes \
              up to commit_ts {through}", tables.join(", "))]
     TablesSetAside {
@@ -34,7 +34,7 @@ pub enum RelayError {
         /// The end of the log.
         through: CommitTs,
     },
-    /// The directory has the relay log of another source.
+    /// The directory contains the relay log of another upstream cluster.
     #[error("the relay log in {} belongs to cluster {found}, not to cluster {expected}; delete it \
              if you no longer need it, or set another log-dir", dir.display())]
     OtherCluster {
@@ -42,7 +42,7 @@ pub enum RelayError {
         dir: PathBuf,
         /// The cluster of the log.
         found: ClusterId,
-        /// The drainer's source.
+        /// The drainer's upstream cluster.
         expected: ClusterId,
     },
     /// The directory has no files.
@@ -51,39 +51,39 @@ pub enum RelayError {
         /// The directory.
         dir: PathBuf,
     },
-    /// Somebody has moved the checkpoint without this log.
+    /// The checkpoint was moved by something that did not use this log.
     #[error(
         "the checkpoint is {checkpoint}, but the relay log covers only {covered}. The checkpoint \
          was set back, or a drainer ran without this relay log"
     )]
     NotCovered {
-        /// The checkpoint in the destination.
+        /// The downstream's checkpoint.
         checkpoint: CommitTs,
         /// The log has all events of this range.
         covered: Range,
     },
-    /// The log is too new.
+    /// The log was started too recently.
     #[error(
         "the relay log ends at commit_ts {end}, but a drainer that was killed before this log \
          began may have applied changes up to {needed}"
     )]
-    /// The log ends before changes that the destination may already have.
+    /// It ends before changes that the downstream may already contain.
     EndsEarly {
         /// The end of the log.
         end: CommitTs,
-        /// The destination has no changes above this.
+        /// The downstream has no changes above this commit_ts.
         needed: CommitTs,
     },
-    /// A drainer without the log has changed the destination since the log ended.
+    /// A drainer without this log has modified the downstream since the log ended.
     #[error(
         "the relay log ends with a clean stop at {checkpoint}, but a drainer without this log has \
          run since, and was killed. Only the source can repair the destination"
     )]
     Bypassed {
-        /// The destination's checkpoint.
+        /// The downstream's checkpoint.
         checkpoint: CommitTs,
     },
-    /// The destination has no checkpoint from which to apply the log.
+    /// The downstream has no checkpoint from which to apply the log.
     #[error("{0}")]
     NoCheckpoint(String),
     /// An event does not fit into a record.
@@ -95,7 +95,7 @@ pub enum RelayError {
         /// The transaction's commit_ts.
         commit_ts: CommitTs,
     },
-    /// A record of the Go version does not fit the destination.
+    /// A record written by a Go drainer does not match the downstream's schema.
     #[error("{0}. Repair the destination, or add the commit_ts to ignore-txn-commit-ts")]
     Mapping(#[from] binlog_sink::MapperError),
 }

@@ -1,17 +1,18 @@
-//! The relay log: a local copy of the events that the sink gets.
+//! The relay log: a local, write-ahead copy of the events that are submitted to the sink.
 //!
-//! The sink applies transactions in parts, over several connections. So after a crash, the
-//! destination has a state that the source never had. Normally the next start repairs that. If the
-//! source is gone, [`recover`] repairs it from the relay log.
+//! The sink applies transactions in parts, over several connections, so a crash can leave the
+//! downstream in a state that never existed upstream. Normally the next start repairs that by
+//! replaying from the checkpoint. If the upstream is lost, [`recover`] replays from the relay log
+//! instead.
 //!
-//! `writer` appends to the log, and `recovery` applies it. Both first check with `survey` that the
-//! log is complete. `blocking` keeps their I/O off the async threads. `binlog_formats::relay`
+//! `writer` appends to the log, and `recovery` applies it. Both first use `survey` to check that
+//! the log is complete. `blocking` keeps their I/O off the async threads. `binlog_formats::relay`
 //! parses the files.
 //!
-//! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and
-//! they are durable.
+//! **Invariant:** an event reaches the sink only after all events with its commit_ts are durable in
+//! the log.
 //!
-//! **Invariant:** the log has each event after the checkpoint once, in order.
+//! **Invariant:** the log contains every event after the checkpoint exactly once, in order.
 
 mod blocking;
 #[cfg(test)]

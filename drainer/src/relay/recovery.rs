@@ -1,4 +1,4 @@
-//! Brings the destination to a consistent point from the relay log, without the source.
+//! Brings the downstream to a consistent state from the relay log, without the upstream.
 
 use std::collections::HashSet;
 use std::mem;
@@ -20,8 +20,9 @@ use crate::Error;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
 
-/// Applies the events after the checkpoint. Returns the commit_ts at which the destination then
-/// equals the source. Changes no table if the log is incomplete. After a crash, it can run again.
+/// Applies the events after the checkpoint, and returns the commit_ts at which the downstream then
+/// matches the upstream. Modifies no table if the log is incomplete. It is safe to rerun after a
+/// crash.
 pub(crate) async fn recover(
     settings: &Settings,
     destination: &Destination,
@@ -35,10 +36,12 @@ pub(crate) async fn recover(
         Some(coverage) => (coverage.cluster, coverage.compares_bytes),
         None => (cluster_of_checkpoint(settings, destination).await?, false),
     };
-    // Nobody can copy a table now. After an error, the operator can mend it and recover again.
+    // Do not quarantine tables, because they cannot be copied again without the upstream. After an
+    // error, the operator can fix the table and rerun the recovery.
     let options = SinkOptions {
         sets_tables_aside: false,
-        // Only the end of the log is surely beyond the rows of a killed parallel run.
+        // Only the end of the log is guaranteed to be past all rows that a killed parallel run
+        // wrote.
         opened_at: if settings.keeps_transactions_whole() { CommitTs::MAX } else { CommitTs::ZERO },
         ..settings.sink_options(cluster, compares_bytes)
     };
@@ -110,8 +113,8 @@ pub(super) fn open_reader(
     Ok((Reader::open(dir, start, end.commit_ts, TimeZone::system())?, end.commit_ts))
 }
 
-/// Reads the cluster's id from the checkpoint table, which must have a single row. The Go version's
-/// log does not name its cluster.
+/// Reads the cluster ID from the checkpoint table, which must have a single row. A Go drainer's log
+/// does not identify its cluster.
 async fn cluster_of_checkpoint(
     settings: &Settings,
     destination: &Destination,
@@ -136,8 +139,7 @@ async fn cluster_of_checkpoint(
 }
 
 struct Recovery<'a> {
-    /// The commit_ts values that an operator has told the drainer to skip, maybe after they were
-    /// logged.
+    /// The commit_ts values that an operator has asked to skip, possibly after they were logged.
     skipped: HashSet<CommitTs>,
     sync_ddl: bool,
     destination: &'a Destination,
@@ -147,7 +149,7 @@ struct Recovery<'a> {
     position: CommitTs,
     /// The events that wait for the sink.
     events: Vec<Event>,
-    /// Maps events of the Go version to the destination's tables. Opened on first use.
+    /// Maps a Go drainer's events to the downstream tables. Opened on first use.
     mapper: Option<TableMapper>,
     has_run_ddl: bool,
     /// The keyless tables for which a warning has been logged.
@@ -189,8 +191,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Adds an event of the Go version. Its rows get the destination's table definitions, and its
-    /// DDL runs as text.
+    /// Adds an event logged by a Go drainer. Its rows are mapped to the downstream table
+    /// definitions, and its DDL is executed as text.
     async fn add_partial(&mut self, event: Event) -> Result<(), Error> {
         let mut mapper = match self.mapper.take() {
             Some(mapper) => mapper,
@@ -218,7 +220,7 @@ impl Recovery<'_> {
                 }
                 self.events.push(Event::Transaction(txn));
             }
-            // The Go version also logs the DDL that it does not apply.
+            // A Go drainer also logs DDLs that it does not apply.
             Event::Ddl(_) if !self.sync_ddl => {}
             Event::Ddl(ddl) => {
                 self.apply_events().await?;
@@ -251,8 +253,8 @@ impl Recovery<'_> {
         commit_ts: CommitTs,
         consistent: bool,
     ) -> Result<(), Error> {
-        // The log lacks the DDLs that the filter has removed, so the schema version is not known.
-        // With 0, the next start looks it up by the commit_ts.
+        // The log omits filtered DDLs, so the schema version is unknown. With 0, the next start
+        // looks it up by commit_ts.
         let checkpoint = Checkpoint { commit_ts, schema_version: SchemaVersion(0), consistent };
         let saved = self.sink.save_checkpoint(checkpoint).await;
         saved.map_err(|source| Error::ApplyFailed { after: self.position, source })?;

@@ -13,10 +13,10 @@ use super::error::RelayError;
 pub(super) struct Survey {
     /// Where to begin reading.
     pub(super) start: Bookmark,
-    /// The end of the last complete commit_ts, which is not below the checkpoint. What follows is
-    /// left by a crash.
+    /// The end of the last complete commit_ts, which is not below the checkpoint. Anything after it
+    /// is an incomplete tail left by a crash.
     pub(super) end: Bookmark,
-    /// The range that the log covers. `None` if the Go version wrote the log last; the checks then
+    /// The range that the log covers. `None` if a Go drainer wrote the log last; the checks then
     /// rely on the records alone.
     pub(super) coverage: Option<Coverage>,
 }
@@ -34,7 +34,7 @@ impl Survey {
         let file = file.ok_or_else(|| RelayError::NoLog { dir: dir.to_owned() })?;
         let start = Bookmark { commit_ts: checkpoint, file, offset: 0 };
         // If the checkpoint is above the coverage, also read the records in between. They show
-        // whether the Go version has moved the checkpoint.
+        // whether a Go drainer has moved the checkpoint.
         let commit_ts = coverage.map_or(checkpoint, |coverage| coverage.through.min(checkpoint));
         let mut reader =
             Reader::open(dir, Bookmark { commit_ts, ..start }, CommitTs::MAX, TimeZone::UTC)?;
@@ -43,7 +43,7 @@ impl Survey {
         }
         let mut coverage = coverage;
         while let Some(message) = reader.next_message()? {
-            // A message without details comes from the Go version.
+            // A message without details was written by a Go drainer.
             if !message.has_details() {
                 coverage = None;
             }

@@ -19,10 +19,10 @@ use prost::Message as _;
 use super::error::RelayError;
 use super::survey::Survey;
 
-/// The most bytes of messages in a record.
+/// The maximum total size of the messages in one record.
 const MAX_RECORD_BYTES: u64 = MAX_PAYLOAD - Binlog::CONTINUED.len() as u64;
 
-/// What a drainer knows when it starts.
+/// The drainer's state at startup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Start {
     pub(crate) cluster: ClusterId,
@@ -32,11 +32,11 @@ pub(crate) struct Start {
     pub(crate) initial_commit_ts: Option<CommitTs>,
     /// No earlier run can have applied an event above this.
     pub(crate) now: CommitTs,
-    /// How long a file stays after the checkpoint has passed it.
+    /// How long a file is retained after the checkpoint has passed it.
     pub(crate) retention: Duration,
 }
 
-/// The events that the sink may get now.
+/// The events that may now be submitted to the sink.
 #[derive(Debug)]
 pub(crate) enum Ready {
     Events(Vec<Event>),
@@ -109,7 +109,7 @@ impl Writer {
                 if start.checkpoint.is_none() || was_killed {
                     keep_copy(dir, &files, start.now)?;
                 }
-                // Somebody may have set the checkpoint back.
+                // The checkpoint may have been rewound.
                 let applied_through =
                     old.map_or(CommitTs::ZERO, |old| old.through.max(old.needed_through));
                 let coverage = Coverage {
@@ -226,14 +226,14 @@ impl Writer {
         Ok(next)
     }
 
-    /// Removes the events that are held back. The Go version cannot continue after an incomplete
-    /// record.
+    /// Removes the events that are held back, because a Go drainer cannot continue after an
+    /// incomplete record.
     pub(crate) fn remove_held_events(&mut self) -> Result<(), RelayError> {
         truncate_and_sync(&self.path, self.complete.offset)
     }
 
-    /// Appends a message. The transactions of one commit_ts share a record, so that the Go version,
-    /// too, applies all of them or none.
+    /// Appends a message. Transactions with the same commit_ts share a record, so that a Go drainer
+    /// also applies them all or not at all.
     fn append(&mut self, commit_ts: CommitTs, message: &Binlog) -> Result<(), RelayError> {
         let bytes = message.encode_to_vec();
         let is_ddl = message.ddl_data.is_some();
@@ -300,7 +300,8 @@ fn check_owner(
     }
 }
 
-/// Keeps a log that is about to be replaced. It may be the only way to repair the destination.
+/// Preserves a log that is about to be replaced, because it may be the only way to repair the
+/// downstream.
 fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayError> {
     if files.iter().all(is_empty) {
         return Ok(());
@@ -322,8 +323,8 @@ fn is_empty(file: &FileInfo) -> bool {
     fs::metadata(&file.path).is_ok_and(|metadata| metadata.len() == 0)
 }
 
-/// Truncates a file to `len`. Syncs it, because a killed drainer may have left records that are not
-/// durable yet.
+/// Truncates a file to `len` and fsyncs it, because a killed drainer may have left records that are
+/// not yet durable.
 fn truncate_and_sync(path: &Path, len: u64) -> Result<(), RelayError> {
     let file = OpenOptions::new().write(true).open(path);
     file.and_then(|file| file.set_len(len).and_then(|()| file.sync_all()))

@@ -1,4 +1,5 @@
-//! Passes events to the sink, which writes them to the destination, and saves the checkpoint.
+//! The apply stage: submits events to the sink, which writes them downstream, and saves the
+//! checkpoint.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -30,8 +31,8 @@ const MAX_SUBMITTED_BATCHES: usize = 16;
 const MAX_SUBMITTED_ROWS: usize = 20_000;
 /// No more batches are added once a submission uses `memory_budget / BUDGET_DIVISOR` bytes.
 const BUDGET_DIVISOR: usize = 8;
-/// The most unfinished submissions while events come from the relay log. The memory budget does not
-/// count these.
+/// The maximum number of in-flight submissions while events are read back from the relay log. These
+/// are not covered by the memory budget.
 const MAX_SUBMISSIONS_FROM_LOG: usize = 3;
 
 /// Events that the sink has received and not applied yet.
@@ -47,17 +48,17 @@ pub(crate) struct Applier {
     context: Arc<Context>,
     queue: SinkQueue<Checkpoint, SubmittedEvents>,
     relay: Option<Blocking<relay::Writer>>,
-    /// The position of the checkpoint in the destination.
+    /// The checkpoint as last saved downstream.
     saved: Checkpoint,
     saved_at: Instant,
     /// Whether the last events that the sink received end within a transaction.
     is_mid_transaction: bool,
-    /// Whether a pause has waited in vain for the oldest submission, such as a long DDL.
+    /// Whether a pause timed out waiting for the oldest submission, such as a long DDL.
     has_slow_submission: bool,
     /// Receives the position from which a new drainer starts.
     start_position: mpsc::Receiver<CommitTs>,
-    /// The reasons of the doubts about missing binlogs that this run has raised. Each is raised
-    /// only once.
+    /// The reasons of the suspect flags that this run has raised for missing binlogs. Each is
+    /// raised only once.
     reported_gaps: HashSet<String>,
     imports: ImportCursor,
 }
@@ -95,8 +96,8 @@ impl Applier {
         pauses: mpsc::Receiver<PauseRequest>,
         stop_timeout: Duration,
     ) -> Result<(), Error> {
-        // The destination is about to change. After a crash, the checkpoint must not say that it is
-        // consistent.
+        // The downstream is about to change, so the checkpoint must not claim to be consistent
+        // after a crash.
         let saved = self.queue.sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
         if saved.is_some_and(|checkpoint| checkpoint.consistent) {
             self.save_checkpoint().await?;
@@ -105,7 +106,7 @@ impl Applier {
         let mut stop_deadline: Option<Instant> = None;
         loop {
             let is_unsaved = self.queue.durable() != self.saved;
-            // The sink waits for its uploads, for example in an outage of the bucket.
+            // The sink is blocked on its uploads, for example during an object storage outage.
             let is_stalled = self.queue.unfinished() == 0 && !self.can_submit();
             self.context.set_destination_busy(is_stalled || self.queue.unfinished() > 0);
             let after = self.queue.durable().commit_ts;
@@ -170,7 +171,7 @@ impl Applier {
         self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
-    /// Whether the destination may have later changes than the position says.
+    /// Whether an earlier run may have applied changes beyond the current position.
     fn is_behind_an_earlier_run(&self) -> bool {
         let sink = &self.queue.sink;
         let (progress, _) = sink.applied_keyless();
@@ -181,7 +182,7 @@ impl Applier {
         !self.is_mid_transaction && !self.has_slow_submission && !self.context.stop.is_cancelled()
     }
 
-    /// Grants a pause, unless the other tables would have to wait for a slow or locked one.
+    /// Grants a pause of replication, unless a slow or locked table would hold up the other tables.
     async fn pause(&mut self, pauses: &mut PauseQueue) -> Result<(), Error> {
         while self.queue.unfinished() > 0 {
             let after = self.queue.durable().commit_ts;
@@ -241,7 +242,8 @@ impl Applier {
         }
         self.context.settings.routes.apply(&mut events)?;
         if matches!(self.context.settings.destination, Output::Files(_)) {
-            // The files must get the doubt of a gap before the events after it.
+            // A gap's suspect flag must be written to the files before the events that follow the
+            // gap.
             self.doubt_missing_binlogs(self.saved.commit_ts);
         }
         let Some(last_batch) = batches.last() else { return Ok(()) };
@@ -276,8 +278,8 @@ impl Applier {
         self.submit_events(events, complete_through, schema_version, batches).await
     }
 
-    /// Returns the first doubt before which MySQL's binlog must stop. Other destinations never stop
-    /// for a doubt.
+    /// Returns the first suspect flag before which the MySQL binlog must halt. Other downstream
+    /// types never halt for a suspect table.
     async fn doubt_to_stop_at(
         &mut self,
         mut doubts: Vec<Doubt>,
@@ -344,7 +346,7 @@ impl Applier {
         Ok(())
     }
 
-    /// Notes that events are durable. Saves the checkpoint if it is due.
+    /// Records that events are durable, and saves the checkpoint if it is due.
     async fn finish_events(&mut self, finished: Vec<SubmittedEvents>) -> Result<(), Error> {
         let mut has_ddl = false;
         for events in finished {
@@ -356,7 +358,7 @@ impl Applier {
             }
             self.context.set_applied_through(self.queue.durable().commit_ts);
         }
-        // The sink sometimes finishes all its work before it accepts more. Use that idle moment to
+        // The sink sometimes drains completely before it accepts more work. Use that idle time to
         // save the checkpoint.
         let sink_is_idle = self.queue.unfinished() == 0 && !self.queue.sink.has_room();
         let is_due = self.saved_at.elapsed() >= CHECKPOINT_INTERVAL;
@@ -366,8 +368,8 @@ impl Applier {
         Ok(())
     }
 
-    /// Puts all tables in doubt if the drainer passes missing binlogs above `saved`, because an
-    /// operator has accepted that. Returns these doubts.
+    /// Flags all tables as suspect if the drainer skips missing binlogs above `saved` with an
+    /// operator's approval. Returns these flags.
     fn doubt_missing_binlogs(&mut self, saved: CommitTs) -> Vec<Doubt> {
         let state = &self.context.reader_state;
         let gaps = state.accepted_gaps().into_iter().filter(|gap| gap.gap.range.through > saved);

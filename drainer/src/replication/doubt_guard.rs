@@ -1,4 +1,4 @@
-//! Stops MySQL's binlog before a table comes into doubt, because the binlog has no way to warn its
+//! Halts the MySQL binlog before a table becomes suspect, because the binlog has no way to warn its
 //! clients.
 
 use binlog_catalog::Event;
@@ -8,15 +8,15 @@ use binlog_types::{Doubt, DoubtCause};
 
 use crate::settings::mysql_binlog::BinlogSettings;
 
-/// Marks a saved doubt that the checkpoint had already passed, such as a doubt about a short
-/// import. The next start would not meet it again in the stream. Files get no other doubt with this
-/// cause.
+/// The cause of a persisted suspect flag that was noticed after the checkpoint had passed it, such
+/// as one for a short import. The next start would not encounter it in the stream again. No other
+/// flag on files has this cause.
 const NOTICED_LATE: DoubtCause = DoubtCause::Other;
 
-/// Returns the first doubt before which the stream must stop. `found` has the doubts that came with
-/// `events`.
+/// Returns the first suspect flag before which the stream must halt. `found` contains the flags
+/// that arrived with `events`.
 ///
-/// A skip or a gap does not stop the stream, because an operator has approved it. It only starts a
+/// A skip or a gap does not halt the stream, because an operator has approved it. It only starts a
 /// new server UUID.
 pub(crate) async fn check(
     sink: &mut Sink,

@@ -1,4 +1,4 @@
-//! Reads events from the pumps, while the sink still applies earlier ones to the destination.
+//! The fetch stage: reads events from the pumps while the sink is still applying earlier ones.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -21,9 +21,9 @@ use crate::reader_state::ReaderStateFile;
 use crate::replication::halt;
 use crate::settings::destination::Output;
 
-/// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying
-/// task that there are no more batches. An error that halts MySQL's binlog goes to `halts`,
-/// because the batches before it must reach the clients first.
+/// Runs until the drainer stops or the stream fails. Dropping the sender tells the apply task that
+/// there are no more batches. An error that halts the MySQL binlog is sent to `halts`, because the
+/// batches before it must reach the clients first.
 pub(crate) async fn run(
     context: Arc<Context>,
     checkpoint: Option<Checkpoint>,
@@ -37,10 +37,11 @@ pub(crate) async fn run(
         match fetch(&context, checkpoint, &mut new_members, start_sender, batches).await {
             Err(error) if halt::is_caused_by(&context, &error) => drop(halts.send(error)),
             Err(error) => return Err(error),
-            // The applying task has ended its work, and decides when the drainer stops.
+            // The apply task has finished, and decides when the drainer stops.
             Ok(()) => drop(halts),
         }
-        // A new pump waits until each running drainer knows it.
+        // Keep acknowledging updates, because a new pump waits until every running drainer knows
+        // it.
         loop {
             accept_members(new_members.recv().await)?;
         }
@@ -80,9 +81,9 @@ async fn fetch(
         }
     };
     crate::replication::imports::watch(Arc::clone(context), after).await;
-    // Publish only a configured start position. A start at the present must first be saved as a
-    // checkpoint. Otherwise, after a crash, `registrar::check_first_start` would take the
-    // checkpoint for lost.
+    // Publish only a configured start position. A start at the current time must first be saved as
+    // a checkpoint. Otherwise, after a crash, `registrar::check_first_start` would conclude that
+    // the checkpoint was lost.
     if context.settings.initial_commit_ts.is_some() {
         context.set_start_position(after);
     }
@@ -113,7 +114,7 @@ async fn fetch(
         unknown_ddl: settings.unknown_ddl,
         passes_undecodable_rows: matches!(settings.destination, Output::Database(_))
             && settings.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
-        // Kafka's messages contain the values of virtual columns, as in the Go version.
+        // Kafka messages contain the values of virtual columns, as in the Go implementation.
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
@@ -152,7 +153,8 @@ async fn fetch(
     }
 }
 
-/// Returns the next batch. If the capturing pumps lack records, looks for a new one that has them.
+/// Returns the next batch. If the capturing pumps are missing records, looks for a new pump that
+/// has them.
 async fn next_batch(
     context: &Context,
     stream: &mut EventStream,
@@ -169,7 +171,8 @@ async fn next_batch(
     result
 }
 
-/// Waits while the list of pumps is too old: the stream would pass the binlogs of a new pump.
+/// Returns the next batch, but blocks while the list of pumps is stale, because the stream could
+/// otherwise skip a new pump's binlogs.
 async fn next_batch_of_known_pumps(
     context: &Context,
     stream: &mut EventStream,
@@ -177,7 +180,7 @@ async fn next_batch_of_known_pumps(
     let mut renewals = context.members_valid_until.subscribe();
     let mut next = pin!(stream.next());
     loop {
-        // Check at each poll. A timer would be too late in a process that was suspended.
+        // Check on every poll, because a timer would fire too late in a process that was suspended.
         let batch =
             poll_fn(
                 |cx| if context.knows_all_pumps() { next.as_mut().poll(cx) } else { Poll::Pending },
@@ -196,8 +199,9 @@ fn accept_members(update: Option<NewMembers>) -> Result<Vec<Member>, Error> {
     Ok(update.members)
 }
 
-/// Returns where the stream starts: at the checkpoint, at the configured position, after the first
-/// copy, or now. In the last two cases, also sends the position to `start_sender`.
+/// Returns where the stream starts: at the checkpoint, at the configured position, after the
+/// initial load, or at the current time. In the last two cases, also sends the position to
+/// `start_sender`.
 async fn start_position(
     context: &Context,
     checkpoint: Option<Checkpoint>,

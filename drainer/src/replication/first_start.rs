@@ -1,4 +1,5 @@
-//! Finds where a drainer without a checkpoint starts, if reparo has restored its destination.
+//! Finds the start position of a drainer without a checkpoint, if reparo has restored its
+//! downstream.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +14,9 @@ use crate::settings::checked::Settings;
 /// The schema in which reparo keeps its state. docs/design/restoring.md describes its tables.
 const SCHEMA: &str = "tidb_binlog_reparo";
 
-/// Saves the end of the last restore as the checkpoint, and takes over the restore's doubts. Does
-/// so only if the restore is complete, and covers the drainer's tables. A start at the present
-/// would lose the changes since the restore.
+/// Saves the end of the last restore as the checkpoint, and inherits the restore's suspect tables,
+/// provided that the restore is complete and covers the drainer's tables. Starting at the current
+/// time would lose the changes made since the restore.
 pub(crate) async fn continue_restore(
     sink: &mut Sink,
     destination: &Destination,
@@ -86,8 +87,8 @@ async fn read_restore(
     Ok(identity.map(|identity| (identity, checkpoint)))
 }
 
-/// Whether the restore that `identity` describes has all tables of a filter, under the same names.
-/// This compares the patterns as texts, so it may say no to a restore that has them.
+/// Whether the restore that `identity` describes covers all tables of a filter, under the same
+/// names. Patterns are compared as strings, so false negatives are possible.
 fn has_tables(identity: &str, filter: &FilterLists, renames: Vec<String>) -> bool {
     let set = |names: Vec<String>| -> BTreeSet<String> {
         names.iter().map(|name| name.to_lowercase().replace('\\', "/")).collect()

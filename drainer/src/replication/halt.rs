@@ -1,7 +1,8 @@
-//! Tells the clients of MySQL's binlog why it *halts*: it cannot go on until an operator accepts a
-//! loss. They first get all that came before.
+//! Reports a *halt* to the clients of the MySQL binlog: the binlog cannot continue until an
+//! operator accepts a loss. Clients first receive everything that precedes the halt.
 //!
-//! A halt is not saved. The checkpoint stays before its cause, so the next start meets it again.
+//! A halt is not persisted. The checkpoint stays before its cause, so the next start encounters it
+//! again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use crate::context::Context;
 const EXIT_GRACE: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether `error` halts the binlog. A restart may mend any other error, so clients must not get
-/// it: a replica does not connect again after error 1236.
+/// Whether `error` halts the binlog. Any other error may be fixed by a restart and must not be sent
+/// to clients, because a replica does not reconnect after error 1236.
 pub(crate) fn is_caused_by(context: &Context, error: &Error) -> bool {
     let needs_a_decision = match error {
         Error::InDoubt(_) => true,
@@ -59,7 +60,7 @@ pub(crate) async fn after(
 async fn wait_for_readers(context: &Context) {
     let deadline = Instant::now() + EXIT_GRACE;
     while context.mysql_clients.has_dumps() && Instant::now() < deadline {
-        // A lock would keep the last groups and the reason from the readers.
+        // A read lock would keep the last event groups and the reason from reaching the readers.
         context.mysql_clients.end_read_locks();
         sleep(POLL_INTERVAL).await;
     }

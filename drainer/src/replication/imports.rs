@@ -1,8 +1,8 @@
-//! Flags the tables of the imports that the pumps have noted in the registry.
+//! Flags tables as suspect for the physical imports that the pumps have recorded in the registry.
 //!
-//! Imports arrive beside the stream, some seconds late. The drainer waits for them in three cases:
-//! a flag must precede the rename of its table, a reader of binlog files looks only 30 seconds ahead
-//! for flags, and a restarted drainer looks only a few seconds back.
+//! Imports are reported out of band, a few seconds behind the stream. The drainer waits for them in
+//! three cases: a flag must precede the rename of its table, a reader of binlog files looks only 30
+//! seconds ahead for flags, and a restarted drainer looks only a few seconds back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,19 +19,20 @@ use crate::Error;
 use crate::context::Context;
 use crate::settings::destination::Output;
 
-/// The time that a pump may take to note an import, and the registry to answer.
+/// The time allowed for a pump to record an import, and for the registry to respond.
 const REGISTRY_DELAY_MILLIS: u64 = 10_000;
-/// How far the stream may advance beyond an import whose tables are unknown, and files beyond the
-/// last answer of the registry. A restarted drainer must look back at least as far.
+/// How far the stream may advance past an import whose tables are unknown, and how far files may
+/// advance past the registry's last response. A restarted drainer must look back at least this far.
 const MAX_UNCHECKED_MILLIS: u64 = REGISTRY_DELAY_MILLIS;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// How long a rename waits for a registry that does not answer.
+/// How long a rename waits for an unresponsive registry.
 const RENAME_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Reads the imports after the position `after`, now and then in the background.
+/// Reads the imports after the position `after`, once immediately and then periodically in the
+/// background.
 pub(crate) async fn watch(context: Arc<Context>, mut after: CommitTs) {
     if context.reader_state.has_run_before() || writes_binlog_files(&context) {
-        // The last run may have passed a short import, and ended before it learned of it.
+        // The last run may have passed a short import and exited before learning of it.
         let interval_millis = context.settings.detect_interval.as_millis() as u64;
         after = after.ts().minus_millis(interval_millis + REGISTRY_DELAY_MILLIS).into();
     }
@@ -45,7 +46,8 @@ pub(crate) async fn watch(context: Arc<Context>, mut after: CommitTs) {
     }));
 }
 
-/// Returns whether the registry has answered. Pump discovery reads it, too, and reports errors.
+/// Returns whether the registry responded. Errors are not logged here, because pump discovery also
+/// reads the registry and reports them.
 async fn refresh(context: &Context) -> bool {
     let Ok(mut imports) = context.cluster.registry.imports().await else { return false };
     let mut known = context.imports.lock();
@@ -61,19 +63,19 @@ fn writes_binlog_files(context: &Context) -> bool {
 /// Merges the known imports into the stream.
 #[derive(Debug, Default)]
 pub(super) struct ImportCursor {
-    /// The position at the last time that the files have waited for the registry.
+    /// The position at which the file output last waited for the registry.
     checked_through: CommitTs,
-    /// The end of each import that is closed, and has given all its doubts.
+    /// The end of each closed import whose suspect flags have all been raised.
     finished: BTreeMap<ImportTask, CommitTs>,
-    /// The doubts that were raised, each with the last known end of its import.
+    /// The suspect flags raised so far, each with the last known end of its import.
     raised: BTreeMap<(String, CommitTs), CommitTs>,
     /// The last submitted event that [`moves_rows`].
     last_move: CommitTs,
 }
 
 impl ImportCursor {
-    /// Waits until the imports are known that must precede the events of `batches`.
-    /// Returns false if the drainer stops first.
+    /// Waits until all imports that must precede the events of `batches` are known. Returns false
+    /// if the drainer stops first.
     pub(super) async fn wait(&mut self, context: &Context, batches: &[EventBatch]) -> bool {
         let reached = end_of(batches);
         let overdue: CommitTs = reached.ts().minus_millis(MAX_UNCHECKED_MILLIS).into();
@@ -105,7 +107,7 @@ impl ImportCursor {
         true
     }
 
-    /// Flags the selected tables of the imports up to the end of `batches`. Returns the new doubts.
+    /// Flags the selected tables of the imports up to the end of `batches`. Returns the new flags.
     pub(super) fn advance(
         &mut self,
         context: &Context,
@@ -130,7 +132,8 @@ impl ImportCursor {
                 if known_end != Some(end) && writes_binlog_files(context) {
                     doubts.add_period(doubt.clone(), end);
                 }
-                // Raise a doubt only once, so that it does not return after an operator has ended it.
+                // Raise each flag only once, so that it does not reappear after an operator has
+                // cleared it.
                 if known_end.is_none() {
                     let has_missed_move = doubt.since < self.last_move && !task.is_restore();
                     let doubt = if has_missed_move { widened(&doubt) } else { doubt };
@@ -149,13 +152,15 @@ impl ImportCursor {
     }
 }
 
-/// Whether the stream must not pass `import` any further without its flags. Other destinations than
-/// files go on while it runs, because a restarted drainer finds an import by its end.
+/// Whether the stream must wait for the flags of `import` before advancing further. Downstreams
+/// other than files continue while the import runs, because a restarted drainer finds an import by
+/// its end.
 fn is_overdue(import: &Import, overdue: CommitTs, is_files: bool) -> bool {
     (if is_files { import.first_seen() } else { import.last_seen() }) <= overdue
 }
 
-/// The flag for an import whose table may have got another name before the drainer learned of it.
+/// Widens a flag to all tables, because the imported table may have been renamed before the drainer
+/// learned of the import.
 fn widened(doubt: &Doubt) -> Doubt {
     let reason = format!(
         "an import has loaded rows that no binlog has into {}, which may have been renamed since",
@@ -169,7 +174,7 @@ fn end_of(batches: &[EventBatch]) -> CommitTs {
     last_events.chain(batches.last().map(|batch| batch.complete_through)).max().unwrap_or_default()
 }
 
-/// Whether the event gives rows another table name.
+/// Whether the event moves rows to another table name.
 fn moves_rows(event: &Event) -> bool {
     use SchemaChange::{ExchangePartition, RenameTable};
     let Event::Ddl(ddl) = event else { return false };

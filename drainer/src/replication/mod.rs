@@ -1,9 +1,10 @@
-//! Moves events from the pumps to the destination.
+//! Replicates events from the pumps to the downstream.
 //!
-//! `opening` opens the destination and finds the checkpoint. If there is none, `first_start` looks
-//! for the end of a restore. Then two tasks run: `fetch` reads events, and `apply` gives them to
-//! the sink. `imports` and `doubt_guard` deal with tables that may differ from the source.
-//! `halt` tells the clients of MySQL's binlog why it cannot go on.
+//! `opening` opens the downstream and finds the checkpoint. If there is none, `first_start` looks
+//! for the end of a restore. Two tasks then run as a pipeline: `fetch` reads events, and `apply`
+//! submits them to the sink. `imports` and `doubt_guard` handle suspect tables, which may be
+//! inconsistent with the upstream. `halt` tells the clients of the MySQL binlog why it cannot
+//! continue.
 
 pub(crate) mod apply;
 pub(crate) mod doubt_guard;

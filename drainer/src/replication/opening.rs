@@ -1,4 +1,4 @@
-//! Opens the destination, and finds where the replication continues.
+//! Opens the downstream, and finds the position from which replication resumes.
 
 use std::sync::Arc;
 
@@ -25,14 +25,15 @@ pub(crate) struct OpenSink {
     pub(crate) upkeep: Option<Upkeep>,
 }
 
-/// Opens the destination, reads the checkpoint, and writes the drainer's entry with this position
-/// to the registry.
+/// Opens the downstream, reads the checkpoint, and publishes this position in the drainer's
+/// registry entry.
 pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error> {
     let Context { settings, cluster, metrics, .. } = &**context;
     let observer = Some(metrics.statement_observer());
     let mut options =
         SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
-    // The relay log knows how far earlier runs have come, and corrects the last checkpoint itself.
+    // The relay log knows how far earlier runs have advanced, and corrects the last checkpoint
+    // itself.
     let is_database = matches!(settings.destination, Output::Database(_));
     if options.keep_transactions_whole || (is_database && settings.relay.is_none()) {
         options.opened_at =
@@ -93,7 +94,7 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     if let Some(checkpoint) = checkpoint {
         let doubt = registrar::doubt_older_checkpoint(context, checkpoint.commit_ts).await?;
         if let Some(doubt) = doubt.filter(|_| is_database) {
-            // Save it before this run's entry in the registry replaces the evidence.
+            // Persist the flag before this run's registry entry overwrites the evidence.
             sink.doubts().add(doubt);
             sink.doubts().save().await.map_err(Error::DestinationUnavailable)?;
         }
@@ -139,10 +140,10 @@ async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
 }
 
 /// Chooses the number of the first file, in case the directory is new. If this drainer has run
-/// before, clients may have positions in its earlier files, and must not find these names again.
-/// The number grows by one each second, and so faster than files of a usual size do.
+/// before, clients may hold positions in its earlier files, so those names must not be reused. The
+/// number increases by one per second, which is faster than files of a typical size rotate.
 async fn first_file(context: &Context, now: Ts) -> Result<u64, Error> {
-    // Some clients compare names as texts, so the count of digits must not change soon.
+    // Some clients compare file names as strings, so the number of digits must not change soon.
     const NUMBERS: std::ops::Range<u64> = 100_000_000..900_000_000;
     let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
     Ok(match entry.map_err(Error::cluster("read this drainer's entry in the registry"))? {

@@ -1,4 +1,5 @@
-//! Tells whether readers of the destination see a state that the source had.
+//! Reports whether readers of the downstream see a consistent state, that is, one that existed
+//! upstream.
 
 use binlog_types::DoubtCause;
 use binlog_upkeep::Detail;
@@ -7,7 +8,7 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::settings::destination::Output;
 
-/// Why they may see another state. `GET /status` has these names.
+/// A reason why readers may see an inconsistent state. `GET /status` reports these names.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Exception {
@@ -20,7 +21,7 @@ pub(super) enum Exception {
     Doubt,
 }
 
-/// The exceptions that apply now. `None`: the destination is no database.
+/// The exceptions that currently apply, or `None` if the downstream is not a database.
 pub(super) fn exceptions(context: &Context) -> Option<Vec<Exception>> {
     let Output::Database(_) = context.settings.destination else { return None };
     let position = context.applied_through().max(context.position());

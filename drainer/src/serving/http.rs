@@ -1,5 +1,4 @@
-//! The HTTP endpoints, compatible with the Go version of TiDB Binlog ("the original"). They share a
-//! port with gRPC.
+//! The HTTP endpoints, compatible with the Go implementation. They share a port with gRPC.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +25,7 @@ type ArcContext = Arc<Context>;
 const SUCCESS: i32 = 200;
 const FAILURE: i32 = 3;
 
-/// Returns all endpoints. `/metrics`, `/health` and `/ready` are open to everybody.
+/// Returns all endpoints. `/metrics`, `/health` and `/ready` require no authorization.
 pub(crate) fn router(context: ArcContext) -> Router {
     let guard = context.settings.http_guard.clone();
     let original_routes = Router::new()
@@ -46,7 +45,7 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .route("/cancel/{table}", put(cancel));
     Router::new()
         .route("/metrics", get(metrics))
-        // A drainer that cannot go on ends its process. So one that answers is healthy.
+        // A drainer that cannot continue exits, so one that responds is healthy.
         .route("/health", get(async || "ok\n"))
         .route("/ready", get(ready))
         .merge(binlog_monitor::assets())
@@ -69,12 +68,12 @@ async fn ready(State(context): State<ArcContext>) -> (StatusCode, String) {
     (StatusCode::SERVICE_UNAVAILABLE, reason)
 }
 
-/// `GET /`: the drainer's state, for people.
+/// `GET /`: the human-readable status page.
 async fn page(State(context): State<ArcContext>) -> Response {
     report::current(&context).page()
 }
 
-/// The reply to `GET /status`: the original's fields, then new ones.
+/// The reply to `GET /status`: the Go implementation's fields, followed by new ones.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Status {
@@ -84,10 +83,9 @@ struct Status {
     last_ts: u64,
     ts_map: &'static str,
     state: &'static str,
-    /// What the drainer writes to.
+    /// A description of the downstream.
     destination: String,
-    /// What the drainer is waiting for, for example the destination, or the pump that is furthest
-    /// behind.
+    /// What the drainer is waiting for, such as the downstream or the pump that is furthest behind.
     waits_for: String,
     /// For each unreachable pump, the seconds that it has been unreachable. Replication cannot
     /// advance past the position of any of these pumps.
@@ -96,22 +94,22 @@ struct Status {
     accepted_gaps: Vec<SourceGap>,
     /// Transactions that operators have skipped with `PUT /skip/…`.
     skips: Vec<crate::reader_state::SkippedCommit>,
-    /// The tables that may differ from the source.
+    /// The suspect tables, which may be inconsistent with the upstream.
     tables_in_doubt: Vec<TableInDoubt>,
-    /// The tables that the drainer has copied or compared, or is going to.
+    /// The tables with a past, running or pending copy or consistency check.
     tables: Vec<binlog_monitor::TableReport>,
-    /// Whether readers see a state that the source had. Only for a database.
+    /// Whether readers see a state that existed upstream. Only for a database downstream.
     #[serde(skip_serializing_if = "Option::is_none")]
     consistent: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     consistency_exceptions: Option<Vec<consistency::Exception>>,
-    /// Whether the destination is MySQL's binlog.
+    /// Whether the downstream is the MySQL binlog.
     writes_mysql_binlog: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     failed_handshake: Option<std::net::IpAddr>,
     /// Why that binlog has halted. Null unless it has.
     halt: Option<String>,
-    /// Null unless the first copy is running.
+    /// Null unless the initial load is running.
     first_copy: Option<binlog_monitor::FirstCopyProgress>,
     /// Only with `-mysql-addr`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -177,7 +175,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
     json_response(serde_json::to_string(&status))
 }
 
-/// The reply of the other endpoints, with the fields in the original's order.
+/// The reply of the other endpoints, with the fields in the Go implementation's order.
 #[derive(Debug, Serialize)]
 struct Reply<T> {
     message: String,
@@ -329,8 +327,8 @@ async fn metrics(State(context): State<ArcContext>) -> Response {
         .into_response()
 }
 
-/// Answers unknown paths. A gRPC client gets `Unimplemented`, any other client gets the original's
-/// text.
+/// Handles unknown paths. A gRPC client gets `Unimplemented`; other clients get the Go
+/// implementation's 404 response.
 async fn not_found(headers: HeaderMap) -> Response {
     let content_type = headers.get(header::CONTENT_TYPE);
     if content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc")) {

@@ -23,7 +23,7 @@ pub(crate) struct Listener {
     pub(crate) handshake: Handshake,
 }
 
-/// Serves HTTP and gRPC until `stop` is cancelled.
+/// Serves HTTP and gRPC until `stop` is canceled.
 pub(crate) async fn run(
     context: Arc<Context>,
     Listener { listener, handshake }: Listener,

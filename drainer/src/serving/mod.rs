@@ -1,7 +1,7 @@
-//! Answers requests on the drainer's HTTP and gRPC port.
+//! Serves requests on the drainer's HTTP and gRPC port.
 //!
-//! `listener` accepts the connections, `http` has the routes, and `report` collects what the
-//! drainer's page shows.
+//! `listener` accepts the connections, `http` defines the routes, and `report` collects the data
+//! for the drainer's status page.
 
 mod consistency;
 pub(crate) mod http;

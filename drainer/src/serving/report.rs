@@ -1,4 +1,4 @@
-//! What the drainer reports about itself, on its page and in the metrics for alerts.
+//! The drainer's status report, which feeds its status page and the metrics for alerts.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ fn written_paths(settings: &Settings) -> Vec<PathBuf> {
     [&settings.data_dir].into_iter().chain(others).cloned().collect()
 }
 
-/// The drainer's state now. This waits for neither the destination nor the network.
+/// Returns the drainer's current state without blocking on the downstream or the network.
 pub(crate) fn current(context: &Context) -> Report {
     let members = context.stream_status().map(|status| status.members()).unwrap_or_default();
     let halt = context.halt().map(|reason| format!("{}.", without_values(&reason)));
@@ -113,7 +113,7 @@ fn unreachable_warning(pump: &MemberStatus) -> Option<String> {
     Some(format!("Pump {} does not answer{effect}. Start it again, or check the network.", pump.id))
 }
 
-/// Names the destination, without its account.
+/// Describes the downstream, without credentials.
 pub(crate) fn describe_destination(destination: &Output, cluster: ClusterId) -> String {
     match destination {
         Output::Database(database) => match database.as_ref() {

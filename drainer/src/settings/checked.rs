@@ -1,4 +1,4 @@
-//! Validates the drainer's settings.
+//! Validates the drainer's configuration.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -27,7 +27,8 @@ const DEFAULT_CHECKPOINT_SCHEMA: &str = "tidb_binlog";
 const DEFAULT_CHECKPOINT_TABLE: &str = "checkpoint";
 const DEFAULT_RELAY_FILE_BYTES: u64 = 10 << 20;
 
-/// The settings after [`Config::check`], with units and defaults. See the fields of [`Config`].
+/// The configuration as validated by [`Config::check`], with units parsed and defaults applied. See
+/// the fields of [`Config`].
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) node_id: Option<NodeId>,
@@ -37,7 +38,7 @@ pub(crate) struct Settings {
     pub(crate) detect_interval: Duration,
     pub(crate) pd_urls: Vec<String>,
     pub(crate) cluster_dir: Option<PathBuf>,
-    /// Where to start without a checkpoint. None: now.
+    /// Where to start if there is no checkpoint. `None` means the current time.
     pub(crate) initial_commit_ts: Option<CommitTs>,
     /// Whether the drainer may start at the end of a restore: `-initial-commit-ts` is not set.
     pub(crate) follows_restore: bool,
@@ -45,7 +46,7 @@ pub(crate) struct Settings {
     pub(crate) selection_text: String,
     pub(crate) source: Option<SourceSettings>,
     pub(crate) routes: Routes,
-    /// Set if the destination is MySQL's binlog.
+    /// Set if the downstream is the MySQL binlog.
     pub(crate) binlog: Option<BinlogSettings>,
     pub(crate) synced_after: Duration,
     pub(crate) memory_budget: usize,
@@ -54,11 +55,11 @@ pub(crate) struct Settings {
     pub(crate) batch_rows: usize,
     pub(crate) checkpoint_schema: String,
     pub(crate) checkpoint_table: String,
-    /// Where to save the checkpoint. None: in the destination.
+    /// Where to save the checkpoint. `None` means in the downstream.
     pub(crate) checkpoint_destination: Option<MySqlDestination>,
-    /// The files of the relay log. None: there is none.
+    /// The file options of the relay log, or `None` if it is disabled.
     pub(crate) relay: Option<WriterOptions>,
-    /// How long the relay log keeps what is applied.
+    /// How long the relay log retains applied events.
     pub(crate) relay_retention: Duration,
     pub(crate) loopback_marks: Option<LoopbackMarks>,
     pub(crate) skip_missing_columns: bool,
@@ -117,7 +118,7 @@ impl Settings {
     }
 }
 
-/// The event rules for a sink, which knows tables by their names in the destination.
+/// Adapts the event rules for a sink, which knows tables by their downstream names.
 #[derive(Debug)]
 struct RoutedRules {
     rules: EventRules,
@@ -149,11 +150,11 @@ impl Config {
         Ok(binlog_cli::tls::check(&settings.security)?)
     }
 
-    /// Checks every setting, and fills in defaults. `env` reads the environment, which has defaults
-    /// for the destination.
+    /// Validates every option, and fills in defaults. `env` reads the environment, which supplies
+    /// defaults for the downstream.
     ///
     /// # Errors
-    /// The first invalid setting.
+    /// The first invalid option.
     pub(crate) fn check(&self, env: impl Fn(&str) -> Option<String>) -> Result<Settings, Error> {
         self.refuse_unsupported()?;
         let addr_text = match self.addr.as_str() {
@@ -232,7 +233,7 @@ impl Config {
             loopback_marks: syncer
                 .loopback_control
                 .then_some(LoopbackMarks { channel: syncer.channel_id }),
-            // If DDLs are skipped, the destination's columns may differ from the source's.
+            // If DDLs are skipped, the downstream's columns may differ from the upstream's.
             skip_missing_columns: syncer.to.sync_mode == 2
                 || !syncer.sync_ddl
                 || !event_rules.is_empty(),
@@ -309,8 +310,8 @@ impl Config {
     }
 }
 
-/// As in the Go version, `table` is ignored unless a checkpoint `type` is set. To obey it would
-/// lose the checkpoint of a drainer that has always run with such a file.
+/// As in the Go implementation, `table` is ignored unless a checkpoint `type` is set. Honoring it
+/// would lose the checkpoint of a drainer that has always run with such a configuration.
 fn checkpoint_table(syncer: &Syncer) -> &str {
     let checkpoint = &syncer.to.checkpoint;
     match checkpoint.table.as_str() {

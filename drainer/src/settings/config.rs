@@ -1,4 +1,4 @@
-//! Declares the drainer's settings, as the user writes them.
+//! Declares the drainer's configuration options in their raw, unvalidated form.
 
 use std::collections::BTreeMap;
 use std::fmt;

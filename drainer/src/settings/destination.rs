@@ -1,4 +1,4 @@
-//! Reads the destination from `[syncer.to]`: address, account and session settings.
+//! Parses the downstream from `[syncer.to]`: address, credentials and session settings.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -44,12 +44,12 @@ const SQL_MODES: [&str; 28] = [
     "TIME_TRUNCATE_FRACTIONAL",
 ];
 
-/// The default of the original, the Go version of TiDB Binlog.
+/// The Go implementation's default.
 const DEFAULT_READ_TIMEOUT: Duration = Duration::from_secs(60);
 const DEFAULT_OBJECT_SIZE: ByteSize = ByteSize::mib(64);
 const DEFAULT_OBJECT_AGE: Duration = Duration::from_secs(60);
 
-/// Where the drainer writes.
+/// The downstream that the drainer writes to.
 #[derive(Clone, Debug)]
 pub(crate) enum Output {
     Database(Box<binlog_database::Destination>),
@@ -57,8 +57,8 @@ pub(crate) enum Output {
     Topic(Box<TopicDestination>),
 }
 
-/// Parses the destination's settings. `has_event_rules` is true if event rules are configured,
-/// which may skip DDLs.
+/// Parses the downstream's options. `has_event_rules` is true if event rules are configured, which
+/// may skip DDLs.
 pub(crate) fn parse(
     syncer: &Syncer,
     data_dir: &Path,
@@ -180,9 +180,9 @@ fn parse_mysql(
         tls: to.security.clone(),
         extra_sql_modes: match &syncer.sql_mode {
             Some(text) => sql_modes(text)?,
-            // If DDLs are skipped, the destination's tables may differ. Strict mode then makes the
-            // server refuse values that do not fit. With sync-mode 2, the destination may have
-            // extra NOT NULL columns, so strict mode is off, as in the original.
+            // If DDLs are skipped, the downstream tables may differ, and strict mode makes the
+            // server reject values that do not fit. With sync-mode 2, the downstream may have extra
+            // NOT NULL columns, so strict mode is off, as in the Go implementation.
             None if (!syncer.sync_ddl || has_event_rules) && to.sync_mode != 2 => {
                 sql_modes("STRICT_TRANS_TABLES")?
             }
@@ -195,8 +195,8 @@ fn parse_mysql(
     })
 }
 
-/// Parses the settings of a separate checkpoint server. Returns `None` if the destination holds the
-/// checkpoint.
+/// Parses the options of a separate checkpoint server. Returns `None` if the checkpoint is stored
+/// downstream.
 pub(crate) fn parse_checkpoint(
     syncer: &Syncer,
     env: &impl Fn(&str) -> Option<String>,
@@ -263,8 +263,8 @@ fn sql_modes(text: &str) -> Result<Vec<String>, Error> {
     Ok(modes)
 }
 
-/// Reads `time_zone` from `params`. The zone applies only to the original DDL text, which is sent
-/// only to TiDB destinations. The drainer always writes TIMESTAMPs in UTC.
+/// Reads `time_zone` from `params`. The zone applies only to verbatim DDL statements, which are
+/// sent only to a TiDB downstream. The drainer always writes TIMESTAMPs in UTC.
 fn ddl_time_zone(to: &Destination) -> Result<Option<String>, Error> {
     let time_zone = to.params.iter().find(|(name, _)| name.eq_ignore_ascii_case("time_zone"));
     let Some((_, value)) = time_zone else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! The drainer's help.
+//! The drainer's help text.
 
 use binlog_cli::Program;
 use binlog_cli::declare::Section as _;

@@ -1,4 +1,5 @@
-//! The groups of the help. They also list the settings that have no field of their own.
+//! The option groups in the help text. They also declare the options that have no field in
+//! `Config`.
 
 use binlog_cli::shared_flags::{HTTP_GUARD_ALL, HTTP_TOKEN_FILE, METRICS_ADDR, METRICS_INTERVAL};
 use binlog_cli::{Flag, FlagKind, Group};

@@ -17,8 +17,8 @@ pub(crate) fn parse(
     data_dir: &Path,
     env: &impl Fn(&str) -> Option<String>,
 ) -> Result<TopicDestination, Error> {
-    // With zookeeper-addrs, the Go version ignores kafka-addrs. So falling back to kafka-addrs
-    // could reach the wrong brokers.
+    // With zookeeper-addrs, the Go implementation ignores kafka-addrs, so falling back to
+    // kafka-addrs could reach the wrong brokers.
     if !to.zookeeper_addrs.is_empty() {
         return refuse(
             "the drainer does not ask ZooKeeper for the brokers: remove zookeeper-addrs, and name \

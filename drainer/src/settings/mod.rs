@@ -1,8 +1,8 @@
-//! The drainer's settings.
+//! The drainer's configuration.
 //!
-//! `config` declares them as the user writes them, and `help` and `help_groups` describe them.
-//! `checked` validates them into the `Settings` that the rest of the drainer reads. It leaves the
-//! destination to `destination`, `kafka` and `mysql_binlog`, and `-source` to `source`.
+//! `config` declares the raw options, and `help` and `help_groups` describe them. `checked`
+//! validates them into the `Settings` that the rest of the drainer reads. It delegates the
+//! downstream to `destination`, `kafka` and `mysql_binlog`, and `-source` to `source`.
 
 pub(crate) mod checked;
 pub(crate) mod config;

@@ -29,14 +29,14 @@ pub(crate) struct BinlogSettings {
     pub(crate) accepts_doubts_through: CommitTs,
     /// Whether the drainer keeps running after the binlog has halted.
     pub(crate) keeps_serving: bool,
-    /// Whether it halts at a DDL that a replica may run with another result than TiDB.
+    /// Whether the binlog halts at a DDL whose result on a replica may differ from TiDB's.
     pub(crate) is_strict_about_ddl: bool,
     /// Describes the settings that decide which transactions and DDLs the files contain.
     pub(crate) selection_text: String,
 }
 
 impl BinlogSettings {
-    /// Validates the settings. Returns `None` if the drainer has another destination.
+    /// Validates the options. Returns `None` for other downstream types.
     pub(crate) fn parse(
         config: &Config,
         env: &impl Fn(&str) -> Option<String>,
@@ -111,8 +111,8 @@ impl BinlogSettings {
     }
 }
 
-/// Describes the filters and routes. The server UUID derives from this text, so its form must never
-/// change.
+/// Describes the filters and routes. The server UUID is derived from this string, so its format
+/// must never change.
 pub(super) fn selection_text(syncer: &Syncer) -> String {
     let sorted = |mut names: Vec<String>| {
         names.sort();

@@ -1,4 +1,4 @@
-//! Validates the settings for copies and comparisons.
+//! Validates the options for table copies and consistency checks.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
