@@ -6,7 +6,7 @@ use binlog_cli::{EarlyExit, Program};
 
 use crate::programs;
 
-/// A subcommand. If none is given, reparo restores, as the original does.
+/// A subcommand. Without one, reparo runs a restore, as the Go implementation does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
     /// `reparo -flags`: restore. As in earlier versions, `-full-backup` only sets the start of the
@@ -20,23 +20,23 @@ pub enum Command {
     Look,
     /// `reparo activity -flags`: show what changed when.
     Activity,
-    /// `reparo diff -flags`: show how rows differ between two moments.
+    /// `reparo diff -flags`: show how rows differ between two points in time.
     Diff,
     /// `reparo check -flags`: compare a database with the binlogs.
     Check,
     /// `reparo actions -flags`: show who changed a database with reparo.
     Actions,
-    /// `reparo window -flags`: show what can be restored.
+    /// `reparo window -flags`: show the time range that can be restored.
     Window,
     /// `reparo drill -flags`: rehearse a restore.
     Drill,
-    /// `reparo backup -flags`: copy a running database into files.
+    /// `reparo backup -flags`: back up a running database to files.
     Backup,
     /// `reparo plan -flags`: the older form of `reparo restore -dry-run`.
     Plan,
 }
 
-/// This command is no [`Command`], because a new variant would break programs that use the library.
+/// `rescue` is not a [`Command`], because a new variant would break users of the library.
 pub(crate) const RESCUE: &str = "rescue";
 
 /// The names of all commands. Some have an older name, which still works.

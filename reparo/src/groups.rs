@@ -1,4 +1,4 @@
-//! The sections of the help, and the flags that have no field in [`Flags`](crate::Flags).
+//! The sections of the help text, and the flags that have no field in [`Flags`](crate::Flags).
 
 use binlog_cli::{Flag, Group};
 

@@ -1,4 +1,4 @@
-//! Suggests the right command to a user who has typed what the `mysql` client takes.
+//! Suggests the correct command to a user who has passed options of the `mysql` client.
 
 use std::ffi::OsString;
 
@@ -92,7 +92,7 @@ impl Typed {
 /// Returns the hint for a command with `-h HOST`, `-P PORT` or `-u USER`.
 pub(crate) fn for_client_options(args: &[OsString]) -> Option<String> {
     let mut typed = Typed::parse(args)?;
-    // A single word such as `-hlep` is rather a mistyped flag.
+    // A single word such as `-hlep` is more likely a mistyped flag.
     let is_option = |word: &OsString| {
         let name = word.to_str().and_then(|word| word.split('=').next()).unwrap_or_default();
         let is_like_flag = name.chars().all(|c| c.is_ascii_lowercase() || "-_".contains(c));
@@ -126,7 +126,7 @@ pub(crate) fn for_client_options(args: &[OsString]) -> Option<String> {
             _ => {}
         }
     }
-    // Beside the client's options, these mean the database.
+    // When combined with `mysql` client options, the TLS flags refer to the database.
     for (flag, value) in typed.flags.extract_if(.., |(flag, _)| TLS_OPTIONS.contains(&flag.name)) {
         url.login.set_tls(flag.name, &value?).ok()?;
     }
@@ -142,7 +142,7 @@ pub(crate) fn for_client_options(args: &[OsString]) -> Option<String> {
     ))
 }
 
-/// Returns the hints for a command that has failed with the text `error`.
+/// Returns the hints for a command that failed with the message `error`.
 pub(crate) fn for_failure(args: &[OsString], error: &str) -> impl Iterator<Item = String> {
     let login = error.contains("1045 (28000)").then(|| LOGIN_HINT.to_owned());
     let of_file = login.as_ref().and_then(|_| for_option_file(args)).unwrap_or_default();

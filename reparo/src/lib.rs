@@ -1,25 +1,27 @@
-//! Reparo: restores a database to any moment, takes changes back, and shows the history of rows.
+//! Reparo: point-in-time recovery (PITR), undo of selected changes, and row history.
 //!
-//! Every command reads a checked range of binlogs ([`binlog_range`]). A command succeeds only if it
-//! has read the whole range.
+//! A recovery that silently misses binlogs produces wrong data, so every command reads a validated
+//! range of binlogs ([`binlog_range`]), and succeeds only if it has read the whole range.
 //!
-//! - [`Task`]: a command with its settings, read from flags, environment and file. Start here.
-//! - [`restore`], [`plan`]: apply a range to a destination, or say what that would do.
+//! - [`Task`]: a command with its settings, loaded from the flags, the environment and the
+//!   configuration file. Start here.
+//! - [`restore`], [`plan`]: apply a range to a downstream, or report what that would do.
 //! - [`restore_with_backup`]: load a full backup first.
-//! - [`undo`]: take the changes of a range back.
-//! - [`copy_tables`]: copy tables of a running database as they were at a moment.
-//! - [`backup()`]: copy a running database into files.
-//! - [`look`], [`activity`]: the changes of rows, and what changed when.
-//! - [`diff`]: how rows differ between two moments.
-//! - [`actions`]: who ran which undo or restore in a database.
-//! - [`prove`]: compare a destination with the binlogs.
-//! - [`window`]: what can be restored.
+//! - [`undo`]: reverse the changes in a range.
+//! - [`copy_tables`]: copy tables of a running database as of a point in time.
+//! - [`backup()`]: back up a running database to files.
+//! - [`look`], [`activity`]: list row changes, and summarize what changed when.
+//! - [`diff`]: show how rows differ between two points in time.
+//! - [`actions`]: show who ran which undo or restore in a database.
+//! - [`prove`]: verify a downstream against the binlogs.
+//! - [`window`]: show the time range that can be restored.
 //! - [`drill`]: rehearse a restore.
 //!
-//! The crates `restore`, `undo`, `undo-ddl` and `inspect` do the work. Here, `flags`, `groups` and
-//! `programs` declare the command line, `command` picks the subcommand, and `settings` builds its
-//! [`Task`]. `process` runs the task and prints its report. `library` offers the same commands as
-//! functions.
+//! This crate is only the front end: the crates `restore`, `undo`, `undo-ddl`, `rescue` and
+//! `inspect` do the work, taking typed settings and returning typed reports. Here, `flags`,
+//! `groups` and `programs` declare the command line, `command` selects the subcommand, and
+//! `settings` builds its [`Task`]. `process` runs the task and prints its report. `library` exposes
+//! the same commands as functions.
 
 mod command;
 mod flags;

@@ -67,8 +67,8 @@ pub async fn restore(
         .await
 }
 
-/// Loads the full backup that the settings name, unless the destination has it already. Then does a
-/// [`restore`].
+/// Loads the full backup named in the settings, unless the downstream already has it, and then runs
+/// a [`restore`].
 pub async fn restore_with_backup(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
@@ -82,7 +82,7 @@ pub async fn restore_with_backup(
         .await
 }
 
-/// Says what a [`restore`] would do. Changes nothing.
+/// A dry run: reports what a [`restore`] would do.
 pub async fn plan(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
@@ -91,7 +91,7 @@ pub async fn plan(
     context.run_until(shutdown, binlog_restore::plan(settings, &context)).await
 }
 
-/// Says what a [`restore_with_backup`] would do. Changes nothing.
+/// A dry run: reports what a [`restore_with_backup`] would do.
 pub async fn plan_with_backup(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
@@ -100,7 +100,7 @@ pub async fn plan_with_backup(
     context.run_until(shutdown, binlog_restore::plan_with_backup(settings, &context)).await
 }
 
-/// Takes changes back in a database, or writes a script that does.
+/// Undoes changes in a database, or writes a script that undoes them.
 pub async fn undo(
     settings: &UndoSettings,
     shutdown: impl Future<Output = ()>,
@@ -124,7 +124,7 @@ pub async fn undo_with(
         .await
 }
 
-/// Reads the changes to take back. Changes nothing.
+/// Reads the changes to undo, without modifying anything.
 pub async fn plan_undo(
     settings: &UndoSettings,
     shutdown: impl Future<Output = ()>,
@@ -153,16 +153,18 @@ impl UndoBuilder {
         UndoBuilder(binlog_undo::UndoBuilder::new(scope, limits))
     }
 
-    /// Adds an event. Call this in the order of the stream.
+    /// Adds an event. Events must be added in stream order.
     ///
     /// # Errors
-    /// If temporary files cannot be written, or the condition names a column that a table lacks.
+    /// If temporary files cannot be written, or the condition names a column that a table does not
+    /// have.
     pub fn add_event(&mut self, event: &Event) -> Result<(), Error> {
         self.0.add_event(event)
     }
 
-    /// Plans the undo. All events up to `through` must have been added. The plan names rows with
-    /// the masks of [`LogSettings::install`](crate::LogSettings::install).
+    /// Plans the undo. All events up to `through` must have been added. The masks set by
+    /// [`LogSettings::install`](crate::LogSettings::install) apply wherever the plan identifies
+    /// rows.
     ///
     /// # Errors
     /// If temporary files cannot be read.
@@ -171,7 +173,7 @@ impl UndoBuilder {
     }
 }
 
-/// Copies tables of a running database, as they were at a moment.
+/// Copies tables of a running database as of a point in time.
 pub async fn copy_tables(
     settings: &TableCopySettings,
     shutdown: impl Future<Output = ()>,
@@ -195,7 +197,7 @@ pub async fn look(
     context.run_until(shutdown, binlog_inspect::look(settings, &context)).await
 }
 
-/// Counts what changed when.
+/// Counts changes by table and time interval.
 pub async fn activity(
     settings: &ActivitySettings,
     shutdown: impl Future<Output = ()>,
@@ -238,7 +240,7 @@ pub async fn drill(
         .await
 }
 
-/// Like [`look`], but gives the changes to `each` until it returns false.
+/// Like [`look`], but passes the changes to `each` until it returns false.
 pub async fn find_changes(
     settings: &LookSettings,
     shutdown: impl Future<Output = ()>,
@@ -248,7 +250,7 @@ pub async fn find_changes(
     context.run_until(shutdown, binlog_inspect::find_changes(settings, &context, each)).await
 }
 
-/// Copies a running database into files.
+/// Backs up a running database to files.
 pub async fn backup(
     settings: &BackupSettings,
     clock: &ClockHandle,

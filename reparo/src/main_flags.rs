@@ -1,4 +1,4 @@
-//! The flags with which the help of each command begins.
+//! The most important flags, which each command's help text lists first.
 
 type Entry = (&'static str, &'static str);
 

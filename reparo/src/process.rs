@@ -61,8 +61,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
     let env = |name: &str| std::env::var(name).ok();
     if args.first().is_some_and(|word| word == RESCUE) {
-        // A rescue may still have to ask for the password. The id of its incident fixes the
-        // members in any case.
+        // Ignore errors, because a rescue may still have to prompt for the password. The incident
+        // ID determines the incident's members in any case.
         let last_entry = |live: &Destination| Ok(read_last_entry(live).unwrap_or_default());
         return match RescueTask::load(&args[1..], &env, &last_entry, now) {
             Ok(task) => exit_code(run_rescue(task), &args),
@@ -79,7 +79,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// The range depends on this entry, so it is read before the task and its runtime exist.
+/// Reads the newest entry of the action log. The range depends on it, so it is read before the task
+/// and its runtime exist.
 fn read_last_entry(database: &Destination) -> Result<serde_json::Value, Error> {
     let read = || -> anyhow::Result<_> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -90,7 +91,7 @@ fn read_last_entry(database: &Destination) -> Result<serde_json::Value, Error> {
 
 fn exit_early(exit: EarlyExit, args: &[OsString]) -> ExitCode {
     let hints = match (&exit, hints::for_client_options(args)) {
-        // The usual message would repeat a `-pPASSWORD`.
+        // The usage message would echo a `-pPASSWORD` argument.
         (EarlyExit::Usage(_), Some(hint)) => return EarlyExit::Usage(hint).report(LogTo::Stderr),
         (EarlyExit::Fatal { error, .. }, _) => hints::for_failure(args, error).collect(),
         (_, hint) => Vec::from_iter(hint),
@@ -105,7 +106,7 @@ fn exit_early(exit: EarlyExit, args: &[OsString]) -> ExitCode {
 fn exit_code(result: anyhow::Result<ExitCode>, args: &[OsString]) -> ExitCode {
     result.unwrap_or_else(|error| {
         let text = error_text(&error);
-        // Scripts find the error in the last line.
+        // Print the hints first, because scripts expect the error on the last line.
         for hint in hints::for_failure(args, &text) {
             let _ = writeln!(std::io::stderr(), "{hint}");
         }
@@ -150,7 +151,8 @@ fn run(
 fn run_rescue(task: RescueTask) -> anyhow::Result<ExitCode> {
     let log = &task.log;
     log.install()?;
-    // The reports have what the user needs. The log would bury them. But it names a mistyped mask.
+    // The reports contain what the user needs, and log output would bury them. With masks, keep
+    // warnings, because they point out a mistyped mask.
     let is_quiet = log.log_file.is_empty() && log.log_level == "info";
     let quiet_level = if log.mask.is_empty() { "error" } else { "warn" };
     let level = if is_quiet { quiet_level } else { &log.log_level };
@@ -158,7 +160,7 @@ fn run_rescue(task: RescueTask) -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let context = task.options.context();
     let succeeded = runtime.block_on(async {
-        // Each step survives a crash, so a signal may drop it at any point.
+        // Every step is crash-safe, so a signal may cancel it at any point.
         tokio::select! {
             result = crate::rescue::run(task, &context) => result,
             () = shutdown() => anyhow::bail!("stopped by a signal. The same command does the rest"),

@@ -1,4 +1,4 @@
-//! The commands of reparo: for each one its help, its flags, and the flags that it refuses.
+//! The definition of each reparo command: its help text, its flags, and the flags that it rejects.
 
 use binlog_cli::Program;
 use binlog_cli::declare::Section as _;
@@ -16,7 +16,8 @@ use crate::refused_flags::{
     REFUSED_DRY_RUN, REFUSED_LIVE, REFUSED_LOADING, REFUSED_RENAME, REFUSED_RESTART, RESTORE_ONLY,
 };
 
-/// `reparo` without a command, which restores as the original does. Its help lists all commands.
+/// `reparo` without a command, which runs a restore as the Go implementation does. Its help lists
+/// all commands.
 pub const PROGRAM: Program = Program {
     name: "reparo",
     usage: "reparo COMMAND [FLAGS]",

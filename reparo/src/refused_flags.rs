@@ -34,7 +34,8 @@ pub(crate) const REFUSED_DRY_RUN: RefusedFlags = &[("dry-run", NEVER_CHANGES)];
 pub(crate) const READS_ONLY: RefusedFlags = &[("dry-run, into", NEVER_CHANGES)];
 
 pub(crate) const REFUSED_BY_UNDO: RefusedFlags = &[
-    // Undo knows these keys, because `activity` passes its configuration file on.
+    // Undo accepts these options in a configuration file, because the commands that `activity`
+    // prints reuse its file.
     ("by, top, csv, svg", "works only for `reparo activity`"),
     ("sql-dialect", "chooses the form of DDL, but undo writes none"),
     ("archive-timezone", "works only with the binlog files of a drainer, which undo does not read"),

@@ -8,7 +8,7 @@ use binlog_task::Error;
 use binlog_task::output::text::open as open_output;
 use serde_json::Value;
 
-/// Where a report goes, and in which form.
+/// The destination and format of a report.
 pub(crate) struct ReportOutput {
     is_json: bool,
     out: Box<dyn Write + Send>,

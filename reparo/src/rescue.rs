@@ -1,4 +1,4 @@
-//! The dialogue of `reparo rescue`.
+//! The interactive dialog of `reparo rescue`.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -17,7 +17,7 @@ use crate::report_output::ReportOutput;
 use crate::settings::rescue::{Consent, RescueTask};
 use crate::terminal;
 
-/// Returns whether the user has got what the command asks for.
+/// Runs the rescue. Returns whether it achieved what the command asked for.
 pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool> {
     let mut output = ReportOutput::open(&task.log.format, Path::new(""))?;
     let mut cluster = connect(&mut task.settings).await?;
@@ -37,7 +37,7 @@ pub(crate) async fn run(mut task: RescueTask, context: &Context) -> Result<bool>
             return Ok(true);
         }
     }
-    // Each round of answers makes another plan.
+    // Each round of answers produces a new plan.
     let request = loop {
         let mut request = match &listing {
             Some(listing) => {
@@ -126,7 +126,8 @@ async fn ask_questions(request: &Request, context: &Context) -> Result<GroupAnsw
     Ok(answers)
 }
 
-/// An empty answer is the `default`. Without one, it ends the dialogue, as the end of input must.
+/// Asks a yes/no question. An empty answer selects `default`. Without a default it ends the dialog,
+/// which is required because end of input reads as an empty answer.
 async fn ask(question: &str, default: Option<bool>) -> Result<bool> {
     let choices = default.map_or("[y/n]", |is_yes| if is_yes { "[Y/n]" } else { "[y/N]" });
     loop {

@@ -1,4 +1,4 @@
-//! Asks the person at the terminal.
+//! Interactive terminal prompts.
 
 use std::io::{self, IsTerminal as _, Write as _};
 
@@ -8,16 +8,16 @@ pub(crate) fn is_present() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Returns the answer without its line break. The caller may stop waiting for it.
+/// Returns the answer without its newline. The caller may cancel the wait.
 pub(crate) async fn ask(question: &str) -> io::Result<String> {
     write!(io::stderr(), "{question}")?;
     let (sender, receiver) = tokio::sync::oneshot::channel();
-    // The runtime would wait for one of its own threads at the end.
+    // Use a detached thread, because the runtime would wait for a blocking task at shutdown.
     std::thread::spawn(move || sender.send(io::stdin().lines().next()));
     receiver.await.ok().flatten().unwrap_or_else(|| Ok(String::new()))
 }
 
-/// Like [`ask`], but the terminal does not show the answer.
+/// Like [`ask`], but with terminal echo disabled.
 pub(crate) async fn ask_secret(question: &str) -> io::Result<String> {
     struct RestoresEcho;
     impl Drop for RestoresEcho {

@@ -1,9 +1,10 @@
-//! Finds the flags that a printed command needs to run with the settings of the running program.
+//! Determines the flags that a suggested command needs in order to run with the same settings as
+//! the program that prints it.
 //!
-//! The printed command reads the same configuration file and the same environment. These may have
-//! settings that contradict its flags or change its meaning: with `dest-type = "mysql"`, an undo
-//! would change a database instead of writing a script. So it sets these settings back, as in
-//! `-dest-type=`.
+//! The printed command reads the same configuration file and environment, which may contain options
+//! that contradict its flags or change its meaning. With `dest-type = "mysql"`, for example, an
+//! undo would modify a database instead of writing a script. The command therefore resets such
+//! options, as in `-dest-type=`.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -19,7 +20,7 @@ use crate::groups::{
     CHANGES, CONFLICTS, DDL, OLDER_NAMES, PARTS, RANGE, ROWS, SOURCE, TABLES, UPDATES, WINDOW,
 };
 
-/// These flags say how to read binlogs and what to show. A printed command has the same values.
+/// Flags that control how binlogs are read and displayed. A printed command inherits their values.
 const KEPT_FLAGS: [&str; 8] = [
     "temp-dir",
     "unknown-ddl",
@@ -31,7 +32,8 @@ const KEPT_FLAGS: [&str; 8] = [
     "mask",
 ];
 
-/// These flags say what a command does. They have their defaults unless the command sets them.
+/// Flags that control what a command does. They are reset to their defaults unless the command sets
+/// them.
 const RESET_GROUPS: [Group; 11] =
     [SOURCE, RANGE, WINDOW, TABLES, CHANGES, UPDATES, DDL, CONFLICTS, PARTS, ROWS, OLDER_NAMES];
 const RESET_FLAGS: [&str; 12] = [
@@ -52,8 +54,8 @@ const RESET_FLAGS: [&str; 12] = [
 const DO_FILTERS: [&str; 2] = ["replicate-do-db", "replicate-do-table"];
 const IGNORE_FILTERS: [&str; 2] = ["replicate-ignore-db", "replicate-ignore-table"];
 
-/// Returns the flags for the commands that `program` prints. It has read `values` from `args`, from
-/// its file and from `env`.
+/// Returns the flags for the commands that `program` prints. `values` is what it has read from
+/// `args`, its configuration file and `env`.
 #[doc(hidden)]
 pub fn inherited_flags(
     program: &Program,
@@ -108,8 +110,9 @@ impl Running<'_> {
         flags
     }
 
-    /// Returns what `program` would take from the file and the environment. Returns `None` if it
-    /// cannot use the file: a pipe is empty by now, and `program` refuses keys that it lacks.
+    /// Returns the values that `program` would take from the file and the environment, or `None` if
+    /// it cannot use the file: a pipe has already been consumed, and `program` rejects unknown
+    /// options.
     fn presets_with_file(&self, program: &Program) -> Option<Table> {
         let path = self.config_path.as_deref()?;
         let would_select_less = self.has_filters() && !self.uses_filters;
@@ -129,11 +132,12 @@ impl Running<'_> {
         needs_file.then(|| UNKNOWN_FILE.to_owned())
     }
 
-    /// Returns the value of `flag` in a printed command. `None`: any value will do.
+    /// Returns the value that `flag` must have in a printed command, or `None` if any value will
+    /// do.
     fn wanted_value(&self, group: &Group, flag: &Flag) -> Option<String> {
         let running_value = || value_text(flag, self.values.get(flag.key));
         match flag.name {
-            // A key of the file has no flag.
+            // This option exists only in the configuration file.
             "" => None,
             "temp-dir" => Some(absolute_text(&running_value())),
             "defaults-file" => Some(printed_option_file(&running_value())),
@@ -155,7 +159,8 @@ impl Running<'_> {
     }
 }
 
-/// Another process cannot read a pipe again.
+/// Returns the option file's path for a printed command, or a placeholder if it is not a regular
+/// file, because another process cannot reread a pipe.
 pub(super) fn printed_option_file(typed: &str) -> String {
     let path = user_path(typed);
     if typed.is_empty() || path.is_file() {
@@ -169,7 +174,7 @@ fn absolute_text(path: &str) -> String {
     absolute_path(path.as_ref()).display().to_string()
 }
 
-/// Returns a value of `flag` as the command line has it.
+/// Formats a value of `flag` for the command line.
 fn value_text(flag: &Flag, value: Option<&Value>) -> String {
     match value {
         None => flag.default.to_owned(),

@@ -1,4 +1,4 @@
-//! What all commands take from the flags: the source, the range, the tables, the output and the
+//! The settings that all commands share: the source, the range, the tables, the output and the
 //! limits.
 
 use std::path::PathBuf;
@@ -56,7 +56,7 @@ impl Invocation {
             tables: self.flags.tables(),
             bounds: self.bounds.clone(),
             allow_gaps: self.flags.allow_gaps,
-            // Only the commands that have `-txn` report a wrong value.
+            // Only the commands that accept `-txn` report an invalid value.
             transactions: parse_transactions(&self.flags.txn).unwrap_or_default(),
             ..Request::default()
         };
@@ -108,8 +108,8 @@ impl Invocation {
     }
 
     fn file_decoding(&self) -> Result<FileDecoding, Error> {
-        // The original prints TIMESTAMPs as the files have them. Other outputs get them in the form
-        // that pumps send.
+        // The Go implementation prints TIMESTAMPs as they are stored in the files. Other outputs
+        // get them in the form that pumps send.
         if self.output.kind == Kind::Text {
             return Ok(FileDecoding { time_zone: None, derives_definitions: false });
         }
@@ -138,7 +138,7 @@ impl Invocation {
         Ok(MemoryLimits { max_bytes, temp_dir: self.temp_dir() })
     }
 
-    /// Returns the number of connections, and the rows of one statement.
+    /// Returns the number of connections, and the number of rows per statement.
     pub(super) fn workers_and_batch_rows(&self) -> Result<(usize, usize), Error> {
         match (positive(self.flags.worker_count), positive(self.flags.txn_batch)) {
             (Some(workers), Some(batch_rows)) => Ok((workers, batch_rows)),

@@ -1,4 +1,4 @@
-//! The settings that hold for the whole process.
+//! Process-wide settings.
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;

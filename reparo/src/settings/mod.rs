@@ -1,11 +1,12 @@
 //! Turns the command line into the settings of one command.
 //!
-//! [`Flags`](crate::Flags) has what the user wrote. `invocation` extracts what all commands need:
-//! where to read (`origin`), which range and tables (`selection`), and where to write (`output`).
-//! `task` then calls the module of the command, such as `undo`, which adds the command's own flags.
+//! [`Flags`](crate::Flags) holds the raw input. `invocation` extracts what all commands need: where
+//! to read (`origin`), which range and tables (`selection`), and where to write (`output`). `task`
+//! then calls the command's module, such as `undo`, which adds the command's own flags.
 //!
-//! The flags that select changes become a [`binlog_task::request::Request`]. The console uses the
-//! same type. `run_options` has what a task lacks, and `inheritance` the flags of printed commands.
+//! The flags that select changes become a [`binlog_task::request::Request`], which the console uses
+//! too. `run_options` holds the options that are not part of a task, and `inheritance` determines
+//! the flags of suggested commands.
 
 mod backup;
 mod drill;

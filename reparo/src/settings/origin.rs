@@ -1,4 +1,4 @@
-//! Where a command reads the binlogs: what `-from` says, or its older names.
+//! Where a command reads binlogs from, as given by `-from` or its legacy equivalents.
 
 use std::path::PathBuf;
 

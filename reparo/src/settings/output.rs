@@ -1,5 +1,5 @@
-//! Where a command writes, or which database it compares: what `-into`, `-format` and `-out` say,
-//! or their older names.
+//! Where a command writes, or which database it compares, as given by `-into`, `-format` and
+//! `-out`, or their legacy equivalents.
 
 use std::path::PathBuf;
 
@@ -109,10 +109,10 @@ impl Output {
         if has_text(&flags.into) { output.with_database(flags.into.trim()) } else { Ok(output) }
     }
 
-    /// Applies `-into`. Its user, host and port override the values of `[dest-db]`, whose password
-    /// and certificates stay.
+    /// Applies `-into`. Its user, host and port override those of `[dest-db]`, whose password and
+    /// certificates still apply.
     fn with_database(self, url: &str) -> Result<Self, Error> {
-        // With its slashes, `sqlite://a.db` would name a file in the root directory.
+        // Strip the slashes too, or `sqlite://a.db` would name a file in the root directory.
         let file = url.strip_prefix("sqlite://").or_else(|| url.strip_prefix("sqlite:"));
         if let Some(file) = file.filter(|file| !file.is_empty()) {
             return Ok(Output {
@@ -212,7 +212,7 @@ impl Flags {
         has_text(&self.live).then(|| Servers::new(self).live(&self.live, env)).transpose()
     }
 
-    /// For a command that needs `-live`: without it, takes the host of the option file.
+    /// For a command that requires `-live`: defaults it to the host in the MySQL option file.
     pub(super) fn default_live_server(&mut self) -> Result<(), Error> {
         if !has_text(&self.live) {
             let host = read_option_file(&self.defaults_file).map_err(Error::Config)?.host;
@@ -221,8 +221,8 @@ impl Flags {
         Ok(())
     }
 
-    /// Takes the database in the URL of `-live` as `-db`. The flags `-db` and `-table` override it,
-    /// because the two together would select more than `-table` says.
+    /// Uses the database in the URL of `-live` as `-db`. The flags `-db` and `-table` override it,
+    /// because combining them would select more than `-table` specifies.
     pub(super) fn select_live_database(&mut self) {
         let name = ServerUrl::parse(self.live.trim()).unwrap_or_default().database;
         let selects_all =
@@ -300,7 +300,7 @@ impl Servers {
     }
 }
 
-/// Returns `None` if `url` names something else than a server. `flag` names the flag in errors.
+/// Returns `None` if `url` is not a server URL. `flag` names the flag in errors.
 fn parse_url(flag: &str, url: &str) -> Result<Option<ServerUrl>, Error> {
     let shown = binlog_cli::without_password(url);
     let variable = if flag == "live" { LIVE_PASSWORD_VARIABLE } else { PASSWORD_VARIABLE };

@@ -1,4 +1,4 @@
-//! Lets a resumed command count its relative times, such as `-start 2h`, from its first run.
+//! Anchors the relative times of a resumed command, such as `-start 2h`, to its first run.
 
 use binlog_database::Destination;
 use binlog_task::Error;
@@ -12,7 +12,7 @@ use crate::flags::Flags;
 /// Returns the newest entry in the action log of a database.
 pub(crate) type LastEntry<'a> = &'a dyn Fn(&Destination) -> Result<Value, Error>;
 
-/// A [`LastEntry`] for callers that must not reach a database.
+/// A [`LastEntry`] for callers that must not connect to a database.
 pub(crate) const NO_LOG: LastEntry<'static> = &|_| Ok(Value::Null);
 
 impl Flags {
@@ -31,8 +31,8 @@ impl Flags {
             return Ok(None);
         }
         let Some(database) = database()? else { return Ok(None) };
-        // The hash of these words is stored. They lack the flags that a user adds to get on, such
-        // as `-leave-conflicts`.
+        // A hash of these values is stored to identify the command. It excludes the flags that a
+        // user adds when retrying, such as `-leave-conflicts`.
         let tables = self.tables().describe();
         let selection =
             [command, &tables, &self.condition, &self.changed, &self.txn, &self.incident];

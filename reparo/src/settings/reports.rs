@@ -1,4 +1,4 @@
-//! The settings of the commands that only show something.
+//! The settings of the read-only commands.
 
 use binlog_inspect::{ActivitySettings, DiffSettings, LookSettings, parse_interval};
 use binlog_restore::ProveSettings;

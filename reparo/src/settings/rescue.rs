@@ -122,7 +122,7 @@ impl RescueTask {
         };
         let mut options = RunOptions::new(Command::Undo, &flags, env)?;
         options.inherited = inherited_flags(&RESCUE, args, values, env);
-        // The backup has old rows. It does not set the start of the search.
+        // The backup only supplies old rows. It does not set the start of the search.
         flags.full_backup.clear();
         flags.allow_gaps = false;
 
@@ -182,7 +182,7 @@ fn group_answers(flags: &Flags) -> Result<GroupAnswers, Error> {
 /// The flags with a value that a printed command sets itself.
 const PRINTED: [&str; 8] =
     ["dismiss", "incident", "revert", "stop", "also", "except", "as-of", "groups"];
-/// The flags that select rows, or answer for them.
+/// The flags that select rows, or answer questions about them.
 const CHOICES: [&str; 8] =
     ["find", "start", "db", "table", "where", "counters", "keep-newer", "new-ids"];
 

@@ -1,4 +1,5 @@
-//! The options that the library's settings lack. New fields there would break the stable API.
+//! Options that are kept out of the library's settings, because new fields there would break the
+//! stable API.
 
 use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
@@ -18,13 +19,14 @@ use super::values::invalid;
 use crate::command::Command;
 use crate::flags::{AUTO, Flags};
 
-/// The text shows only a few thousand of them. Programs get the intervals that they ask for.
+/// Caps the histogram bars for text output, which shows only a few thousand. Machine-readable
+/// output keeps the requested intervals.
 const MAX_BARS_OF_TEXT: usize = 500_000;
 
 /// What the program needs besides a [`Task`](crate::Task). [`Context`] explains most fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunOptions {
-    /// Tables in doubt do not make the restore fail.
+    /// Suspect tables, which may be inconsistent with the upstream, do not fail the restore.
     pub(crate) allow_doubts: bool,
     pub(crate) dump_form: DumpForm,
     pub(crate) undo: UndoOptions,

@@ -13,7 +13,7 @@ use super::values::invalid;
 ///
 /// # Errors
 /// [`Error::Config`] if flags are missing or have no effect with `-live`. [`Error::NoStop`] if the
-/// moment is missing.
+/// point in time is missing.
 pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<TableCopySettings, Error> {
     let Invocation { flags, output, .. } = invocation;
     let refused = [

@@ -36,9 +36,9 @@ pub enum Task {
     Restore(RestoreSettings),
     /// Show what a restore would do.
     Plan(RestoreSettings),
-    /// Copy tables from a running database, as of a given moment.
+    /// Copy tables from a running database as of a point in time.
     CopyTables(Box<TableCopySettings>),
-    /// Copy a running database into files.
+    /// Back up a running database to files.
     Backup(Box<BackupSettings>),
     /// Undo changes.
     Undo(Box<UndoSettings>),
@@ -46,13 +46,13 @@ pub enum Task {
     Look(LookSettings),
     /// Show what changed when.
     Activity(ActivitySettings),
-    /// Show how rows differ between two moments.
+    /// Show how rows differ between two points in time.
     Diff(DiffSettings),
-    /// Compare a destination with the binlogs.
+    /// Verify a downstream against the binlogs.
     Check(ProveSettings),
     /// Show who changed a database with reparo.
     Actions(ActionsSettings),
-    /// Show what can be restored.
+    /// Show the time range that can be restored.
     Window(WindowSettings),
     /// Rehearse a restore.
     Drill(Box<DrillSettings>),
@@ -62,9 +62,9 @@ impl Task {
     /// Loads the settings of `command` from the arguments, the environment, the configuration file
     /// and the defaults. `now` supplies the date for times given without one.
     ///
-    /// The task does not have `-by-column`, `-with-dependents`, `-app-zone` and `-rate`. Give these
-    /// to [`undo_with`](crate::undo_with). It cannot have `-changed` and `-with-ddl` either, and
-    /// would do something else without them, so these are errors.
+    /// A task does not carry `-by-column`, `-with-dependents`, `-app-zone` or `-rate`; pass these
+    /// to [`undo_with`](crate::undo_with). It cannot carry `-find`, `-changed` or `-with-ddl`
+    /// either, and would behave differently without them, so these are errors.
     ///
     /// # Errors
     /// The text to print before exiting: the help, or an error in the settings.
@@ -224,7 +224,8 @@ impl Task {
             return Ok(Task::CopyTables(Box::new(TableCopySettings { dry_run, ..settings })));
         }
         let mut settings = restore::settings(invocation, env)?;
-        // Without a command, reparo loads no backup, and only a database needs a stop.
+        // Without a subcommand, reparo loads no backup, and requires a stop position only when
+        // writing to a database.
         if command == Command::RestoreWithBackup {
             settings.backup = invocation.flags.backup_to_load(invocation.flags.loaded);
             if !dry_run {

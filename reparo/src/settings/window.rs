@@ -24,10 +24,10 @@ pub struct WindowSettings {
 }
 
 impl WindowSettings {
-    /// Reads the flags. Unlike other commands, `window` accepts several backups.
+    /// Parses the flags. Unlike other commands, `window` accepts several backups.
     ///
     /// # Errors
-    /// [`Error::Config`] for values that contradict each other or cannot be read.
+    /// [`Error::Config`] for values that conflict or cannot be parsed.
     pub fn from_values(values: &Value, now: Ts) -> Result<Self, Error> {
         let (mut flags, backups) = Flags::of_window(values)?;
         let is_json = match std::mem::take(&mut flags.format).as_str() {
