@@ -73,7 +73,7 @@ pub(crate) struct Context {
     pub(crate) registration_ts: AtomicU64,
     /// Held while a task updates the list of the other pumps in the store.
     pub(crate) known_pumps_lock: Arc<tokio::sync::Mutex<()>>,
-    /// Cancelled when the pump stops. Streams and background tasks then end.
+    /// Canceled when the pump stops. Streams and background tasks then end.
     pub(crate) stop: CancellationToken,
 }
 
@@ -174,7 +174,7 @@ impl SchemaNotifier {
 pub(crate) struct DiskSpace {
     available: AtomicU64,
     limit: u64,
-    /// Cancelled when a write has failed because the disk was full, and the store can now recover.
+    /// Canceled when a write has failed because the disk was full, and the store can now recover.
     pub(crate) has_room_again: CancellationToken,
 }
 

@@ -114,7 +114,7 @@ pub async fn start(config: Config) -> Result<Pump, Error> {
     start_unless_shutdown(config, &CancellationToken::new()).await
 }
 
-/// Starts a pump. Returns [`Error::Interrupted`] if `shutdown` is cancelled while the start waits
+/// Starts a pump. Returns [`Error::Interrupted`] if `shutdown` is canceled while the start waits
 /// for PD or for drainers.
 async fn start_unless_shutdown(
     config: Config,

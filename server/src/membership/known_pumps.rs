@@ -114,7 +114,7 @@ async fn record_pumps(context: &SharedContext, save: Save) -> Result<bool, Error
     let own_id = context.node.id().clone();
     let written = tokio::task::spawn_blocking(move || {
         // Hold the lock in this closure, because the write continues even if the caller is
-        // cancelled.
+        // canceled.
         let _guard = guard;
         let bytes = store.get_meta(KnownPumps::STORE_KEY)?;
         let mut pumps = bytes.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();

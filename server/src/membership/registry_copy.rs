@@ -105,7 +105,7 @@ impl RegistryCopy {
         }
     }
 
-    /// Saves the copy after each change and periodically, until `stop` is cancelled. Run this as a
+    /// Saves the copy after each change and periodically, until `stop` is canceled. Run this as a
     /// task of its own, so that a slow disk does not delay the heartbeat.
     pub(crate) async fn keep_saved(self, stop: CancellationToken) {
         let mut changes = self.entries.subscribe();

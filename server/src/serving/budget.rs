@@ -97,7 +97,7 @@ impl Budget {
     /// Gives permits to waiting requests, as long as there is memory.
     fn grant_waiting(&self) {
         while let Some((reply, permit)) = self.grant_next() {
-            // If the request was cancelled, `send` drops the permit. Dropping locks `state`, so do
+            // If the request was canceled, `send` drops the permit. Dropping locks `state`, so do
             // not hold the lock here.
             let _ = reply.send(permit);
         }

@@ -118,7 +118,7 @@ impl StoreWriter {
         receiver.await.map_err(|_| Closed)
     }
 
-    /// Forwards writes and results until `stop` is cancelled. Then refuses new writes, and waits
+    /// Forwards writes and results until `stop` is canceled. Then refuses new writes, and waits
     /// for the submitted ones.
     pub(crate) async fn run(self, store: Store, stop: CancellationToken) {
         let callback: Arc<dyn WriteCallback> = Arc::clone(&self.state) as Arc<dyn WriteCallback>;

@@ -12,7 +12,7 @@ use crate::context::SharedContext;
 #[derive(Debug)]
 pub(super) struct RangeReader {
     /// `None` while `run` has moved the scan to the blocking pool. Stays `None` if that call is
-    /// cancelled.
+    /// canceled.
     scan: Option<Scan>,
     /// The end of the range.
     pub(super) through: CommitTs,

@@ -43,7 +43,7 @@ pub(super) struct PullStream {
     /// drainer emits no records until it knows this pump's position.
     last_sent_at: Option<Duration>,
     reader: Option<RangeReader>,
-    /// Encodes the messages. None only while a batch is read, and after a read was cancelled.
+    /// Encodes the messages. None only while a batch is read, and after a read was canceled.
     encoder: Option<MessageEncoder>,
     ready_chunks: VecDeque<Bytes>,
     /// The error to return after `ready_chunks`.
