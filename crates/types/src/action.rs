@@ -16,14 +16,14 @@ const MAX_TEXT_BYTES: usize = 1000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ActionResult {
-    /// The action still runs, or was killed.
+    /// The action is still running, or was killed.
     #[default]
     Started,
     /// The action is complete.
     Done,
-    /// An error ended the action. It may have changed something before.
+    /// The action failed with an error, possibly after making some changes.
     Failed,
-    /// A signal ended the action. It may have changed something before.
+    /// The action was interrupted by a signal, possibly after making some changes.
     Interrupted,
 }
 
@@ -40,7 +40,7 @@ pub struct ActionEntry {
     pub time: Ts,
     /// How long it took. `None` if it has not ended.
     pub seconds: Option<u64>,
-    /// The user of the operating system.
+    /// The operating system user who ran the command.
     pub user: String,
     /// The machine on which the command ran.
     pub host: String,
@@ -140,7 +140,7 @@ fn read_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Ts, D::Error>
     parse_ts(&String::deserialize(deserializer)?, &TimeZone::UTC).map_err(D::Error::custom)
 }
 
-/// Writes a TSO as text, because many programs round large numbers in JSON.
+/// Serializes a TSO as a string, because many JSON parsers round large numbers.
 fn write_commit_ts<S: Serializer>(ts: &Option<CommitTs>, serializer: S) -> Result<S::Ok, S::Error> {
     ts.map(|ts| ts.to_string()).serialize(serializer)
 }

@@ -1,4 +1,4 @@
-//! The pauses between the attempts of a retry.
+//! Exponential backoff for retries.
 
 use std::time::Duration;
 
@@ -23,19 +23,19 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Begins with the pause `first`.
+    /// Creates a backoff whose delay starts at `first` and is capped at `max`.
     pub fn new(first: Duration, max: Duration) -> Self {
         Backoff { first, max, next: first }
     }
 
-    /// Returns how long to wait now.
+    /// Returns the delay before the next attempt.
     pub fn next_pause(&mut self) -> Duration {
         let pause = self.next.min(self.max);
         self.next = pause.saturating_mul(2);
         pause
     }
 
-    /// Begins again with the first pause. Call it when an attempt has made progress.
+    /// Resets the delay to its initial value. Call this when an attempt has made progress.
     pub fn reset(&mut self) {
         self.next = self.first;
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 /// A number of bytes.
 ///
 /// As text, `42 MB` is decimal, `42 MiB` is binary, and a number without a unit is in bytes. Case
-/// and blanks do not matter. An empty text means 0. The Go version of TiDB Binlog uses the same
+/// and whitespace are ignored, and an empty string means 0. The Go implementation uses the same
 /// rules.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(pub u64);

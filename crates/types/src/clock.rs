@@ -1,15 +1,15 @@
-//! Clocks that are passed to library code, so that tests can set the time.
+//! An injectable clock, so that tests can control time.
 
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Tells the time. Library code uses this, and never reads the system's clock itself.
+/// A source of time. Library code uses this trait, and never reads the system clock directly.
 pub trait Clock: Send + Sync + fmt::Debug {
-    /// Milliseconds since 1970 UTC.
+    /// Milliseconds since the Unix epoch.
     fn unix_millis(&self) -> u64;
-    /// Time since a fixed moment. It never goes back.
+    /// Time elapsed since an arbitrary fixed point. It never decreases.
     fn monotonic(&self) -> Duration;
 }
 
@@ -45,7 +45,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// A clock for tests. It stands still until [`ManualClock::advance`] is called.
+/// A fake clock for tests, which advances only when [`ManualClock::advance`] is called.
 #[derive(Debug)]
 pub struct ManualClock {
     start_unix_millis: u64,
@@ -53,7 +53,7 @@ pub struct ManualClock {
 }
 
 impl ManualClock {
-    /// Creates a clock that shows `unix_millis`.
+    /// Creates a clock set to `unix_millis`.
     pub fn new(unix_millis: u64) -> Arc<Self> {
         Arc::new(ManualClock { start_unix_millis: unix_millis, elapsed_millis: AtomicU64::new(0) })
     }

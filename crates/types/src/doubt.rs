@@ -1,5 +1,8 @@
-//! Doubts: a table may differ from the source, because something changed rows that no record
-//! carries.
+//! Flags for *suspect* tables: downstream tables that may be inconsistent with the upstream, for
+//! example because rows changed without a binlog.
+//!
+//! The code calls such a flag a *doubt*. It is unrelated to in-doubt transactions in two-phase
+//! commit.
 
 use std::fmt;
 
@@ -7,48 +10,49 @@ use serde::{Deserialize, Serialize};
 
 use crate::{CommitTs, JobId, local_time};
 
-/// Why a table may differ from the source.
+/// Why a table is suspect, that is, why it may be inconsistent with the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum DoubtCause {
-    /// The source got rows as files, for example from `IMPORT INTO` or BR.
+    /// Rows were ingested upstream as files, for example by `IMPORT INTO` or BR.
     Import,
-    /// The table got a name that the filter selects. Its earlier rows were not replicated.
+    /// The table was renamed into the replication filter, so its earlier rows were not replicated.
     RenamedIntoFilter,
-    /// Rows were written during a DDL, and the binlogs do not tell what the DDL did to them.
+    /// Rows were written concurrently with a DDL, and the binlogs do not show how it affected them.
     DdlUnderWrites,
-    /// The destination has stored or computed another value than the source.
+    /// The downstream stored or computed a different value than the upstream.
     Value,
-    /// The destination did not apply a DDL, or got another table from it.
+    /// The downstream did not apply a DDL, or the DDL produced a different definition there.
     Definition,
     /// An operator has skipped a transaction or a DDL.
     Skip,
     /// An operator has accepted a gap.
     Gap,
-    /// The source has rows that the destination never got, for example after FLASHBACK.
+    /// The upstream has rows that never reached the downstream, for example after FLASHBACK.
     MissingRows,
-    /// A comparison has found a difference.
+    /// A consistency check found a difference.
     Differs,
-    /// The destination has converted a column to a new type by its own rules, which may differ from
+    /// The downstream converted a column to a new type by its own rules, which may differ from
     /// TiDB's.
     Conversion,
-    /// An exchange has put rows into a partition where their values do not belong.
+    /// EXCHANGE PARTITION put rows into a partition that does not match their values.
     MisplacedRows,
-    /// The destination has refused to create a view.
+    /// The downstream refused to create a view.
     View,
-    /// The destination has refused a change. The table gets no rows until it has been copied.
+    /// The downstream rejected a change, so the table is quarantined: it receives no changes until
+    /// it has been copied again.
     SetAside,
-    /// The destination may still have an outdated table under a name that is no longer replicated.
+    /// The downstream may still have a stale table under a name that is no longer replicated.
     LeftBehind,
-    /// The source has renamed the table, and the destination keeps it under its old name.
+    /// The table was renamed upstream, but still has its old name downstream.
     Outdated,
-    /// Any other cause, such as one that only a later version knows.
+    /// Any other cause, such as one introduced by a later release.
     #[serde(other)]
     Other,
 }
 
-/// A table that may differ from the source.
+/// The flag on a suspect table: one that may be inconsistent with the upstream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Doubt {
@@ -56,22 +60,22 @@ pub struct Doubt {
     pub database: String,
     /// The table's name, or [`Doubt::ANY`].
     pub table: String,
-    /// The table may differ from this commit_ts on.
+    /// The commit_ts from which the table may be inconsistent.
     pub since: CommitTs,
     /// The category of `reason`.
     pub cause: DoubtCause,
-    /// What happened, for people.
+    /// A human-readable explanation.
     pub reason: String,
-    /// If set, the table differs only once this DDL job is applied.
+    /// If set, the table becomes suspect only once this DDL job is applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_job: Option<JobId>,
 }
 
 impl Doubt {
-    /// Stands for a name that is not known. The doubt then concerns every table.
+    /// The wildcard for an unknown name. A flag with this name applies to every table.
     pub const ANY: &str = "*";
 
-    /// Makes a doubt about one table.
+    /// Creates a flag for one table.
     pub fn new(
         (database, table): (&str, &str),
         since: CommitTs,
@@ -83,7 +87,7 @@ impl Doubt {
         Doubt { database, table, since, cause, reason: reason.into(), after_job: None }
     }
 
-    /// Makes a doubt that concerns every table.
+    /// Creates a flag that applies to every table.
     pub fn about_all(since: CommitTs, cause: DoubtCause, reason: impl Into<String>) -> Self {
         Doubt::new((Doubt::ANY, Doubt::ANY), since, cause, reason)
     }

@@ -15,10 +15,9 @@ pub struct Fragment {
     pub schema_version: SchemaVersion,
     /// Whether the transaction belongs to a DDL job.
     pub ddl: bool,
-    /// Whether this is a fake binlog, which has no transaction: start_ts = commit_ts, and no
-    /// payload.
+    /// Whether this is a fake binlog: a heartbeat with start_ts = commit_ts and no payload.
     pub fake: bool,
-    /// The number of this fragment, from 0.
+    /// The zero-based index of this fragment within its record.
     pub sequence: u32,
     /// Whether this is the last fragment of the record.
     pub last: bool,
@@ -29,7 +28,7 @@ pub struct Fragment {
 }
 
 impl Fragment {
-    /// About how many bytes of memory the fragment takes.
+    /// The approximate memory footprint of the fragment, in bytes.
     pub fn size(&self) -> usize {
         64 + self.extra.len() + self.payload.len()
     }

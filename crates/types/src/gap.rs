@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Range;
 
-/// Why records may be missing. In files and messages, the reason is a text.
+/// Why records may be missing. In files and messages, the reason is a string.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub enum GapReason {
@@ -18,7 +18,7 @@ pub enum GapReason {
     LateCommit,
     /// TiKV no longer knows whether a prewrite committed.
     LostOutcome,
-    /// Another pump received the binlogs while it used this pump's name.
+    /// Another pump received the binlogs while running under this pump's node ID.
     OtherPump,
     /// The pump could not capture the changes in this range from TiKV.
     NotCaptured,
@@ -87,7 +87,7 @@ impl fmt::Display for Gap {
 /// A gap, and the pump, store or files in which it was found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceGap {
-    /// The pump, the store or the files that lack the binlogs.
+    /// The pump, store or files from which the binlogs are missing.
     #[serde(rename = "pump")]
     pub holder: String,
     /// The gap.

@@ -1,10 +1,10 @@
-//! Keeps the values of rows out of errors and logs, if the user hides columns.
+//! Redacts row values from errors and logs when the user has asked to hide columns.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// What people see instead of a hidden value.
+/// The placeholder for a redacted value.
 pub const HIDDEN_VALUE: &str = "******";
 
 /// The prefix that the database client puts before a server's error message.
@@ -12,18 +12,18 @@ const SERVER_MESSAGE: &str = "error returned from database: ";
 
 static HIDES_VALUES: AtomicBool = AtomicBool::new(false);
 
-/// Hides all values of rows in errors and logs from now on. The column that a value in an error
-/// belongs to is unknown, so the values of all columns are hidden.
+/// Enables redaction of row values in errors and logs for the whole process. All columns are
+/// redacted, because an error does not identify the column that a value belongs to.
 pub fn hide_values() {
     HIDES_VALUES.store(true, Ordering::Relaxed);
 }
 
-/// Whether errors and logs must not contain values of rows.
+/// Whether row values must be redacted from errors and logs.
 pub fn hides_values() -> bool {
     HIDES_VALUES.load(Ordering::Relaxed)
 }
 
-/// Returns a value for an error or the log: in quotes, or hidden.
+/// Formats a value for an error or log message: quoted, or redacted if values are hidden.
 pub fn value_for_message(value: impl Debug) -> String {
     if hides_values() { HIDDEN_VALUE.to_owned() } else { format!("{value:?}") }
 }
@@ -49,7 +49,7 @@ fn without_server_values(text: &str) -> Cow<'_, str> {
 /// contain quotes itself, so everything between the first and the last one is replaced.
 fn without_quoted_text(message: &str) -> Cow<'_, str> {
     let Some((before, quoted)) = message.split_once('\'') else { return Cow::Borrowed(message) };
-    // A shortened message may lack the last quote.
+    // A truncated message may be missing its closing quote.
     let after = quoted.rfind('\'').and_then(|end| quoted.get(end..)).unwrap_or_default();
     Cow::Owned(format!("{before}'{HIDDEN_VALUE}{after}"))
 }

@@ -1,4 +1,4 @@
-//! Ids of clusters, nodes, stores and schema objects.
+//! Identifiers of clusters, nodes, stores and schema objects.
 
 use std::fmt;
 
@@ -21,24 +21,24 @@ macro_rules! numeric_id {
 }
 
 numeric_id! {
-    /// The id of a TiDB cluster. PD creates it, and every request contains it.
+    /// The ID of a TiDB cluster. PD creates it, and every request contains it.
     ClusterId(u64)
 }
 numeric_id! {
-    /// TiDB's schema version. Every schema change of the cluster raises it by one.
+    /// TiDB's schema version, which every schema change in the cluster increments.
     SchemaVersion(i64)
 }
 numeric_id! {
-    /// TiDB's id of a table, view or sequence. TRUNCATE gives a table a new id.
+    /// TiDB's ID of a table, view or sequence. TRUNCATE gives a table a new ID.
     TableId(i64)
 }
 numeric_id! {
-    /// TiDB's id of a DDL job.
+    /// TiDB's ID of a DDL job.
     JobId(i64)
 }
 
-/// Identifies a pump's store. It is created with the store, so a copy of the store has the same
-/// uuid.
+/// Identifies a pump's store. It is generated when the store is created, so a copy of the store has
+/// the same UUID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreUuid(pub [u8; 16]);
 
@@ -51,13 +51,13 @@ impl fmt::Display for StoreUuid {
     }
 }
 
-/// The name of a pump or drainer in the registry. It has no `/` and no blanks, because it is part
-/// of etcd keys and URLs.
+/// The name of a pump or drainer in the registry. It contains neither `/` nor whitespace, because
+/// it is embedded in etcd keys and URLs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(String);
 
-/// The text is not a valid node id.
+/// The text is not a valid node ID.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("invalid node id {text:?}: {reason}")]
 pub struct ParseNodeIdError {
@@ -66,10 +66,10 @@ pub struct ParseNodeIdError {
 }
 
 impl NodeId {
-    /// Creates a node id from `text`, without the blanks at both ends.
+    /// Creates a node ID from `text`, trimming surrounding whitespace.
     ///
     /// # Errors
-    /// If the id is empty, `.` or `..`, or contains `/`, blanks or control characters.
+    /// If the ID is empty, `.` or `..`, or contains `/`, whitespace or control characters.
     pub fn new(text: &str) -> Result<Self, ParseNodeIdError> {
         let trimmed = text.trim();
         let reason = if trimmed.is_empty() {
@@ -84,7 +84,7 @@ impl NodeId {
         Err(ParseNodeIdError { text: text.to_owned(), reason })
     }
 
-    /// The id as text.
+    /// The ID as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

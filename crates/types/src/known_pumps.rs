@@ -1,5 +1,5 @@
-//! Lists the other pumps that a pump has seen in the registry. Each pump keeps this list in its
-//! store, so that somebody who reads only some of the cluster's stores can tell which are missing.
+//! The peers that a pump has seen in the registry. Each pump persists this list in its store, so
+//! that a consumer that reads only some of the cluster's stores can detect which ones are missing.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +37,7 @@ impl KnownPumps {
         self.last_seen.iter().flat_map(line).collect()
     }
 
-    /// Parses the output of [`KnownPumps::to_bytes`]. Returns `None` if the bytes have another
-    /// form.
+    /// Parses the output of [`KnownPumps::to_bytes`]. Returns `None` if the input is malformed.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(bytes).ok()?;
         let parse_line = |line: &str| {

@@ -1,11 +1,16 @@
-//! Types that all crates share: timestamps, ranges, gaps and fragments of the stream, ids, sizes,
-//! clocks and TLS settings. This crate does no I/O.
+//! Types shared by all crates: timestamps, stream ranges, gaps and record fragments, IDs, byte
+//! sizes, clocks and TLS configuration. This crate is the bottom layer of the workspace, and does
+//! no I/O.
+//!
+//! TiDB represents start_ts, commit_ts, schema versions, and table and job IDs as plain integers.
+//! Here each has its own newtype, so that the compiler rejects a mix-up. Stream ranges are
+//! half-open: `(after, through]`.
+//!
+//! `ts` defines stream positions and ranges, on which most other modules build. `time` parses and
+//! formats timestamps for users. `gap` describes ranges in which binlogs may be missing, and
+//! `doubt` describes suspect tables, which may be inconsistent with the upstream.
 //!
 //! The glossary in CONTRIBUTING.md explains the terms.
-//!
-//! `ts` defines positions and ranges in the stream, and most other files build on it. `time`
-//! converts timestamps from and to the text that users see. `gap` and `doubt` describe data that
-//! may be missing or wrong.
 
 mod action;
 mod backoff;

@@ -1,4 +1,4 @@
-//! Times that count from the present, such as `2h` and `yesterday 14:00`.
+//! Parses relative times, such as `2h` and `yesterday 14:00`.
 
 use jiff::fmt::friendly::SpanParser;
 use jiff::tz::TimeZone;
@@ -7,8 +7,8 @@ use jiff::{Span, Timestamp};
 use crate::time::{parse_ts, parse_zone, time_in_zone, with_date};
 use crate::ts::Ts;
 
-/// Rewrites a time that depends on `now`, so that [`parse_ts`] reads it. Returns any other text
-/// unchanged.
+/// Rewrites a time relative to `now` as an absolute time that [`parse_ts`] accepts. Returns any
+/// other text unchanged.
 pub fn absolute_time(text: &str, zone: &TimeZone, now: Ts) -> String {
     match relative_time(text, zone, now) {
         Some(moment) => time_in_zone(moment, zone),
@@ -16,7 +16,7 @@ pub fn absolute_time(text: &str, zone: &TimeZone, now: Ts) -> String {
     }
 }
 
-/// Reads `2h`, `2 hours ago`, `now`, and `today` or `yesterday` with an optional time and zone.
+/// Parses `2h`, `2 hours ago`, `now`, and `today` or `yesterday` with an optional time and zone.
 pub fn relative_time(text: &str, zone: &TimeZone, now: Ts) -> Option<Ts> {
     let present = Timestamp::from_millisecond(now.physical().try_into().ok()?).ok()?;
     let words: Vec<&str> = text.split_whitespace().collect();
@@ -42,7 +42,7 @@ fn on_day(days_ago: i64, words: &[&str], zone: &TimeZone, present: Timestamp) ->
 }
 
 fn ago(text: &str, zone: &TimeZone, present: Timestamp) -> Option<Ts> {
-    // Jiff would take the time of day `12:30:00` for a duration. `+2h` is not in the past.
+    // Jiff would parse the time of day `12:30:00` as a duration, and `+2h` is not in the past.
     if text.contains([':', '+']) {
         return None;
     }

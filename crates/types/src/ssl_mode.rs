@@ -1,4 +1,4 @@
-//! How much TLS a connection to a database demands.
+//! The TLS requirements of a database connection.
 
 /// The values of the `mysql` client's `--ssl-mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -7,16 +7,16 @@ pub enum SslMode {
     Disabled,
     /// TLS if the server offers it.
     Preferred,
-    /// TLS, with any certificate.
+    /// TLS, without verifying the server's certificate.
     Required,
-    /// A known authority must have signed the server's certificate.
+    /// The server's certificate must be signed by a trusted CA.
     VerifyCa,
-    /// The certificate must also name the host.
+    /// The certificate must also match the host name.
     VerifyIdentity,
 }
 
 impl SslMode {
-    /// Reads a name in any letter case.
+    /// Parses a mode name, ignoring case.
     pub fn parse(name: &str) -> Option<Self> {
         [Self::Disabled, Self::Preferred, Self::Required, Self::VerifyCa, Self::VerifyIdentity]
             .into_iter()

@@ -1,4 +1,4 @@
-//! Parses times and durations that users write.
+//! Parses user-supplied times and durations, and formats timestamps for display.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::Ts;
 /// How long binlogs are kept.
 pub type Retention = Duration;
 
-/// The longest duration of a setting: 100 years. This limit prevents overflows.
+/// The maximum duration of a configuration option: 100 years. The cap prevents overflows.
 const MAX_DURATION: Duration = Duration::from_secs(100 * 365 * 86_400);
 
-/// Converts a setting from seconds to a duration of at most 100 years.
+/// Converts a configured number of seconds to a duration, capped at 100 years.
 pub fn capped_seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds).min(MAX_DURATION)
 }
@@ -38,8 +38,8 @@ const MILLIS_DIGITS: usize = 13;
 /// The start of the year 2000 in milliseconds since 1970. No TSO of a real cluster is older.
 const YEAR_2000_MILLIS: u64 = 946_684_800_000;
 
-/// Whether a number can be a TSO of a real cluster: its time is in the year 2000 or later. Use this
-/// to detect other numbers that a user wrote, such as seconds since 1970.
+/// Whether `ts` is plausible as the TSO of a real cluster, meaning that its physical time is in the
+/// year 2000 or later. Use this to detect other numbers in user input, such as Unix seconds.
 pub fn is_plausible_ts(ts: Ts) -> bool {
     ts.physical() >= YEAR_2000_MILLIS
 }
@@ -113,12 +113,12 @@ pub fn with_date(text: &str, zone: &TimeZone, now: Ts) -> String {
             AmbiguousOffset::Unambiguous { .. } => {
                 vec![format!("{date} {leading_zero}{}", text.trim())]
             }
-            // When clocks are set back, this time occurs twice.
+            // When the clocks go back, this local time occurs twice.
             AmbiguousOffset::Fold { .. } => {
                 let instants = [moment().later(), moment().earlier()];
                 instants.into_iter().flatten().map(|instant| instant.to_string()).collect()
             }
-            // When clocks are set forward, this time does not exist.
+            // When the clocks go forward, this local time does not exist.
             AmbiguousOffset::Gap { .. } => Vec::new(),
         }
     });
@@ -149,8 +149,8 @@ pub fn output_zone() -> TimeZone {
     OUTPUT_ZONE.get().cloned().unwrap_or(TimeZone::UTC)
 }
 
-/// Formats a timestamp for people: `2026-11-22T13:57:55.000+01:00`. The time zone comes from
-/// [`set_output_zone`], or else is UTC. Output for programs uses [`utc`].
+/// Formats a timestamp for display: `2026-11-22T13:57:55.000+01:00`. The time zone comes from
+/// [`set_output_zone`], and defaults to UTC. Machine-readable output uses [`utc`].
 pub fn local_time(ts: Ts) -> String {
     time_in_zone(ts, OUTPUT_ZONE.get().unwrap_or(&TimeZone::UTC))
 }
@@ -178,7 +178,7 @@ fn parse_datetime(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
     let hint = "write a TSO, 2026-11-22T12:57:55Z, \"2026-11-22 12:57:55 +08:00\", \"2026-11-22 \
                 12:57:55 Europe/Berlin\" or seconds since 1970. Commands also take 2h and \
                 \"yesterday 14:00\"";
-    // Logs have their times in brackets.
+    // Log lines enclose their timestamps in brackets.
     let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let mut words: Vec<&str> = text.split_whitespace().collect();
     let after_time =

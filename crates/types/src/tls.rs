@@ -1,20 +1,20 @@
-//! The TLS settings that all programs share.
+//! The TLS configuration shared by all programs.
 
 use serde::Deserialize;
 
-/// A `[security]` section: paths of PEM files. It is for connections between the programs, to PD,
-/// or to a database. TLS is on if `ssl_ca` is set.
+/// A `[security]` section, with the paths of the PEM files for connections between components, to
+/// PD, or to a database. TLS is enabled if `ssl_ca` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
 pub struct TlsConfig {
-    /// Certificates of the authorities that signed the other side's certificates.
+    /// The CA certificates used to verify the peer.
     pub ssl_ca: String,
     /// Our certificate. A client without one leaves this empty.
     pub ssl_cert: String,
     /// The private key of `ssl_cert`.
     pub ssl_key: String,
-    /// For servers: a client's certificate, or one of its authorities, must have one of these
-    /// common names. Empty: clients need no certificate.
+    /// For servers: the common names allowed for a client's certificate or one of its issuers. If
+    /// empty, clients need no certificate.
     pub cert_allowed_cn: Vec<String>,
 }
 

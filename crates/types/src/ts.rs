@@ -1,4 +1,4 @@
-//! Timestamps of the cluster, and ranges of the stream.
+//! TSO timestamps, and the positions and ranges that they define in the binlog stream.
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 const LOGICAL_BITS: u32 = 18;
 
-/// A TSO: a timestamp from the cluster's oracle. The upper bits are milliseconds since 1970 UTC,
-/// the lower 18 bits are a counter.
+/// A TSO: a timestamp allocated by the cluster's timestamp oracle. The upper bits are the physical
+/// time in milliseconds since the Unix epoch, and the lower 18 bits are a logical counter.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -15,19 +15,19 @@ const LOGICAL_BITS: u32 = 18;
 pub struct Ts(u64);
 
 impl Ts {
-    /// Less than every timestamp of a transaction.
+    /// Less than the timestamp of every transaction.
     pub const ZERO: Ts = Ts(0);
-    /// More than every timestamp of a transaction. It is the largest `i64`, because etcd, MySQL and
-    /// Go programs store a TSO as `i64`.
+    /// Greater than the timestamp of every transaction. It equals `i64::MAX`, because etcd, MySQL
+    /// and Go programs store a TSO as `i64`.
     pub const MAX: Ts = Ts(i64::MAX as u64);
 
-    /// Makes a timestamp from its 64 bits.
+    /// Creates a timestamp from its raw value.
     pub const fn new(raw: u64) -> Self {
         Ts(raw)
     }
 
-    /// Makes a timestamp from milliseconds since 1970 UTC and the lower 18 bits of a counter.
-    /// Returns at most [`Ts::MAX`], which is in the year 3084.
+    /// Composes a timestamp from Unix milliseconds and the lower 18 bits of a logical counter.
+    /// Saturates at [`Ts::MAX`], which is in the year 3084.
     pub const fn compose(physical_ms: u64, logical: u64) -> Self {
         if physical_ms > Self::MAX.physical() {
             return Self::MAX;
@@ -35,7 +35,7 @@ impl Ts {
         Ts(physical_ms << LOGICAL_BITS | (logical & ((1 << LOGICAL_BITS) - 1)))
     }
 
-    /// The timestamp's 64 bits.
+    /// The raw 64-bit value.
     pub const fn raw(self) -> u64 {
         self.0
     }
@@ -45,27 +45,27 @@ impl Ts {
         self.0 as i64
     }
 
-    /// Milliseconds since 1970 UTC.
+    /// The physical part: milliseconds since the Unix epoch.
     pub const fn physical(self) -> u64 {
         self.0 >> LOGICAL_BITS
     }
 
-    /// The counter within the millisecond.
+    /// The logical part: a counter within the millisecond.
     pub const fn logical(self) -> u64 {
         self.0 & ((1 << LOGICAL_BITS) - 1)
     }
 
-    /// The next timestamp, at most [`Ts::MAX`].
+    /// The next timestamp, saturating at [`Ts::MAX`].
     pub const fn next(self) -> Self {
         if self.0 >= Self::MAX.0 { Self::MAX } else { Ts(self.0 + 1) }
     }
 
-    /// The previous timestamp, at least zero.
+    /// The previous timestamp, saturating at zero.
     pub const fn prev(self) -> Self {
         Ts(self.0.saturating_sub(1))
     }
 
-    /// The timestamp `ms` milliseconds earlier, at least zero.
+    /// The timestamp `ms` milliseconds earlier, saturating at zero.
     pub const fn minus_millis(self, ms: u64) -> Self {
         Ts(self.0.saturating_sub(Self::compose(ms, 0).0))
     }
@@ -94,10 +94,10 @@ macro_rules! transaction_ts {
         impl $name {
             /// Less than the timestamp of every transaction.
             pub const ZERO: $name = $name(Ts::ZERO);
-            /// More than the timestamp of every transaction.
+            /// Greater than the timestamp of every transaction.
             pub const MAX: $name = $name(Ts::MAX);
 
-            /// Makes the timestamp from its 64 bits.
+            /// Creates the timestamp from its raw value.
             pub const fn new(raw: u64) -> Self {
                 $name(Ts::new(raw))
             }
@@ -107,7 +107,7 @@ macro_rules! transaction_ts {
                 self.0
             }
 
-            /// The timestamp's 64 bits.
+            /// The raw 64-bit value.
             pub const fn raw(self) -> u64 {
                 self.0.raw()
             }
@@ -156,7 +156,7 @@ pub struct RecordId {
 }
 
 impl RecordId {
-    /// The highest possible id of a record at `commit_ts`. Only a fake binlog has this id.
+    /// The highest possible ID of a record at `commit_ts`. Only a fake binlog has this ID.
     pub const fn last_at(commit_ts: CommitTs) -> Self {
         RecordId { commit_ts, start_ts: StartTs(commit_ts.ts()) }
     }
@@ -179,9 +179,9 @@ impl fmt::Display for RecordId {
 /// A range of the stream: `(after, through]`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Range {
-    /// The range starts after this position, and does not include it.
+    /// The exclusive lower bound.
     pub after: CommitTs,
-    /// The range ends with this position, and includes it.
+    /// The inclusive upper bound.
     pub through: CommitTs,
 }
 

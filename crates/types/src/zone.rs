@@ -48,8 +48,9 @@ impl Zone {
     /// Like [`Zone::offset_at_utc`], for a local time. `local_seconds` is the wall-clock time,
     /// converted to Unix seconds as if it were UTC.
     ///
-    /// A local time can occur twice, or never. This chooses the offset that TiDB does, which uses
-    /// Go's [`time.Date`](https://github.com/golang/go/blob/go1.21.0/src/time/time.go#L1505).
+    /// Around a transition, a local time can be ambiguous or nonexistent. This picks the same
+    /// offset as TiDB, which uses Go's
+    /// [`time.Date`](https://github.com/golang/go/blob/go1.21.0/src/time/time.go#L1505).
     pub fn offset_at_local(&self, local_seconds: i64) -> Option<i64> {
         self.offset_at_utc(local_seconds - self.offset_at_utc(local_seconds)?)
     }
