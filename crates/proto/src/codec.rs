@@ -1,4 +1,4 @@
-//! Encodes gRPC messages into buffers of the right size.
+//! A gRPC codec that allocates exactly sized buffers.
 
 use std::marker::PhantomData;
 
@@ -7,10 +7,10 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, EncodeBuf, Encoder};
 use tonic_prost::ProstDecoder;
 
-/// Like tonic's codec, but allocates the whole buffer before it encodes a message.
+/// Like tonic's codec, but reserves the message's full size before encoding it.
 ///
-/// tonic's buffer doubles when it is full, so it may become twice as large as a large message.
-/// Later small messages then use the free half, and so keep the whole buffer in memory.
+/// tonic's buffer grows by doubling, so it can reach twice the size of a large message. Subsequent
+/// small messages then use the spare half, which pins the whole allocation in memory.
 #[derive(Debug)]
 pub struct SizedCodec<T, U>(PhantomData<(T, U)>);
 
@@ -39,8 +39,8 @@ where
     }
 }
 
-/// Starts each message with a buffer of 256 bytes. tonic's default is 8 KiB, but most messages are
-/// much smaller, and each decoded payload keeps its buffer in memory.
+/// Uses an initial buffer of 256 bytes instead of tonic's default of 8 KiB. Most messages are much
+/// smaller than that default, and each decoded payload pins its buffer in memory.
 fn small_buffers() -> BufferSettings {
     BufferSettings::new(256, 32 << 10)
 }

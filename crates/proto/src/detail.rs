@@ -1,7 +1,7 @@
-//! Adds a typed error, an [`ErrorDetail`], to a gRPC status.
+//! Attaches a typed error, an [`ErrorDetail`], to a gRPC status.
 //!
-//! The typed error is in the trailer `grpc-status-details-bin`, in a `google.rpc.Status`. Go
-//! clients read the status code and the message from this trailer, too. So it must repeat both.
+//! The error is sent in the `grpc-status-details-bin` trailer, wrapped in a `google.rpc.Status`. Go
+//! clients also read the status code and message from this trailer, so it must repeat both.
 
 use bytes::Bytes;
 use prost::Message;
@@ -32,7 +32,7 @@ struct Any {
     value: Bytes,
 }
 
-/// Makes a status with a `message` for people and a typed error for programs.
+/// Creates a status with a human-readable `message` and a machine-readable typed error.
 pub fn typed_status(code: Code, message: impl Into<String>, kind: Kind) -> Status {
     let message = message.into();
     let detail = ErrorDetail { kind: Some(kind) }.encode_to_vec();
@@ -44,8 +44,9 @@ pub fn typed_status(code: Code, message: impl Into<String>, kind: Kind) -> Statu
     Status::with_details(code, message, status.encode_to_vec().into())
 }
 
-/// Reads the typed error of a status. Returns `None` if there is none, or if this version does not
-/// know it. Early versions of the pump sent it without a `google.rpc.Status` around it.
+/// Extracts the typed error from a status. Returns `None` if there is none, or if this release does
+/// not know it. Also accepts a detail without the `google.rpc.Status` wrapper, as early releases of
+/// the pump sent it.
 pub fn detail_of(status: &Status) -> Option<Kind> {
     if status.details().is_empty() {
         return None;

@@ -1,15 +1,18 @@
-//! Defines gRPC messages and clients.
+//! The protobuf messages and gRPC stubs of TiDB Binlog, PD and TiKV.
 //!
-//! - [`binlog`]: the protocol of the Go version of TiDB Binlog (the original) between TiDB, pumps
-//!   and drainers.
+//! A pump must be wire-compatible with TiDB and with PingCAP's TiDB Binlog (the Go implementation),
+//! whose protocol can neither report a gap nor serve the schema history. It therefore implements
+//! that protocol byte for byte, and serves our own protocol alongside it.
+//!
+//! - [`binlog`]: the Go implementation's protocol between TiDB, pumps and drainers.
 //! - [`store`]: our own protocol, for reading ranges from a pump.
-//! - [`pb_binlog`]: the records in the binlog files of the original drainer.
-//! - [`pdpb`], [`metapb`], [`errorpb`], [`kvrpcpb`], [`tikvpb`]: the parts of PD and TiKV that we
-//!   use.
+//! - [`pb_binlog`]: the records in the Go drainer's binlog files.
+//! - [`pdpb`], [`metapb`], [`errorpb`], [`kvrpcpb`], [`tikvpb`], `cdcpb`: the subset of the PD and
+//!   TiKV APIs that we use.
 //!
-//! These modules are generated from the `.proto` files. The other files support them: `codec` sizes
-//! gRPC's buffers, `detail` adds typed errors to a status, `conversions` maps our types to
-//! messages, and `wire` rebuilds the original's responses from stored records.
+//! These modules are generated from the `.proto` files, and the others support them: `codec` sizes
+//! gRPC buffers, `detail` attaches typed errors to a status, `conversions` maps our types to
+//! messages, and `wire` rebuilds the Go pump's responses from stored records.
 
 mod codec;
 mod conversions;
@@ -38,12 +41,13 @@ macro_rules! generated_module {
 }
 
 generated_module!(
-    /// The original's package `binlog`: TiDB's messages, and the services of pump and drainer.
+    /// The Go implementation's `binlog` package: TiDB's messages, and the pump and drainer
+    /// services.
     binlog,
     "binlog"
 );
 generated_module!(
-    /// The records in the binlog files of the original drainer.
+    /// The records in the Go drainer's binlog files.
     pb_binlog,
     "pb_binlog"
 );
@@ -63,7 +67,7 @@ generated_module!(
     "metapb"
 );
 generated_module!(
-    /// Errors of TiKV about regions.
+    /// TiKV's region errors.
     errorpb,
     "errorpb"
 );

@@ -1,9 +1,8 @@
-//! Takes the data out of a prewrite binlog for storage, and builds a `PullBinlogs` response with
-//! this data.
+//! Extracts the body of a prewrite binlog for storage, and builds `PullBinlogs` responses around a
+//! stored body.
 //!
-//! The response has exactly the bytes that the Go version of TiDB Binlog (the original) sends: a
-//! commit binlog with the data of the prewrite. The fields are in order, and numbers are written
-//! even if they are 0:
+//! A response is byte-for-byte what the Go pump sends: a commit binlog that carries the prewrite's
+//! data. Fields are written in order, and numeric fields are written even if they are 0:
 //!
 //! ```text
 //! built for each response   08 01 | 10 start_ts | 18 commit_ts | [22 prewrite_key of the commit]
@@ -25,7 +24,7 @@ pub struct PrewriteBody {
     /// The statement of a DDL.
     #[prost(bytes = "bytes", optional, tag = "6")]
     pub ddl_query: Option<Bytes>,
-    /// The id of the DDL job; 0 for rows.
+    /// The ID of the DDL job; 0 for rows.
     #[prost(int64, required, tag = "7")]
     pub ddl_job_id: i64,
     /// The schema state that the DDL's object has reached.
@@ -59,8 +58,8 @@ pub fn prewrite_body(binlog: &Binlog) -> PrewriteBody {
     }
 }
 
-/// A `PullBinlogs` response without the prewrite's body. So the sender can add the body piece by
-/// piece, and need not have all of it in memory.
+/// A `PullBinlogs` response without the prewrite's body. This lets the sender stream the body,
+/// instead of holding all of it in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
     /// The bytes before the body.
@@ -88,7 +87,7 @@ impl Envelope {
             encode_varint(key.len() as u64, &mut binlog_head);
             binlog_head.extend_from_slice(key);
         }
-        // The original always sends an empty position.
+        // The Go pump always sends an empty position.
         let position = Entity { pos: Some(Pos::default()), ..Entity::default() }.encode_to_vec();
         let tail = Entity { meta: Some(Meta { start_ts, commit_ts }), ..Entity::default() }
             .encode_to_vec();
@@ -135,7 +134,7 @@ pub fn decode_extra(extra: &[u8]) -> Result<Option<&[u8]>, UnknownExtra> {
 /// The first byte of a record's `extra` field, if the field holds a key.
 const KEY_FOLLOWS: u8 = 1;
 
-/// A newer version has written the extra bytes of a record. Contains their first byte.
+/// The extra bytes of a record were written by a newer release. Contains their first byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a newer version has written this record: its extra bytes start with {0}; upgrade this program"
