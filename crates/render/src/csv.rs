@@ -85,7 +85,7 @@ fn value_field(value: &Value, column: &Column, field: fn(&str) -> String) -> Str
         Value::Bytes(bytes) => format!("0x{}", hex(bytes)),
         _ => {
             let text = shown(value, column);
-            // Quote texts that would otherwise look like a missing value (empty) or like NULL
+            // Quote strings that would otherwise look like a missing value (empty) or like NULL
             // (`\N`).
             if text.is_empty() || text == "\\N" { format!("\"{text}\"") } else { field(&text) }
         }

@@ -1,8 +1,8 @@
-//! JSON lines: an object for each changed row, and for each DDL.
+//! JSON Lines output: one object per changed row or DDL.
 //!
 //! The JSON type of a value depends only on the column's type, so it is the same in all rows.
-//! 64-bit numbers are strings, because many readers (JavaScript, jq 1.6) round numbers above 2^53.
-//! A commit_ts is always above that.
+//! 64-bit integers are written as strings, because many parsers (JavaScript, jq 1.6) round numbers
+//! above 2^53, which every commit_ts exceeds.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};

@@ -1,11 +1,16 @@
-//! Writes events as text, JSON and CSV. `docs/reference/output.md` describes JSON and CSV for
-//! users.
+//! Renders decoded events (row changes and DDLs) as text, JSON, CSV or Parquet.
+//! `docs/reference/output.md` describes JSON and CSV for users.
 //!
-//! - [`Format`]: the formats. Start here.
-//! - [`csv_field`], [`hex`], [`shown`], [`images`]: parts of these formats, for programs that write
-//!   others.
+//! The line-oriented formats are stateless: each event is written to an `io::Write` on its own.
+//! Parquet has to buffer rows and manage files, so it has a separate writer in the `parquet`
+//! module, behind the feature of that name.
 //!
-//! Each format has its own file, which [`Format::write`] calls. `value` has their shared helpers.
+//! - [`Format`]: the line-oriented formats. Start here.
+//! - [`csv_field`], [`hex`], [`shown`], [`images`]: building blocks for programs that write other
+//!   formats.
+//!
+//! Each format has its own module, to which [`Format::write`] dispatches. `value` contains their
+//! shared helpers.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -55,11 +60,11 @@ pub use value::{hex, images, shown};
 /// A format for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// For people: a block for each transaction, a line for each changed row.
+    /// Human-readable: one block per transaction, and one line per changed row.
     Text,
-    /// The text of the original reparo (the Go version), byte for byte.
+    /// The output of the Go implementation's reparo, byte for byte.
     Print,
-    /// One JSON object a line, for each changed row and each DDL.
+    /// One JSON object per line, for each changed row and each DDL.
     Json,
     /// One line for each column of a changed row, and for each DDL.
     Csv,

@@ -1,4 +1,4 @@
-//! Prints events as the original reparo (the Go version) does, byte for byte.
+//! Prints events exactly as the Go implementation's reparo does, byte for byte.
 //!
 //! Prints one line per DDL, per changed row, and per column of that row. Omits generated and hidden
 //! columns, which have no value. TEXT and BLOB are printed as lists of bytes, ENUM and SET as
@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Value, tp};
 
-/// TiDB's job type of CREATE DATABASE. This DDL needs no USE, because it runs in no database.
+/// TiDB's job type for CREATE DATABASE, which needs no USE because it has no default database.
 const CREATE_SCHEMA: u8 = 1;
 
 pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
@@ -22,8 +22,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
 }
 
 fn write_ddl(out: &mut dyn Write, ddl: &Ddl) -> io::Result<()> {
-    // The original drainer writes DDLs like this into its files, and the original reparo prints
-    // them unchanged.
+    // The Go drainer writes DDLs to its files in this form, and the Go reparo prints them
+    // unchanged.
     if ddl.schema.is_empty() {
         writeln!(out, "DDL query: {}", ddl.query)
     } else if ddl.job_type == CREATE_SCHEMA {
@@ -81,7 +81,7 @@ fn write_value(out: &mut dyn Write, column: &Column, value: &Value) -> io::Resul
     }
 }
 
-/// Whether the original shows values of this type as text. It does not for TEXT and BLOB.
+/// Whether the Go reparo prints values of this type as text. It does not for TEXT and BLOB.
 fn is_shown_as_text(tp: u8) -> bool {
     matches!(
         tp,

@@ -1,4 +1,4 @@
-//! Text for people: a block for each transaction, a line for each changed row.
+//! Human-readable output: one block per transaction, and one line per changed row.
 
 use std::io::{self, Write};
 

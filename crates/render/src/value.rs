@@ -1,10 +1,10 @@
-//! Functions that several formats use.
+//! Helpers shared by several formats.
 
 use std::fmt::Write as _;
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
 
-/// Writes two hexadecimal digits for each byte.
+/// Encodes bytes as lowercase hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut out, byte| {
         let _ = write!(out, "{byte:02x}");
@@ -24,7 +24,7 @@ pub fn shown(value: &Value, column: &Column) -> String {
     }
 }
 
-/// The kind of a change, and the row before and after it.
+/// The kind of a change, and its before and after images.
 pub fn images(change: &RowChange) -> (&'static str, Option<&Row>, Option<&Row>) {
     match &change.kind {
         ChangeKind::Insert(row) => ("insert", None, Some(row)),

@@ -1,7 +1,7 @@
 //! Encodes *cells*. A cell is one buffered value, already converted to its Parquet type.
 //!
-//! A cell is a varint and some bytes. The varint is 0 for NULL, and otherwise the number of bytes
-//! plus one. Numbers are big-endian, as Parquet's decimals are.
+//! A cell is a varint length prefix followed by the value's bytes. The prefix is 0 for NULL, and
+//! otherwise the length plus one. Numbers are big-endian, like Parquet's decimals.
 
 use binlog_catalog::codec::{CodecError, PackedTime, Reader, put_uvarint};
 use binlog_catalog::{Column, Value};
@@ -26,8 +26,8 @@ pub(crate) fn read(cells: &mut Reader) -> Result<Option<Bytes>, CodecError> {
     len.map(|len| cells.take(usize::try_from(len).unwrap_or(usize::MAX))).transpose()
 }
 
-/// Appends a value of `column`. Returns `None`, and appends nothing, if `kind` cannot hold exactly
-/// this value.
+/// Appends a value of `column`. Returns `None`, and appends nothing, if `kind` cannot represent the
+/// value exactly.
 pub(crate) fn push_value(
     out: &mut Vec<u8>,
     kind: Kind,
@@ -94,7 +94,7 @@ fn unscaled(text: &str, scale: u8) -> Option<i128> {
 fn micros(value: &Value) -> Option<i64> {
     let time = match value {
         Value::Time { packed, .. } => PackedTime::unpack(*packed).ok()?,
-        // Binlog files have times as text.
+        // Binlog files store times as text.
         Value::Text(text) => PackedTime::parse(str::from_utf8(text).ok()?).ok()?,
         _ => return None,
     };

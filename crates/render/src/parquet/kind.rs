@@ -1,8 +1,8 @@
-//! The types of Parquet columns.
+//! Maps column types to Parquet types.
 //!
-//! We use only a few types, so that most type changes of a table's column keep its Parquet type.
-//! DuckDB, Spark and Trino must all read them, which rules out Parquet's unsigned integers and
-//! TIME.
+//! The set of Parquet types is deliberately small, so that most column type changes leave the
+//! Parquet type unchanged. DuckDB, Spark and Trino must be able to read all of them, which rules
+//! out Parquet's unsigned integers and TIME.
 
 use std::fmt;
 

@@ -9,7 +9,7 @@ use crate::parquet::cell;
 use crate::parquet::kind::Kind;
 use crate::parquet::names::ColumnNames;
 
-/// The first columns of each file.
+/// The metadata columns at the start of each file.
 const HEAD: [(&str, Kind); 5] = [
     ("operation", Kind::Text),
     ("time", Kind::Timestamp),
@@ -35,7 +35,7 @@ struct LayoutColumn {
 }
 
 impl Layout {
-    /// Returns the layout for `change`. `table` is for messages.
+    /// Returns the layout for `change`. `table` is used only in log messages.
     pub(crate) fn new(table: &str, change: &RowChange, names: &mut ColumnNames) -> Self {
         let column = |(_, column): (usize, &Column)| {
             let kind = Kind::of(&column.ty);
@@ -114,8 +114,8 @@ fn images(change: &RowChange) -> (&'static str, [Option<&Row>; 2]) {
     }
 }
 
-/// Returns the columns for which `change` has a value, with their positions. A virtual column has
-/// no value, for example.
+/// Returns the columns for which `change` has a value, with their positions. This excludes virtual
+/// columns, for example.
 fn columns_with_values(change: &RowChange) -> impl Iterator<Item = (usize, &Column)> {
     let (_, images) = images(change);
     change.table.table.columns.iter().enumerate().filter(move |(index, column)| {

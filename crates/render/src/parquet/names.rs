@@ -1,6 +1,6 @@
-//! The names of folders and Parquet columns.
+//! Derives directory and Parquet column names from SQL identifiers.
 //!
-//! All names are in lower case: TiDB, Spark, Trino and some file systems ignore case.
+//! All names are lowercase, because TiDB, Spark, Trino and some file systems are case-insensitive.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::parquet::kind::Kind;
 
-/// File systems allow 255 bytes in a name.
+/// Stays below the 255-byte limit that file systems impose on a name.
 const MAX_FOLDER_BYTES: usize = 200;
 
 /// Returns the folder of a table, as `database/table`.
@@ -16,8 +16,9 @@ pub(crate) fn table_folder(database: &str, table: &str) -> String {
     format!("{}/{}", folder(database), folder(table))
 }
 
-/// Keeps letters, digits, `-` and `_`, and writes other characters as `@` and hexadecimal digits,
-/// as MySQL does. It also replaces a `_` at the start, because query engines skip such folders.
+/// Escapes a name for use as a directory. Letters, digits, `-` and `_` are kept, and other
+/// characters become `@` followed by hexadecimal digits, as in MySQL. A leading `_` is also
+/// escaped, because query engines skip such directories.
 fn folder(name: &str) -> String {
     let mut folder = String::with_capacity(name.len());
     for c in name.chars().flat_map(char::to_lowercase) {
@@ -39,8 +40,8 @@ fn folder(name: &str) -> String {
 
 /// The Parquet columns that a table has had so far.
 ///
-/// A name has the same type in all files of the table, because Spark and Trino cannot read them
-/// together otherwise. So a column that changes its type gets another name.
+/// A column name must have the same type in all files of a table, or Spark and Trino cannot read
+/// them together. A column whose Parquet type changes therefore gets a new name.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ColumnNames(Vec<ColumnName>);
 
@@ -56,7 +57,7 @@ struct ColumnName {
 
 impl ColumnNames {
     /// Returns the Parquet name for a column with this type, and assigns one on first use. `table`
-    /// is for messages.
+    /// is used only in log messages.
     pub(crate) fn get_or_assign(&mut self, table: &str, column: &str, kind: Kind) -> String {
         let column = column.to_ascii_lowercase();
         if let Some(known) =

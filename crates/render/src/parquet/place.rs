@@ -1,4 +1,4 @@
-//! A *place* is the output directory or bucket. Only one process writes there at a time.
+//! The output location (*place*): a directory or a bucket, with a single writer at a time.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write};
@@ -43,7 +43,7 @@ impl Place {
         self.0.path().display().to_string()
     }
 
-    /// Takes the lock. This also proves the permission to write.
+    /// Acquires the writer lock, which also verifies write permission.
     pub(crate) fn lock(&self, owner: &str) -> Result<Lock, Error> {
         let folder = self.0.join(OWN_FOLDER);
         if let Some(bucket) = folder.bucket() {
@@ -58,10 +58,10 @@ impl Place {
         Ok(Lock::File { _lock: lock })
     }
 
-    /// Returns the folders at the top.
+    /// Returns the top-level directories.
     pub(crate) fn folders(&self) -> Result<Vec<String>, Error> {
         let mut folders = self.0.list().map_err(io_error("read", self.0.path()))?.directories;
-        // A file system has `lost+found` at its top.
+        // The root of a file system contains `lost+found`.
         folders.retain(|folder| folder != "lost+found");
         Ok(folders)
     }
@@ -71,7 +71,7 @@ impl Place {
         let location = self.0.join(folder);
         let full_name = |name: &str| format!("{folder}/{name}");
         if let Some(bucket) = location.bucket() {
-            // One listing needs far fewer requests than one for each folder.
+            // One recursive listing needs far fewer requests than listing each directory.
             return Ok(bucket.list()?.iter().map(|object| full_name(&object.name)).collect());
         }
         let listing = location.list().map_err(io_error("read", location.path()))?;
@@ -153,7 +153,7 @@ fn create_file(
     sync_folders(root, name)
 }
 
-/// Syncs the folders from `root` down to the file `name`.
+/// Fsyncs the directories from `root` down to the file `name`.
 fn sync_folders(root: &Path, name: &str) -> io::Result<()> {
     Path::new(name).ancestors().skip(1).try_for_each(|folder| sync_dir(&root.join(folder)))
 }

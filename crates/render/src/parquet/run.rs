@@ -1,14 +1,15 @@
-//! A *run* adds the files of one range to a place. The ranges of two runs never overlap, so no row
-//! is there twice.
+//! The commit protocol of an export. A *run* adds the files of one range to the output location.
+//! The ranges of two runs never overlap, so no row is duplicated.
 //!
-//! 1. The run creates `_reparo/started-T`. T is the end of its range.
-//! 2. It creates its Parquet files. Their names begin with T.
-//! 3. It creates the next `_reparo/state-N.json`, which has the ranges and the columns of all runs.
-//!    Now it is finished.
-//! 4. It deletes the earlier state and `started-T`.
+//! 1. The run creates `_reparo/started-T`, where T is the end of its range.
+//! 2. It creates its Parquet files, whose names begin with T.
+//! 3. It creates the next `_reparo/state-N.json`, which lists the ranges and columns of all runs.
+//!    This is the commit point.
+//! 4. It deletes the previous state file and `started-T`.
 //!
-//! If a run finds a `started-T` whose T is in no finished range, it first deletes the files of that
-//! run. No file is ever replaced, so this works in a bucket as in a directory.
+//! If a run finds a `started-T` whose T is not in any finished range, it first deletes the files of
+//! that interrupted run. No file is ever overwritten, so the protocol works in object storage as
+//! well as in a directory.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -20,7 +21,7 @@ use crate::parquet::error::Error;
 use crate::parquet::names::ColumnNames;
 use crate::parquet::place::{Lock, OWN_FOLDER, Place};
 
-/// The version of [`State`] and of the files.
+/// The format version of [`State`] and of the files.
 const FORMAT: u32 = 1;
 
 /// What the rows in the files represent. All runs into one directory or bucket must agree on this.
@@ -37,7 +38,7 @@ pub enum Content {
 struct State {
     format: u32,
     content: Content,
-    /// The ranges of the finished runs, sorted and joined.
+    /// The ranges of the finished runs, sorted and merged.
     ranges: Vec<Range>,
     /// The Parquet columns of each table, keyed by the table's folder.
     columns: BTreeMap<String, ColumnNames>,
@@ -214,8 +215,8 @@ fn own_files(place: &Place) -> Result<OwnFiles, Error> {
     Ok(OwnFiles { state_numbers: numbers("state-", ".json"), started: numbers("started-", "") })
 }
 
-/// Refuses a place that has folders, but no record of any run. The rows in such folders are
-/// unknown, so a run might duplicate them.
+/// Rejects an output location that has directories, but no record of any run. Their contents are
+/// unknown, so a run might duplicate rows.
 fn check_has_no_foreign_folders(place: &Place) -> Result<(), Error> {
     let (own, mut others): (Vec<_>, Vec<_>) =
         place.folders()?.into_iter().partition(|name| name == OWN_FOLDER);

@@ -1,5 +1,5 @@
-//! Buffers rows until their Parquet files are written: first in memory, then in one spool for all
-//! tables.
+//! Buffers rows until their Parquet files are written: first in memory, then in a single spill file
+//! shared by all tables.
 
 use std::io;
 use std::path::Path;
@@ -19,7 +19,7 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// Moves the rows in memory into the spool.
+    /// Spills the in-memory rows to the spool.
     pub(crate) fn move_to(&mut self, spool: &mut Spool) -> Result<(), Error> {
         let bytes = std::mem::take(&mut self.in_memory);
         if !bytes.is_empty() {

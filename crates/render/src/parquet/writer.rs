@@ -1,4 +1,4 @@
-//! Sorts row changes by table, day and columns, and writes a file for each of these groups.
+//! Groups row changes by table, day and column layout, and writes one file per group.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,7 +29,7 @@ pub struct Settings {
     pub range: Range,
     /// What the rows mean.
     pub content: Content,
-    /// A unique name of this process. Other processes see it when they find the place locked.
+    /// A unique name for this process, which other processes see when they find the output locked.
     pub owner: String,
     /// The directory for the temporary file.
     pub temp_dir: PathBuf,
@@ -68,8 +68,8 @@ pub struct Written {
 
 /// Writes the changes of one range. All methods block, and so does dropping the writer.
 ///
-/// If a writer is dropped before [`Writer::finish`], the next run in the same place deletes the
-/// files that were left behind.
+/// If a writer is dropped before [`Writer::finish`], the next run with the same output location
+/// deletes the orphaned files.
 #[derive(Debug)]
 pub struct Writer {
     run: Run,
@@ -98,7 +98,8 @@ impl Writer {
     /// Starts a run.
     ///
     /// # Errors
-    /// If the place cannot be written, is in use, or already has changes of this range.
+    /// If the output location is not writable, is locked, or already contains changes of this
+    /// range.
     pub fn open(settings: &Settings) -> Result<Self, Error> {
         let spool = Spool::create(&settings.temp_dir)
             .map_err(|source| spool::error(&settings.temp_dir, source))?;
@@ -124,7 +125,7 @@ impl Writer {
     /// Adds the changes of a transaction. Transactions may come in any order.
     ///
     /// # Errors
-    /// If a file cannot be written. Drop the writer then: rows may be missing.
+    /// If a file cannot be written. The writer must then be dropped, because rows may be missing.
     pub fn write(&mut self, txn: &Transaction) -> Result<(), Error> {
         for (sequence, change) in (txn.chunk.before + 1..).zip(&txn.changes) {
             self.add_row(txn, sequence, change);
