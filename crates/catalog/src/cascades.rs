@@ -1,4 +1,4 @@
-//! Finds the foreign keys along which a change of one table changes others.
+//! Finds the cascading foreign keys through which a change to one table propagates to others.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -25,7 +25,7 @@ pub struct Cascade {
     pub acts_on_delete: bool,
     /// Whether it has an action ON UPDATE.
     pub acts_on_update: bool,
-    /// When the child had this version.
+    /// The interval in which this version of the child table was current.
     pub period: Range,
 }
 
@@ -61,13 +61,13 @@ pub fn cascades_in(history: &SchemaHistory, range: Range) -> Result<Vec<Cascade>
             cascades.extend(Cascade::of_child(database, &table.unpack(), period)?);
         }
     }
-    // Without `foreign_key_checks`, a parent can be dropped. No command may then name it.
+    // With `foreign_key_checks` off, a parent can be dropped. No command may then refer to it.
     cascades.retain(|cascade| names.contains(&cascade.parent.folded()));
     cascades.sort_by(|one, other| one.child.cmp(&other.child));
     Ok(cascades)
 }
 
-/// A version of a table, and when it was the newest.
+/// A version of a table, and the interval in which it was current.
 pub(crate) struct TableVersion<'a> {
     pub(crate) id: TableId,
     pub(crate) database: &'a str,
@@ -98,8 +98,8 @@ pub(crate) fn versions_in(history: &SchemaHistory, range: Range) -> Vec<TableVer
     found
 }
 
-/// Returns, for each version, the part of `range` in which it was the newest. Where a time is not
-/// known, the periods on both sides of it are too long rather than too short.
+/// Returns, for each version, the part of `range` in which it was current. Where a timestamp is
+/// unknown, the periods on both sides of it are overestimated.
 fn periods(versions: &Versions<PackedTable>, range: Range) -> Vec<Range> {
     let mut periods = Vec::with_capacity(versions.len());
     let mut through = range.through;
@@ -115,8 +115,8 @@ fn periods(versions: &Versions<PackedTable>, range: Range) -> Vec<Range> {
     periods
 }
 
-/// Returns the cascades that a change of the tables with `is_changed` can set off, directly or
-/// through other tables.
+/// Returns the cascades that a change to the tables matching `is_changed` can trigger, directly or
+/// transitively.
 pub fn reachable_cascades<'a>(
     cascades: impl IntoIterator<Item = &'a Cascade>,
     is_changed: impl Fn(&QualifiedName) -> bool,
@@ -138,7 +138,7 @@ pub fn related_tables<'a>(
     parents.chain(downward.into_iter().map(|cascade| &cascade.child)).collect()
 }
 
-/// Follows each cascade `from` one of its ends `to` the other.
+/// Traverses the foreign key graph, following each cascade from its `from` end to its `to` end.
 fn walk<'a>(
     cascades: impl IntoIterator<Item = &'a Cascade>,
     is_start: impl Fn(&QualifiedName) -> bool,

@@ -1,7 +1,8 @@
-//! Finds the columns of a table again after a DDL.
+//! Matches the columns of a table across a DDL.
 //!
-//! A column usually keeps its id. TiDB gives it a new one if it rewrites the values for another
-//! type. Then the name links the two columns, or, if that changes too, only the text of the DDL.
+//! A column usually keeps its ID, but TiDB assigns a new one when a type change rewrites the
+//! values. The two columns are then matched by name or, if the name also changes, by the text of
+//! the DDL.
 
 use std::collections::HashMap;
 
@@ -11,7 +12,7 @@ use crate::sql::{Token, tokens};
 use crate::sql_name::SqlName as _;
 use crate::{Column, Ddl, Table};
 
-/// Maps the old id of each rewritten column to its new id. Without the `ddl`, it misses a column
+/// Maps the old ID of each rewritten column to its new ID. Without the `ddl`, it misses a column
 /// that was also renamed.
 pub fn new_column_ids(before: &Table, after: &Table, ddl: Option<&Ddl>) -> HashMap<i64, i64> {
     let mut gone = only_in(before, after);
@@ -33,10 +34,10 @@ pub fn new_column_ids(before: &Table, after: &Table, ddl: Option<&Ddl>) -> HashM
     new_ids
 }
 
-/// Returns a column that is gone although `ddl` does not drop it. One of the new columns must be
-/// its successor, but it is not known which.
+/// Returns a column that has disappeared although `ddl` does not drop it. One of the new columns
+/// must be its successor, but it cannot be identified.
 pub fn unpaired_column<'a>(before: &'a Table, after: &Table, ddl: &Ddl) -> Option<&'a Column> {
-    // No other clause gives a column both a new id and a new name.
+    // No other clause gives a column both a new ID and a new name.
     if !tokens(&ddl.query).any(|word| word.is_word("change")) {
         return None;
     }
@@ -50,7 +51,7 @@ pub fn unpaired_column<'a>(before: &'a Table, after: &Table, ddl: &Ddl) -> Optio
     })
 }
 
-/// The visible columns of `table` whose ids are not visible in `other`.
+/// The visible columns of `table` whose IDs are not visible in `other`.
 fn only_in<'a>(table: &'a Table, other: &Table) -> Vec<&'a Column> {
     let is_in_other =
         |id| other.columns.iter().any(|column| column.id == id && column.is_visible());
@@ -73,13 +74,13 @@ fn drops_in(query: &str) -> Vec<String> {
     clauses_in(query, "drop", |cursor| cursor.take_column())
 }
 
-/// Reads what follows each `VERB [COLUMN] [IF EXISTS]`.
+/// Parses what follows each `VERB [COLUMN] [IF EXISTS]`.
 fn clauses_in<T>(query: &str, verb: &str, read: fn(&mut Cursor<'_>) -> Option<T>) -> Vec<T> {
     let words: Vec<Token<'_>> = tokens(query).collect();
     let mut cursor = Cursor::new(&words);
     let mut clauses = Vec::new();
     while cursor.skip_past(verb) {
-        // The verb may have been a table's name, as in `shop.change`. So read with a copy.
+        // The verb may actually be a table name, as in `shop.change`, so parse with a copy.
         let mut clause = cursor;
         clause.take("column");
         clause.skip_if_exists();

@@ -1,7 +1,7 @@
-//! A cursor that reads the tokens of a statement from left to right.
+//! A token cursor for hand-written SQL parsers.
 //!
-//! A *phrase* is a sequence of keywords and symbols with one space between them, such as
-//! `"primary key ("`. It matches in any letter case, and never matches a quoted name or a string.
+//! A *phrase* is a sequence of keywords and symbols separated by single spaces, such as `"primary
+//! key ("`. It matches case-insensitively, and never matches a quoted identifier or a string.
 
 use std::ops::Range;
 
@@ -62,7 +62,7 @@ impl<'a> Cursor<'a> {
         self.words.get(self.at..).unwrap_or_default()
     }
 
-    /// Like [`Self::rest`], but stops where the brackets around the cursor close.
+    /// Like [`Self::rest`], but stops at the end of the enclosing parentheses.
     pub fn rest_in_brackets(&self) -> &'a [Token<'a>] {
         let mut ahead = *self;
         let mut depth = 1;
@@ -126,7 +126,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Takes the phrase if all of it comes next. Returns whether it did.
+    /// Consumes the phrase if all of it comes next. Returns whether it did.
     pub fn take(&mut self, phrase: &str) -> bool {
         let is_next = self.is_at(phrase);
         if is_next {
@@ -135,19 +135,19 @@ impl<'a> Cursor<'a> {
         is_next
     }
 
-    /// Takes the first of the phrases that comes next. Returns whether there was one.
+    /// Consumes the first of the phrases that matches at the cursor. Returns whether one did.
     pub fn take_any(&mut self, phrases: &[&str]) -> bool {
         phrases.iter().any(|phrase| self.take(phrase))
     }
 
-    /// Takes the next token, whatever it is.
+    /// Consumes the next token, whatever it is.
     pub fn take_token(&mut self) -> Option<&'a Token<'a>> {
         let token = self.peek()?;
         self.skip(1);
         Some(token)
     }
 
-    /// Takes the tokens before the first one for which `is_end` holds, or else all tokens.
+    /// Consumes tokens up to the first one that satisfies `is_end`, or else all remaining tokens.
     pub fn take_until(&mut self, is_end: impl FnMut(&'a Token<'a>) -> bool) -> &'a [Token<'a>] {
         let rest = self.rest();
         let count = rest.iter().position(is_end).unwrap_or(rest.len());
@@ -155,7 +155,7 @@ impl<'a> Cursor<'a> {
         &rest[..count]
     }
 
-    /// Takes the tokens before the next comma that is outside of brackets.
+    /// Consumes tokens up to the next comma outside parentheses.
     pub fn take_list_item(&mut self) -> &'a [Token<'a>] {
         let mut depth = 0;
         self.take_until(|token| {
@@ -164,7 +164,8 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Takes `( … )`, and returns the tokens inside. An unclosed bracket extends past the end.
+    /// Consumes `( … )`, and returns the tokens inside. An unclosed parenthesis extends past the
+    /// end.
     pub fn take_brackets(&mut self) -> Option<&'a [Token<'a>]> {
         if !self.take("(") {
             return None;
@@ -174,14 +175,14 @@ impl<'a> Cursor<'a> {
         Some(inside)
     }
 
-    /// Takes a name, and returns it without its quotes.
+    /// Consumes an identifier, and returns it without its quotes.
     pub fn take_name(&mut self) -> Option<String> {
         let name = self.peek()?.name()?;
         self.skip(1);
         Some(name)
     }
 
-    /// Takes `table` or `database.table`.
+    /// Consumes `table` or `database.table`.
     pub fn take_table(&mut self) -> Option<Name> {
         let first = self.take_name()?;
         if !self.take(".") {
@@ -190,8 +191,8 @@ impl<'a> Cursor<'a> {
         Some((Some(first), self.take_name()?))
     }
 
-    /// Takes `[[DATABASE.]TABLE.]COLUMN`, and returns the column. No string can stand in its place,
-    /// so double quotes enclose a name, as with `ANSI_QUOTES`.
+    /// Consumes `[[DATABASE.]TABLE.]COLUMN`, and returns the column. A string literal is not valid
+    /// here, so double quotes delimit an identifier, as with `ANSI_QUOTES`.
     pub fn take_column(&mut self) -> Option<String> {
         loop {
             let token = self.peek()?;
@@ -206,7 +207,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Takes `CHARACTER SET name` or `CHARSET = name`, and returns the name.
+    /// Consumes `CHARACTER SET name` or `CHARSET = name`, and returns the name.
     pub(crate) fn take_charset(&mut self) -> Option<String> {
         if !self.take_any(&["character", "charset"]) {
             return None;
@@ -225,7 +226,7 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Splits a list, such as the clauses of an ALTER TABLE, at the commas outside of brackets.
+/// Splits a list, such as the clauses of an ALTER TABLE, at the commas outside parentheses.
 pub fn split_at_commas<'a>(words: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
     let mut cursor = Cursor::new(words);
     let mut items = vec![cursor.take_list_item()];
@@ -235,7 +236,7 @@ pub fn split_at_commas<'a>(words: &'a [Token<'a>]) -> Vec<&'a [Token<'a>]> {
     items
 }
 
-/// How many brackets are open after `token`, if `depth` are open before it.
+/// The nesting depth of parentheses after `token`, given the `depth` before it.
 pub(crate) fn depth_after(token: &Token<'_>, depth: u32) -> u32 {
     match token.kind {
         TokenKind::Symbol('(') => depth + 1,

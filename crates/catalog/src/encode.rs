@@ -21,7 +21,7 @@ pub enum Mutation {
     Delete(Bytes),
 }
 
-/// Encodes an inserted row. `row_id` is TiDB's hidden row id. It is ignored if the table has a
+/// Encodes an inserted row. `row_id` is TiDB's hidden row ID. It is ignored if the table has a
 /// clustered primary key.
 ///
 /// # Errors

@@ -1,8 +1,8 @@
-//! Which texts count as the same key.
+//! Normalizes strings for key comparison.
 //!
-//! [`fold_text`] ignores case and trailing spaces. That is how `-key` and the index compare. A
-//! collation may ignore more: for most, `é` equals `e`. So code that must never miss an equal key
-//! asks [`fold_for_collation`].
+//! [`fold_text`] ignores case and trailing spaces, which is how `-key` and the index compare keys.
+//! A collation may ignore more: under most, `é` equals `e`. Code that must never miss an equal key
+//! therefore uses [`fold_for_collation`].
 
 use std::borrow::Cow;
 
@@ -21,8 +21,8 @@ const CASE_ONLY_COLLATIONS: [&str; 10] = [
     "gb18030_chinese_ci",
 ];
 
-/// Converts a text to lower case, and strips its trailing spaces. Index files store hashes of the
-/// result, so it must not change.
+/// Converts a string to lowercase, and strips trailing spaces. Index files store hashes of the
+/// result, so this function must not change.
 pub fn fold_text(text: &[u8]) -> Cow<'_, [u8]> {
     if text.is_ascii() {
         let trimmed = without_trailing_spaces(text);
@@ -40,10 +40,11 @@ fn without_trailing_spaces(text: &[u8]) -> &[u8] {
     &text[..length]
 }
 
-/// Normalises `text`, so that all texts that are equal under `collation` give the same bytes.
-/// Returns `None` if only the database can tell which texts are equal.
+/// Normalizes `text`, so that all strings that are equal under `collation` yield the same bytes.
+/// Returns `None` if only the database can decide equality.
 ///
-/// Case is folded even for a binary collation, because the destination may use another collation.
+/// Case is folded even for a binary collation, because the downstream may use a different
+/// collation.
 pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, [u8]>> {
     let collation = fold_text(collation.as_bytes());
     let is_binary = collation.ends_with(b"_bin") || *collation == *b"binary";

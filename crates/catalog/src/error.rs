@@ -28,7 +28,7 @@ pub enum Error {
     Record {
         /// The record's commit_ts.
         commit_ts: CommitTs,
-        /// The table's id and name.
+        /// The table's ID and name.
         table: String,
         /// Which row change it is.
         what: String,
@@ -51,7 +51,7 @@ pub enum Error {
     UnknownTable {
         /// The record's commit_ts.
         commit_ts: CommitTs,
-        /// The table's id.
+        /// The table's ID.
         table: TableId,
         /// The schema version under which the rows were written.
         version: SchemaVersion,
@@ -66,7 +66,7 @@ pub enum Error {
     UnknownDdl {
         /// The record's commit_ts.
         commit_ts: CommitTs,
-        /// The DDL job's id.
+        /// The DDL job's ID.
         job: JobId,
         /// TiDB's number for this kind of job.
         kind: u8,
@@ -81,7 +81,7 @@ pub enum Error {
     UnreadableJob {
         /// The record's commit_ts.
         commit_ts: CommitTs,
-        /// The DDL job's id.
+        /// The DDL job's ID.
         job: JobId,
         /// The statement.
         query: String,
@@ -111,7 +111,7 @@ pub enum Error {
     Conflict {
         /// "database", "table" or "DDL job".
         kind: &'static str,
-        /// The object's id.
+        /// The object's ID.
         id: i64,
         /// The schema version.
         version: i64,

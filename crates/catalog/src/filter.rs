@@ -6,8 +6,9 @@ use regex::{Regex, RegexBuilder};
 
 use crate::undo_marks::is_undo_mark;
 
-/// The system databases: TiDB's own, and the ones where drainer and reparo keep progress and
-/// dropped tables. If that progress were replicated, another cluster would mistake it for its own.
+/// The system databases: TiDB's own, and those in which the drainer and reparo keep their progress
+/// and dropped tables. If that progress were replicated, another cluster would mistake it for its
+/// own.
 pub const SYSTEM_SCHEMAS: [&str; 8] = [
     "mysql",
     "sys",
@@ -19,14 +20,14 @@ pub const SYSTEM_SCHEMAS: [&str; 8] = [
     "tidb_binlog_recycle_bin",
 ];
 
-/// Selects tables by `do` and `ignore` lists, like the original (the Go version of TiDB Binlog).
+/// Selects tables by `do` and `ignore` lists, like the Go implementation of TiDB Binlog.
 ///
 /// A pattern with a leading `~` is a regular expression, which may match anywhere in the name. Any
-/// other pattern is a literal name. Case does not matter. Unlike in the original, `.` and `*` have
-/// no special meaning in a literal name.
+/// other pattern is a literal name. Matching is case-insensitive. Unlike in the Go implementation,
+/// `.` and `*` have no special meaning in a literal name.
 ///
-/// A table passes if no `ignore` list matches it and a `do` list does. Two empty `do` lists match
-/// all tables.
+/// A table passes if it matches a `do` list and no `ignore` list. If both `do` lists are empty,
+/// they match all tables.
 #[derive(Clone, Debug, Default)]
 pub struct TableFilter {
     do_dbs: Vec<Regex>,
@@ -136,8 +137,8 @@ impl TablePatterns {
     }
 }
 
-/// Converts all cases of ASCII letters to lower case. For a regular expression, these include the
-/// Kelvin sign and the long s.
+/// Folds all case variants of ASCII letters to lowercase. To agree with case-insensitive regular
+/// expressions, this includes the Kelvin sign and the long s.
 fn plain_key(name: &str) -> String {
     let key = name.to_ascii_lowercase();
     if key.is_ascii() { key } else { key.replace('\u{212a}', "k").replace('\u{17f}', "s") }
@@ -169,9 +170,9 @@ impl TableFilter {
         })
     }
 
-    /// Also allows the table whose rows mark the transactions of an undo, whatever the lists say.
-    /// A stream with this filter has the mark in the first chunk of its transaction. That moves the
-    /// chunks' boundaries, so a sink must not use it.
+    /// Also allows the undo marker table, regardless of the lists. With this filter, a stream
+    /// delivers the marker row in the first chunk of its transaction. This shifts the chunk
+    /// boundaries, so a sink must not use it.
     #[doc(hidden)]
     #[must_use]
     pub fn with_undo_marks(self) -> Self {

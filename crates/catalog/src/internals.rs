@@ -1,5 +1,5 @@
-//! The parts with which our other crates read SQL, foreign keys and the marks of undos, and
-//! decide which pumps have which tables.
+//! Items that our other crates use to parse SQL, follow foreign keys, recognize undo markers, and
+//! decide which pumps cover which tables.
 //!
 //! This module is internal: its items may change in any release.
 

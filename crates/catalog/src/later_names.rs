@@ -16,7 +16,7 @@ pub struct NameInUse {
     pub period: Range,
 }
 
-/// Returns the names that are not selected, and that a table has in `range` after a selected one.
+/// Returns the unselected names that tables take on in `range` after having had a selected name.
 pub fn later_names(
     history: &SchemaHistory,
     range: Range,
@@ -31,7 +31,7 @@ pub fn later_names(
         let period = version.period;
         let is_continued =
             |known: &&mut NameInUse| known.name == name && known.period.through >= period.after;
-        // Also look for the name, because TRUNCATE and a new partitioning change a table's id.
+        // Also look for the name, because TRUNCATE and a new partitioning change a table's ID.
         if let Some(known) = names.iter_mut().find(is_continued) {
             known.period.through = known.period.through.max(period.through);
             followed_ids.insert(version.id);

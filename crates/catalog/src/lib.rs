@@ -1,13 +1,22 @@
-//! Decodes TiDB's binlogs into row changes and schema changes, using the history of all table
-//! definitions. Does no I/O.
+//! Decodes TiDB's binlogs into row changes and schema changes.
 //!
-//! - [`Interpreter`] turns records of the stream into [`Event`]s. Drainer, reparo and tools read
-//!   these.
-//! - [`SchemaHistory`] holds schema objects by version. [`meta`] reads and writes them as TiDB
-//!   stores them in TiKV.
-//! - [`codec`] reads and writes single values, [`encode`] writes whole rows.
+//! A binlog contains table and column IDs rather than names, and its rows are encoded under the
+//! schema version that their writer saw. This crate therefore keeps a history of all table
+//! definitions by schema version. It decodes each row with the writer's definition, and maps it to
+//! the definition at the current stream position. The effect of a DDL is derived from the objects
+//! that its job carries, and SQL text is parsed only where there is no job or the job omits a
+//! detail. `docs/design/schema.md` describes the design.
+//!
+//! The crate does no network I/O and opens no files. Callers supply the schema objects, and a
+//! reader for transactions that are too large for memory.
+//!
+//! - [`Interpreter`] turns the records of the stream into [`Event`]s, which the drainer, reparo and
+//!   the tools consume.
+//! - [`SchemaHistory`] holds schema objects by version. [`meta`] reads and writes them in the
+//!   format in which TiDB stores them in TiKV.
+//! - [`codec`] reads and writes single values, and [`encode`] writes whole rows.
 //! - [`TableFilter`] selects databases and tables.
-//! - [`sql`] splits statements into tokens.
+//! - [`sql`] tokenizes statements.
 
 mod captured;
 mod cascades;

@@ -1,8 +1,8 @@
 //! Keeps table definitions compressed (*packed*) in memory.
 //!
-//! A cluster can have hundreds of thousands of tables, and TiDB's JSON takes 500 bytes for each
-//! column. Most of it repeats, so it packs to about a twentieth. Packed JSON never leaves the
-//! process.
+//! A cluster can have hundreds of thousands of tables, and TiDB's JSON takes 500 bytes per column.
+//! The JSON is highly repetitive, so zstd with a built-in dictionary compresses it to about a
+//! twentieth of its size. Packed JSON never leaves the process.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -22,7 +22,7 @@ pub const MAX_CACHED_TABLES: usize = 10_000;
 
 /// JSON shorter than this is not compressed.
 const MIN_BYTES: usize = 1024;
-/// JSON longer than this is not compressed. This limits the allocation when damaged input is
+/// JSON longer than this is not compressed, which bounds the allocation when corrupt input is
 /// decompressed.
 const MAX_BYTES: usize = 64 << 20;
 
@@ -128,8 +128,8 @@ impl PackedTable {
         PackedTable { id, name, version, kind, partitioned, has_foreign_keys, content }
     }
 
-    /// Returns the table. As long as somebody keeps the result, further calls return the same
-    /// `Arc`.
+    /// Returns the unpacked table. While any reference to it is alive, further calls return the
+    /// same `Arc`.
     pub fn unpack(&self) -> Arc<Table> {
         let (json, mut in_use) = match &self.content {
             Content::Whole(table) => return Arc::clone(table),

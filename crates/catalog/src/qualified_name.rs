@@ -1,4 +1,4 @@
-//! The name of a table, with the name of its database.
+//! Database-qualified table names.
 
 use std::fmt;
 
@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 use crate::sql_name::SqlName as _;
 use crate::{FilterLists, TableRef};
 
-/// The name of a table, with the name of its database. The drainer's journal and table states store
-/// it with these field names.
+/// A table name, qualified with its database. The field names are persisted in the drainer's
+/// journal and table states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct QualifiedName {
     /// The database.
     pub database: String,
-    /// The table. Empty: the name stands for the database.
+    /// The table. If empty, the name refers to the database itself.
     pub table: String,
 }
 
@@ -44,7 +44,7 @@ impl QualifiedName {
         QualifiedName { database: self.database.folded(), table: self.table.folded() }
     }
 
-    /// Whether a doubt covers this table, by its name or by a wildcard.
+    /// Whether a suspect-table flag applies to this table, by name or by wildcard.
     pub fn is_affected_by(&self, doubt: &Doubt) -> bool {
         let fits = |doubted: &str, own: &str| doubted == Doubt::ANY || doubted.is_same_name(own);
         fits(&doubt.table, &self.table) && fits(&doubt.database, &self.database)

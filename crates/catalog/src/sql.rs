@@ -12,7 +12,7 @@ use binlog_types::{HIDDEN_VALUE, hides_values};
 pub enum TokenKind {
     /// A keyword, an unquoted name or a number.
     Word,
-    /// A name in backquotes.
+    /// An identifier in backticks.
     QuotedName,
     /// A string in single or double quotes.
     Text,
@@ -146,8 +146,8 @@ impl<'a> Tokens<'a> {
         Tokens { sql, offset: 0, in_executable_comment: false, backslash }
     }
 
-    /// Returns the kind and length of the token at the start of `rest`. Blanks and comments have no
-    /// kind.
+    /// Returns the kind and length of the token at the start of `rest`. Whitespace and comments
+    /// have no kind.
     fn scan(&mut self, rest: &str, first: char) -> (Option<TokenKind>, usize) {
         match first {
             '`' => (Some(TokenKind::QuotedName), quoted_length(rest, first, Backslash::IsPlain)),

@@ -6,10 +6,10 @@
 
 /// The name of an object in TiDB.
 pub trait SqlName {
-    /// The form that all spellings of this name share. Use it as the key of a map.
+    /// The case-folded form that all spellings of this name share. Use it as a map key.
     fn folded(&self) -> String;
 
-    /// Whether TiDB takes both for the same name.
+    /// Whether TiDB considers the two names equal.
     fn is_same_name(&self, other: &str) -> bool;
 }
 

@@ -1,5 +1,5 @@
-//! Puts the clauses that only TiDB knows into `/*T! … */` comments, as TiDB did for its binlogs.
-//! MySQL then ignores them.
+//! Wraps TiDB-specific clauses in `/*T! … */` comments, as TiDB did for its binlogs, so that MySQL
+//! ignores them.
 
 use crate::cursor::Cursor;
 use crate::ddl::kind::{Object, Verb};
@@ -48,7 +48,7 @@ pub fn comment_tidb_clauses(sql: &str) -> String {
     out + sql.get(copied..).unwrap_or_default()
 }
 
-/// A clause that only TiDB knows.
+/// A TiDB-specific clause.
 struct Clause {
     /// The start of the comment that hides the clause.
     opener: &'static str,

@@ -1,5 +1,5 @@
-//! Recognises the *mark* of an undo: the row with its progress, which each of its transactions
-//! changes together with the user's rows.
+//! Recognizes the transactions of an undo by their marker row (*mark*): the row that stores the
+//! undo's progress, which each of its transactions updates along with the user's rows.
 
 use binlog_types::{CommitTs, JobId};
 
@@ -7,18 +7,19 @@ use crate::{ChangeKind, Ddl, Row, RowChange, Table, Transaction, Value};
 
 /// The database in which reparo keeps its progress.
 pub const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
-/// The table of [`REPARO_SCHEMA`] that has the marks.
+/// The table in [`REPARO_SCHEMA`] that contains the marker rows.
 pub(crate) const MARK_TABLE: &str = "undo";
-/// The start of the names of the tables and databases that reparo fills and drops for its work.
+/// The name prefix of the scratch tables and databases that reparo creates and drops.
 pub const SCRATCH_PREFIX: &str = "_reparo_";
-/// The id of the undo of a DDL is this text, followed by the DDL's commit_ts.
+/// The ID of a DDL undo is this prefix, followed by the DDL's commit_ts.
 pub const DDL_UNDO_PREFIX: &str = "ddl-";
-/// The state of the undo of a DDL that has brought everything back.
+/// The state of a DDL undo that has restored everything.
 pub const DDL_UNDO_FINISHED: &str = "ddl-finished";
 
 const MARKER_START: &str = "/* reparo undoes job ";
 
-/// Returns the comment in the DDLs that undo `job`. Binlogs keep it, so it must not change.
+/// Returns the comment that tags the DDLs that undo `job`. It is persisted in binlogs, so its
+/// format must not change.
 pub fn marker(job: JobId) -> String {
     format!("{MARKER_START}{} */", job.0)
 }
@@ -30,16 +31,16 @@ pub fn undone_job(ddl: &Ddl) -> Option<JobId> {
     rest.split_once(" */")?.0.parse().ok().map(JobId)
 }
 
-/// Whether the rows of this table are marks. The other tables of [`REPARO_SCHEMA`] may have copies
-/// of the user's rows, which a pump must not capture unasked.
+/// Whether this is the marker table. The other tables of [`REPARO_SCHEMA`] may contain copies of
+/// user rows, which a pump must not capture unless they are selected.
 pub fn is_undo_mark(database: &str, table: &str) -> bool {
     database == REPARO_SCHEMA && table == MARK_TABLE
 }
 
-/// A mark, as a transaction has left it.
+/// An undo's marker row, as written by one transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct UndoMark<'a> {
-    /// The undo's id.
+    /// The undo's ID.
     pub id: &'a str,
     /// The undo's state after the transaction.
     pub state: &'a str,

@@ -45,7 +45,7 @@ pub enum Value {
     /// The position of the name in the column's `elems`, from 1. 0 is the empty string that MySQL
     /// stores for an invalid value.
     Enum(u64),
-    /// Bit n stands for the n-th name in the column's `elems`.
+    /// A bitmask, in which bit n corresponds to the n-th name in the column's `elems`.
     Set(u64),
     /// BIT(n) as a number.
     Bit(u64),
@@ -76,7 +76,7 @@ impl Value {
                 Err(e) => e.to_string().into_bytes(),
             },
             Value::Duration { nanos, fsp } => Duration { nanos: *nanos }.text(*fsp).into_bytes(),
-            // Binlog files do not have the member names of an ENUM or SET.
+            // Binlog files do not contain the member names of an ENUM or SET.
             Value::Enum(number) | Value::Set(number) if ty.elems.is_empty() => {
                 number.to_string().into_bytes()
             }

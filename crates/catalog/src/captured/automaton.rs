@@ -1,8 +1,9 @@
-//! Finds out which combinations of globs a table's name can match.
+//! Enumerates the combinations of globs that a table name can match.
 //!
-//! The globs form a trie, which is a nondeterministic automaton. Names that lead to the same set of
-//! nodes match the same globs, whatever follows. So a search through these sets meets every
-//! combination. For plain names, it visits each node once.
+//! The globs form a trie, which acts as a nondeterministic finite automaton. Two prefixes that lead
+//! to the same set of nodes match the same globs for any suffix, so a breadth-first search over
+//! these sets (the subset construction) finds every combination. If all globs are literal names, it
+//! visits each node once.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 
@@ -13,12 +14,12 @@ use super::glob::Token::{self, AnyChar, AnyText, Separator};
 const MIN_STATES: usize = 20_000;
 const STATES_PER_NODE: usize = 4;
 
-/// Says what it means that a glob matches.
+/// Identifies the role of a glob, and so what a match means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Label {
     /// Neither database nor table is empty.
     WholeName,
-    /// A glob without wildcards has this name.
+    /// The name equals a glob without wildcards.
     Named,
     Wanted,
     Ignored,
@@ -45,16 +46,16 @@ pub(super) struct Automaton {
 #[derive(Default)]
 struct Node {
     children: BTreeMap<Token, usize>,
-    /// The node follows a `*`, so any character leads back to it.
+    /// Whether the node follows a `*`, so that it has a self-loop for any character.
     repeats: bool,
     leads_to_wanted: bool,
     /// The globs that match if the name ends here.
     ending: Labels,
-    /// The globs that match whatever follows.
+    /// The globs that match for any suffix.
     settled: Labels,
 }
 
-/// Where the start of a name leads.
+/// The state of the automaton after reading a prefix of a name.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 struct State {
     nodes: BTreeSet<usize>,
@@ -69,8 +70,8 @@ impl Automaton {
     }
 
     pub(super) fn add(&mut self, glob: &[Token], label: Label) {
-        // An end that matches anything gets no nodes. So a state does not remember which of many
-        // globs like `*a*` has matched.
+        // A trailing wildcard gets no nodes, so that a state need not track which of many globs
+        // like `*a*` has matched.
         let open = glob.strip_suffix(&[AnyText, Separator, AnyText]);
         let open = open.or_else(|| glob.strip_suffix(&[AnyText]));
         let mut node = 0;
@@ -134,7 +135,7 @@ impl Automaton {
     fn enter(&self, node: usize, state: &mut State) {
         state.nodes.insert(node);
         state.settled.extend(&self.nodes[node].settled);
-        // A `*` also matches the empty text.
+        // A `*` also matches the empty string.
         if let Some(child) = self.nodes[node].children.get(&AnyText) {
             self.enter(*child, state);
         }

@@ -1,4 +1,4 @@
-//! Decides where several pumps together have all tables that a reader wants.
+//! Determines the ranges in which a set of pumps jointly covers all tables that a consumer needs.
 
 use std::collections::BTreeSet;
 
@@ -12,20 +12,20 @@ use crate::undo_marks::{MARK_TABLE, REPARO_SCHEMA};
 
 const ALL_TIME: Range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
 
-/// Knows which pumps select the wanted tables at which time. Building it compares the patterns. Its
-/// methods compare only ranges, so they are cheap.
+/// Records which pumps capture the requested tables at each point in time. The expensive pattern
+/// comparison happens during construction, and the methods compare only ranges.
 ///
-/// A pump is named by its index in the slice from which the coverage was built.
+/// A pump is identified by its index in the slice from which the coverage was built.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
-    /// In order, and together all time.
+    /// Sorted, and jointly covering the whole timeline.
     spans: Vec<Span>,
     pump_count: usize,
-    /// If not, a pump may have some tables of a need that does not name it.
+    /// If false, a pump may have some tables of a `Need` that does not list it.
     is_exact: bool,
 }
 
-/// A time in which no pump changes its list.
+/// An interval in which no pump's selection changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Span {
     range: Range,
@@ -33,35 +33,35 @@ struct Span {
     needs: Vec<Need>,
 }
 
-/// Tables that the reader can take from any one of `pumps`.
+/// A set of tables that the consumer can read from any one of `pumps`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Need {
     tables: String,
     pumps: Vec<usize>,
 }
 
-/// Says that all records of a pump in a range are at hand.
+/// A range in which all records of a pump are available.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
     /// The pump's index.
     pub pump: usize,
-    /// The pump has no gap in it.
+    /// A range in which the pump has no gap.
     pub range: Range,
 }
 
-/// A range in which the rows of some wanted tables are not at hand.
+/// A range in which the rows of some requested tables are unavailable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hole {
     /// The range.
     pub range: Range,
-    /// Names some of the tables: `shop.big`, `all tables of shop` or `tables such as shop.o`.
+    /// Describes some of the tables: `shop.big`, `all tables of shop` or `tables such as shop.o`.
     pub tables: String,
     /// The pumps that select these tables throughout the range. Empty if none has captured them.
     pub pumps: Vec<usize>,
 }
 
 impl Coverage {
-    /// For a reader that needs every table that `wanted` can select.
+    /// Builds the coverage for a consumer that needs every table that `wanted` can select.
     pub fn new(wanted: &FilterLists, pumps: &[&CapturedTables]) -> Self {
         let timeline = Timeline::new(pumps);
         let patterns = Patterns::new(wanted, &timeline.lists);
@@ -71,11 +71,11 @@ impl Coverage {
         Coverage { spans: timeline.spans(&groups, |_| true), pump_count: pumps.len(), is_exact }
     }
 
-    /// For a reader that takes what there is: at each time, the tables that any pump selects.
-    /// Pass the periods through [`CapturedTables::beginning_after`].
+    /// Builds the coverage for a consumer that reads whatever was captured: at each time, the
+    /// tables that any pump selects. Pass the periods through [`CapturedTables::beginning_after`].
     pub fn of_captured(pumps: &[&CapturedTables]) -> Self {
         let timeline = Timeline::new(pumps);
-        // No pump is needed only for the marks of undos.
+        // The undo marker table alone never makes a pump necessary.
         let ignore_tables = vec![(REPARO_SCHEMA.to_owned(), MARK_TABLE.to_owned())];
         let wanted = FilterLists { ignore_tables, ..FilterLists::default() };
         let groups = Patterns::new(&wanted, &timeline.lists).groups();
@@ -85,8 +85,9 @@ impl Coverage {
         Coverage { spans, pump_count: pumps.len(), is_exact }
     }
 
-    /// The times in which no pump selects tables that one has selected before, as after a move in
-    /// the wrong order. Pass the periods through [`CapturedTables::beginning_after`].
+    /// The intervals in which previously captured tables are not selected by any pump, as happens
+    /// when tables are moved between pumps in the wrong order. Pass the periods through
+    /// [`CapturedTables::beginning_after`].
     pub fn interruptions(pumps: &[&CapturedTables]) -> Vec<Hole> {
         let timeline = Timeline::new(pumps);
         let everything = FilterLists::default();
@@ -104,7 +105,7 @@ impl Coverage {
         holes
     }
 
-    /// How far `held` has all wanted tables, from `after` on and without a hole.
+    /// The commit_ts up to which `held` covers all requested tables contiguously from `after`.
     pub fn reach(&self, after: CommitTs, held: &[Held]) -> CommitTs {
         let first_hole = self.spans_in(Range { after, ..ALL_TIME }).find_map(|(range, needs)| {
             needs
@@ -116,7 +117,8 @@ impl Coverage {
         first_hole.unwrap_or(CommitTs::MAX)
     }
 
-    /// What `held` lacks in `range`, in order of the start. Holes of different tables may overlap.
+    /// The parts of `range` that `held` does not cover, sorted by their start. Holes of different
+    /// tables may overlap.
     pub fn holes(&self, range: Range, held: &[Held]) -> Vec<Hole> {
         let mut holes: Vec<Hole> = Vec::new();
         for (range, needs) in self.spans_in(range) {
@@ -129,7 +131,7 @@ impl Coverage {
                             && hole.pumps == *pumps
                             && hole.tables == *tables
                     };
-                    // A hole can only go on from the span before.
+                    // A hole can only extend one from the previous span.
                     let earlier = if lack.after == range.after { &mut holes[..] } else { &mut [] };
                     if let Some(hole) = earlier.iter_mut().find(goes_on) {
                         hole.range.through = lack.through;
@@ -144,7 +146,7 @@ impl Coverage {
         holes
     }
 
-    /// The first hole in `range` that remains even if all records of all pumps are at hand.
+    /// The first hole in `range` that remains even if all records of all pumps are available.
     pub fn never_captured(&self, range: Range) -> Option<Hole> {
         let held: Vec<_> = (0..self.pump_count).map(|pump| Held { pump, range }).collect();
         self.holes(range, &held).into_iter().next()
@@ -190,16 +192,16 @@ impl Need {
     }
 }
 
-/// The periods of all pumps, cut wherever one of them begins or ends.
+/// The periods of all pumps, split at every period boundary.
 struct Timeline<'a> {
-    /// Each list once.
+    /// The distinct table lists.
     lists: Vec<&'a TableList>,
     pieces: Vec<Piece>,
 }
 
 struct Piece {
     range: Range,
-    /// For each pump, the indexes of its lists. It has the tables that are in all of them.
+    /// For each pump, the indexes of its lists. The pump captures their intersection.
     selections: Vec<Vec<usize>>,
 }
 
@@ -247,7 +249,7 @@ impl<'a> Timeline<'a> {
         self.pieces.iter().map(span).collect()
     }
 
-    /// Groups that need no comparison of patterns: each selection is taken to have its own tables.
+    /// A fallback that compares no patterns: each selection is assumed to have its own tables.
     fn group_per_selection(&self) -> Vec<Group> {
         let selections: BTreeSet<_> =
             self.pieces.iter().flat_map(|piece| &piece.selections).collect();
@@ -268,8 +270,8 @@ impl Piece {
 }
 
 impl CapturedTables {
-    /// The entries of the lists in `range` that `pumps` together have captured throughout it. Empty
-    /// if they have captured all tables, or no whole entry.
+    /// The entries of the lists in `range` that `pumps` have jointly captured throughout it. Empty
+    /// if they have captured all tables, or if no entry is fully covered.
     #[doc(hidden)]
     pub fn common_entries(pumps: &[&Self], range: Range) -> Vec<String> {
         let wanted = |entries| TableList { entries, exclusions: Vec::new() }.lists();
@@ -281,7 +283,7 @@ impl CapturedTables {
         let periods = pumps.iter().flat_map(|pump| pump.periods_in(range));
         let entries = periods.flat_map(|period| period.tables.entries.clone());
         let entries: BTreeSet<String> = entries.filter(|entry| entry.contains('.')).collect();
-        // The coarse groups settle most entries without a search for each.
+        // The coarse groups resolve most entries without a separate search for each.
         let timeline = Timeline::new(pumps);
         let patterns = Patterns::new(&wanted(entries.iter().cloned().collect()), &timeline.lists);
         let is_covered = |(entry, group): &(String, Group)| {

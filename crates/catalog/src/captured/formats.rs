@@ -1,4 +1,4 @@
-//! Converts a pump's periods to and from their forms in the store and on the wire.
+//! The storage and wire formats of a pump's capture periods.
 
 use binlog_proto::store::{CapturedPeriod, CapturedResponse, PeriodsResponse, SelectionPeriod};
 use serde::de::IgnoredAny;
@@ -10,8 +10,8 @@ use super::periods::{CapturedTables, Period};
 const PLAIN_VERSION: u32 = 1;
 const VERSION_WITH_EXCLUSIONS: u32 = 2;
 
-/// The entry that replaces a list with exclusions for a reader that knows none. Without a dot, it
-/// matches no table. The reader shows it in its error.
+/// The entry sent instead of a list with exclusions to a consumer that does not support them. It
+/// contains no dot, so it matches no table, and the consumer shows it in its error message.
 const FOR_NEWER_READERS: &str = "some tables (its -except needs a newer reader)";
 
 #[derive(Serialize, Deserialize)]
@@ -21,7 +21,7 @@ struct Stored<P> {
 }
 
 impl CapturedTables {
-    /// Serialises the periods for the store, as JSON with the lowest version that can express them.
+    /// Serializes the periods for the store, as JSON with the lowest version that can express them.
     pub fn to_bytes(&self) -> Vec<u8> {
         let version = if self.has_exclusions() { VERSION_WITH_EXCLUSIONS } else { PLAIN_VERSION };
         serde_json::to_vec(&Stored { version, periods: self }).expect("it has no maps")
@@ -30,7 +30,7 @@ impl CapturedTables {
     /// Parses the output of [`CapturedTables::to_bytes`].
     ///
     /// # Errors
-    /// When the bytes are damaged, or a later version has written them.
+    /// When the bytes are corrupt, or were written by a later release.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let Stored::<IgnoredAny> { version, .. } =
             serde_json::from_slice(bytes).map_err(|error| error.to_string())?;

@@ -11,7 +11,7 @@ pub(super) enum Token {
     AnyChar,
     /// `*`
     AnyText,
-    /// Stands between database and table. Unlike a dot, it matches no wildcard.
+    /// Separates the database from the table. Unlike a dot, it is not matched by any wildcard.
     Separator,
     Char(char),
 }
@@ -19,14 +19,14 @@ pub(super) enum Token {
 /// A pattern for tables.
 pub(super) struct Glob {
     pub(super) tokens: Vec<Token>,
-    /// If not, it stands for a regular expression, and may match more names than that.
+    /// If false, the glob approximates a regular expression, and may match additional names.
     pub(super) is_exact: bool,
 }
 
-/// Makes globs in which all cases of a letter are the same token.
+/// Builds case-insensitive globs, in which all cases of a letter map to the same token.
 #[derive(Default)]
 pub(super) struct GlobParser {
-    /// The letter that stands for each letter outside ASCII.
+    /// The canonical form of each non-ASCII letter.
     letters: HashMap<char, char>,
 }
 
@@ -72,7 +72,7 @@ impl GlobParser {
                     None => break false,
                 },
                 '*' | '+' | '?' | '{' => {
-                    // What is repeated may be absent. It has two tokens if it is `.+`.
+                    // The repeated element may be absent. It consists of two tokens if it is `.+`.
                     if tokens.pop() == Some(Token::AnyText) {
                         tokens.pop();
                     }
@@ -98,7 +98,7 @@ impl GlobParser {
         if let Some(letter) = self.letters.get(&c) {
             return Token::Char(*letter);
         }
-        // Ask the filter which letters are the same: `to_lowercase` has other rules.
+        // Use the filter's case folding, because `to_lowercase` follows different rules.
         let regex = pattern(&c.to_string()).expect("a letter is a valid pattern");
         let mut known = ('a'..='z').chain(self.letters.values().copied());
         let letter = known.find(|letter| regex.is_match(&letter.to_string())).unwrap_or(c);

@@ -1,8 +1,10 @@
-//! Sorts the tables that a reader wants into *groups*: tables that the same lists select.
+//! Partitions the tables that a consumer requests into *groups*: equivalence classes of tables that
+//! are selected by the same lists.
 //!
-//! This works on patterns, so it includes tables that do not exist yet. It is exact for names and
-//! wildcards. A regular expression that wildcards cannot express is taken to want more, or to
-//! ignore nothing. So a list never seems to have a wanted table that it lacks.
+//! This operates on patterns, so it covers tables that do not exist yet. It is exact for names and
+//! wildcards. A regular expression that wildcards cannot express is approximated conservatively: in
+//! a `do` list it is widened, and in an `ignore` list it is disregarded. A list is therefore never
+//! reported to cover a requested table that it does not select.
 
 use super::automaton::{Automaton, Example, Label, Labels};
 use super::glob::Token::{self, AnyChar, AnyText, Separator};
@@ -11,7 +13,7 @@ use super::list::TableList;
 use crate::filter::FilterLists;
 use crate::undo_marks::{MARK_TABLE, REPARO_SCHEMA};
 
-/// What `wildcard_pattern` makes of `*`.
+/// The result of `wildcard_pattern` for `*`.
 const ANY_NAME: &str = "~^.*$";
 
 pub(super) struct Group {
@@ -86,8 +88,8 @@ impl<'a> Patterns<'a> {
         Some(groups)
     }
 
-    /// One group for each entry of the reader's `do` lists. This is always cheap, but does not see
-    /// that several entries of the lists add up to a wanted one.
+    /// One group for each entry of the consumer's `do` lists. This is always cheap, but does not
+    /// detect when several list entries jointly cover a requested one.
     pub(super) fn coarse_groups(&self) -> Vec<Group> {
         let group = |wanted: &Wanted| {
             let labels = self.automaton.containing(&wanted.glob.tokens);
@@ -102,7 +104,7 @@ impl<'a> Patterns<'a> {
         let selects = |(index, list): (usize, &&TableList)| {
             let is_listed = list.entries.is_empty() || labels.contains(&Label::Entry(index));
             if !list.has_exclusions() {
-                // The list may be from a release whose pumps did not add the marks of undos.
+                // The list may come from a release whose pumps did not add the undo marker table.
                 return is_listed;
             }
             labels.contains(&Label::UndoMark)

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::filter::{FilterLists, TableFilter, wildcard_pattern};
 
 const ALL_TABLES: &str = "all tables";
-/// Stands before the exclusions in a list's text. No entry begins with a space.
+/// Precedes the exclusions in a list's text. No entry begins with a space.
 const EXCEPT: &str = ", except ";
 
 /// The tables that a pump captures: each matches an entry and no exclusion. Both are
@@ -19,7 +19,8 @@ pub struct TableList {
     pub(super) exclusions: Vec<String>,
 }
 
-/// A program that knows no exclusions expects an array, so it cannot overlook them.
+/// The serialized form. An older release without exclusions expects an array, so it fails on a list
+/// that has them instead of silently ignoring them.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum StoredList {
@@ -93,7 +94,7 @@ impl TableList {
         !self.exclusions.is_empty()
     }
 
-    /// The lists of a reader that wants exactly these tables.
+    /// The filter lists that select exactly these tables.
     #[doc(hidden)]
     pub fn lists(&self) -> FilterLists {
         FilterLists {

@@ -1,10 +1,12 @@
-//! Records which tables a pump has captured and when, and decides whether pumps together have the
-//! tables of a reader. A table that was not captured would look as if it had no changes.
+//! Tracks which tables a pump has captured and when, and decides whether a set of pumps covers a
+//! consumer's tables. Without this check, a table that was not captured would be indistinguishable
+//! from one that had no changes.
 //!
 //! - `list`: the tables that an operator has selected.
-//! - `periods`: the lists of one pump over time. `formats` stores and sends them.
-//! - `groups` sorts all possible names by the lists that select them, with `glob` and `automaton`.
-//! - `coverage` answers, from these groups, how far several pumps have all wanted tables.
+//! - `periods`: one pump's lists over time. `formats` defines their storage and wire formats.
+//! - `groups` partitions all possible names by the lists that select them, using `glob` and
+//!   `automaton`.
+//! - `coverage` uses these groups to compute how far several pumps cover all requested tables.
 
 mod automaton;
 mod coverage;

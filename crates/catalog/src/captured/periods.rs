@@ -1,4 +1,4 @@
-//! Keeps each list of a pump with the period in which it applied.
+//! The history of a pump's table selection: each list, with the period in which it applied.
 
 use std::fmt;
 
@@ -21,7 +21,7 @@ pub(super) struct Period {
     pub(super) tables: TableList,
 }
 
-/// What a pump has to capture next.
+/// The selection that a pump must capture next, and how long it applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListInUse {
     /// The list.
@@ -36,11 +36,11 @@ impl CapturedTables {
     /// The gRPC metadata key by which a reader confirms that its tables are captured. See
     /// `tables.proto`.
     pub const CHECKED: &str = "checked-tables";
-    /// The feature that a pump announces beside [`Self::FEATURE`] if it has `Selections.Periods`.
+    /// The feature announced along with [`Self::FEATURE`] if a pump serves `Selections.Periods`.
     #[doc(hidden)]
     pub const EXCEPT_FEATURE: &str = "except-tables";
 
-    /// The periods of a pump that has never had another list.
+    /// The periods of a pump whose selection has always been `tables`.
     #[doc(hidden)]
     pub fn always(tables: &TableList) -> Self {
         let mut captured = Self::default();
@@ -59,7 +59,7 @@ impl CapturedTables {
         self.0.iter().any(|period| period.tables.has_exclusions())
     }
 
-    /// Ends the current list with `at`, and uses `tables` after it.
+    /// Ends the current list at `at`, inclusive, and uses `tables` afterward.
     #[doc(hidden)]
     pub fn switch_at(&mut self, tables: &TableList, at: CommitTs) {
         self.switch_to(tables, at, at);
@@ -81,8 +81,9 @@ impl CapturedTables {
         }
     }
 
-    /// Lets the current list begin at `after` already. Up to its former start, only the tables
-    /// count that the earlier lists have, too. Does nothing if the pump now captures all tables.
+    /// Moves the start of the current list back to `after`. Up to its former start, only the tables
+    /// that the earlier lists also select count as captured. Does nothing if the pump currently
+    /// captures all tables.
     #[doc(hidden)]
     pub fn narrow_after(&mut self, after: CommitTs) {
         if let Some(current) = self.open_period() {
@@ -90,8 +91,9 @@ impl CapturedTables {
         }
     }
 
-    /// Adds that the pump has no tables up to `start`, where its capture began. Without this, it
-    /// seems to select all tables before its first period. The result is only for a `Coverage`.
+    /// Records that the pump has no tables up to `start`, where its capture began. Otherwise it
+    /// would appear to select all tables before its first period. Use the result only for a
+    /// `Coverage`.
     #[doc(hidden)]
     #[must_use]
     pub fn beginning_after(mut self, start: CommitTs) -> Self {

@@ -1,7 +1,7 @@
-//! Encodes bytes for TiKV's keys, so that encoded keys sort like the original bytes.
+//! The memcomparable encoding of byte strings in TiKV keys, which preserves their sort order.
 //!
 //! The bytes are split into groups of eight, and the last group is padded with zeros. Each group is
-//! followed by the byte `0xff - N`, where N is the number of these zeros.
+//! followed by the byte `0xff - N`, where N is the number of padding bytes.
 
 use bytes::BufMut;
 

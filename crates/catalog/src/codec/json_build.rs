@@ -16,7 +16,7 @@ impl TryFrom<&Value> for JsonBinary {
     }
 }
 
-/// Gets each scalar, in the order of the text with sorted keys, and may return a replacement.
+/// Called with each scalar, in document order with sorted keys. May return a replacement.
 type Replace<'a> = &'a mut dyn FnMut(&Value) -> Option<JsonBinary>;
 
 /// Encodes a JSON value, in which `replace` may give scalars another type.

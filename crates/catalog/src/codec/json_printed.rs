@@ -1,9 +1,9 @@
 //! Recovers binary JSON from the text that a server has printed.
 //!
-//! The text loses types. Dates, times and bytes print as strings, and an unsigned integer like a
-//! signed one. TiDB also prints the double `2.0` as `2`: see `marshalFloat64To` in
-//! <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/types/json_binary.go#L331>. Only `JSON_TYPE`
-//! tells these apart, so a reader asks the server about each ambiguous scalar.
+//! The text form loses type information: dates, times and bytes print as strings, and unsigned
+//! integers look like signed ones. TiDB also prints the double `2.0` as `2`: see `marshalFloat64To`
+//! in <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/types/json_binary.go#L331>. Only `JSON_TYPE`
+//! distinguishes these, so the caller queries the server for each ambiguous scalar.
 
 use std::fmt::Write as _;
 
@@ -29,11 +29,11 @@ pub struct PrintedJson {
 }
 
 impl PrintedJson {
-    /// The results of `JSON_TYPE` that the text does not show.
+    /// The `JSON_TYPE` results that cannot be inferred from the text.
     pub const HIDDEN_TYPES: [&str; 8] =
         ["DOUBLE", "UNSIGNED INTEGER", "DATE", "DATETIME", "TIME", "BLOB", "BIT", "OPAQUE"];
 
-    /// Parses `text`. `is_tidb` says that TiDB has printed it, and not MySQL.
+    /// Parses `text`. `is_tidb` indicates that it was printed by TiDB rather than MySQL.
     pub fn parse(text: &[u8], is_tidb: bool) -> Option<Self> {
         let mut value: Value = serde_json::from_slice(text).ok()?;
         value.sort_all_objects();
@@ -42,8 +42,9 @@ impl PrintedJson {
 
     /// Calls `visit` with the path of each scalar that may have one of the hidden types.
     ///
-    /// TiDB takes the key `"*"` for a wildcard. So there, a path through that key has several lines,
-    /// each of which applies to the result of the one before: all members, and then one of them.
+    /// TiDB treats the key `"*"` as a wildcard. For TiDB, a path through that key therefore has
+    /// several lines, each of which applies to the result of the previous one: the first selects
+    /// all members, and the next picks one of them.
     pub fn for_each_ambiguous(&self, mut visit: impl FnMut(&str)) {
         self.search(&self.value, &mut String::from("$"), &mut visit);
     }

@@ -10,7 +10,7 @@ use super::json::{
 };
 use super::{CodecError, JsonBinary};
 
-/// A type that cannot be recognised in JSON text. `1` can be three kinds of number, and dates,
+/// A type that cannot be recognized in JSON text. `1` can be three kinds of number, and dates,
 /// times and bytes all print as strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -27,7 +27,7 @@ pub enum ScalarType {
     DateTime,
     /// TIME.
     Time,
-    /// Bytes, with MySQL's number of the type that they came from.
+    /// Opaque bytes, with the MySQL type code of the original value.
     Opaque(u8),
 }
 
@@ -46,8 +46,8 @@ pub struct JsonScalar {
 }
 
 impl JsonBinary {
-    /// Returns the scalars for whose type `is_wanted` is true. If the JSON is damaged, returns the
-    /// scalars before the damage.
+    /// Returns the scalars whose type satisfies `is_wanted`. If the JSON is corrupt, returns the
+    /// scalars that precede the corruption.
     pub fn scalars(&self, is_wanted: impl Fn(ScalarType) -> bool) -> Vec<JsonScalar> {
         let mut search = Search { is_wanted: &is_wanted, path: Vec::new(), found: Vec::new() };
         let _ = search.visit(self.type_code, &self.body);

@@ -46,7 +46,7 @@ pub enum CodecError {
         /// Its offset.
         at: usize,
     },
-    /// The bytes have an impossible value.
+    /// The bytes encode an invalid value.
     #[error("{0}")]
     Invalid(String),
 }

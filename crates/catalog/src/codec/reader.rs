@@ -1,11 +1,11 @@
-//! Reads bytes in order, with bounds checks. Also reads and writes Go's varints.
+//! A bounds-checked sequential byte reader, and Go-compatible varint encoding.
 
 use binlog_types::varint;
 use bytes::{BufMut, Bytes};
 
 use super::CodecError;
 
-/// Reads from the front of shared bytes.
+/// A read cursor over a reference-counted buffer.
 #[derive(Clone, Debug)]
 pub struct Reader {
     bytes: Bytes,
@@ -73,7 +73,7 @@ impl Reader {
         Ok(slice)
     }
 
-    /// Reads `len` bytes and shares them, without a copy.
+    /// Reads `len` bytes as a zero-copy slice of the buffer.
     ///
     /// # Errors
     /// [`CodecError::Truncated`].
@@ -99,7 +99,7 @@ impl Reader {
     /// When the bytes end too early, or the number needs more than 64 bits.
     #[inline(always)]
     pub fn uvarint(&mut self) -> Result<u64, CodecError> {
-        // Column ids and most lengths have one byte.
+        // Fast path: column IDs and most lengths fit in one byte.
         if let Some(byte @ ..0x80) = self.peek() {
             self.at += 1;
             return Ok(byte.into());

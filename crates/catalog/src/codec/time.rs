@@ -69,7 +69,7 @@ impl PackedTime {
         (date << 17 | time) << 24 | u64::from(self.micros)
     }
 
-    /// Parses `YYYY-MM-DD[ hh:mm:ss[.ffffff]]`. A `T` may replace the blank.
+    /// Parses `YYYY-MM-DD[ hh:mm:ss[.ffffff]]`. A `T` may replace the space.
     ///
     /// # Errors
     /// When the text has another form.

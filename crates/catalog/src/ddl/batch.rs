@@ -14,7 +14,7 @@ use crate::sql::tokens;
 use crate::sql_name::SqlName as _;
 use crate::{Ddl, SchemaChange, TableKind, TableRef};
 
-/// Splits a text at its semicolons.
+/// Splits SQL text into statements at its semicolons.
 pub fn split_statements(text: &str) -> Vec<&str> {
     let semicolons = tokens(text).filter(|token| token.is_symbol(';')).map(|token| token.start);
     let mut statements = Vec::new();

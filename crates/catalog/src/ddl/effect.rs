@@ -47,12 +47,12 @@ pub enum StatementEffect {
         /// Whether it was the primary key.
         primary: bool,
     },
-    /// The whole cluster was set back to an earlier time.
+    /// The whole cluster was reverted to an earlier point in time.
     FlashbackCluster,
 }
 
 impl Statement<'_> {
-    /// The statement's effects on tables and rows. A statement that is not recognised has none.
+    /// The statement's effects on tables and rows. A statement that is not recognized has none.
     pub fn effects(&self) -> Vec<StatementEffect> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let mut effects = effects_of(Cursor::new(&words)).unwrap_or_default();
@@ -152,7 +152,7 @@ fn generated_column(part: &[Token<'_>]) -> Option<String> {
     if has_generation_clause(part) { cursor.take_column() } else { None }
 }
 
-/// Whether a column's definition has `AS (` outside of brackets.
+/// Whether a column's definition has `AS (` outside parentheses.
 fn has_generation_clause(definition: &[Token<'_>]) -> bool {
     let mut cursor = Cursor::new(definition);
     while !cursor.is_at_end() {
@@ -166,7 +166,7 @@ fn has_generation_clause(definition: &[Token<'_>]) -> bool {
     false
 }
 
-/// Parses the effects of a statement. Returns `None` if the statement is not recognised.
+/// Parses the effects of a statement. Returns `None` if the statement is not recognized.
 fn effects_of(mut cursor: Cursor<'_>) -> Option<Vec<StatementEffect>> {
     if cursor.is_at_any(&["flashback cluster", "recover cluster"]) {
         return Some(vec![StatementEffect::FlashbackCluster]);

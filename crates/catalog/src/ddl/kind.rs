@@ -94,7 +94,7 @@ impl Object {
             if cursor.take_any(&["placement", "user", "role", "binding", "resource"]) {
                 return None;
             }
-            // The value in `DEFINER = tables` is no keyword.
+            // The value in `DEFINER = tables` is not a keyword.
             cursor.take("=");
             cursor.take_token()?;
         }
@@ -107,7 +107,7 @@ impl Object {
 pub struct DdlKind {
     pub(crate) verb: Verb,
     pub(crate) object: Object,
-    /// Whether words such as `TEMPORARY` stand between the verb and the object.
+    /// Whether modifiers such as `TEMPORARY` appear between the verb and the object.
     has_modifiers: bool,
 }
 

@@ -1,9 +1,9 @@
-//! Decides whether the backslashes in a DDL's strings are escapes, by comparing the strings with
-//! the resulting table definitions.
+//! Decides whether the backslashes in a DDL's string literals are escapes, by comparing the
+//! literals with the resulting table definitions.
 //!
-//! The text alone does not tell. The user's session may have had `NO_BACKSLASH_ESCAPES`. And when
-//! TiDB writes a statement itself, for a binlog or for SHOW CREATE TABLE, it escapes some strings
-//! and not others: <https://github.com/pingcap/tidb/issues/28908>.
+//! The text alone is ambiguous, because the user's session may have had `NO_BACKSLASH_ESCAPES`. In
+//! addition, when TiDB generates a statement itself, for a binlog or for SHOW CREATE TABLE, it
+//! escapes some strings but not others: <https://github.com/pingcap/tidb/issues/28908>.
 
 use std::collections::HashSet;
 
@@ -18,7 +18,7 @@ pub fn unquoted_text(quoted: &str) -> String {
     unquote(quoted, Backslash::Escapes)
 }
 
-/// Like [`unquoted_text`], but also reads a string that lacks its closing quote.
+/// Like [`unquoted_text`], but also accepts an unterminated string.
 pub fn string_value(token: &Token<'_>) -> String {
     let text = token.text;
     if is_closed(token, Backslash::Escapes) {
@@ -88,16 +88,15 @@ pub fn with_exact_strings(text: &str, changes: &[SchemaChange]) -> String {
     exact
 }
 
-/// The strings of a DDL, tokenised under one meaning of the backslash.
+/// The string literals of a DDL, tokenized under one interpretation of the backslash.
 struct Reading<'a> {
     /// The strings that have a backslash, each with its value.
     strings: Vec<(Token<'a>, String)>,
     /// Whether every string has its closing quote.
     is_complete: bool,
-    /// How many of the strings occur in the table definitions, under either meaning of the
-    /// backslash.
+    /// The number of strings that occur in the table definitions under either interpretation.
     known: usize,
-    /// How many of the strings occur there under the meaning of this reading.
+    /// The number of strings that occur there under this interpretation.
     known_as_read: usize,
 }
 
@@ -123,7 +122,7 @@ impl<'a> Reading<'a> {
         reading
     }
 
-    /// The reading with the higher rank explains the definitions better.
+    /// A higher rank means a better match with the table definitions.
     fn rank(&self) -> (bool, usize, usize) {
         (self.is_complete, self.known, self.known_as_read)
     }
@@ -135,8 +134,8 @@ fn is_closed(token: &Token<'_>, backslash: Backslash) -> bool {
     tokens_with(&followed, backslash).next().is_some_and(|first| first.text == token.text)
 }
 
-/// Adds all texts in a table's definition to `values`. Some texts are SQL, such as expressions and
-/// partition bounds, so the string literals inside each text are added, too.
+/// Adds all strings in a table's definition to `values`. Some of them are SQL, such as expressions
+/// and partition bounds, so the string literals within each are also added.
 fn add_values(table: &Table, values: &mut HashSet<String>) {
     let mut texts: Vec<String> = vec![table.comment.clone()];
     for column in &table.columns {

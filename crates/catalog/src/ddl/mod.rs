@@ -1,18 +1,19 @@
-//! Reads the text of a DDL. Binlog files, Kafka messages and backups have only this text, and no
-//! DDL job.
+//! Parses and rewrites DDL statements. Binlog files, Kafka messages and backups carry only the SQL
+//! text of a DDL and not its job, so its effect must be inferred from that text.
 //!
 //! This module is internal: its items may change in any release.
 //!
 //! - [`Statement`] finds the objects that a DDL names, and rewrites it for other servers.
-//! - [`StatementEffect`] says what the DDL does to tables and their rows.
-//! - [`TextSchema`] derives the definitions of tables from all DDLs.
-//! - [`rename_databases`] and [`rename_tables`] change the names in it.
-//! - [`with_exact_strings`] makes its strings independent of the SQL mode.
-//! - [`split_batch`] makes one DDL for each table of a job that creates several.
+//! - [`StatementEffect`] describes how the DDL affects tables and their rows.
+//! - [`TextSchema`] derives table definitions by replaying all DDLs.
+//! - [`rename_databases`] and [`rename_tables`] replace the names in a statement.
+//! - [`with_exact_strings`] makes its string literals independent of the SQL mode.
+//! - [`split_batch`] splits a job that creates several tables into one DDL per table.
 //!
-//! `kind` classifies a statement by its first words, and `subject` and `effect` parse on from
-//! there. `text_schema` passes table clauses to `text_table`, and column definitions to
-//! `text_column`. `table_names` and `views` use `query_names` for the query of a view.
+//! `kind` classifies a statement by its leading keywords, and `subject` and `effect` continue
+//! parsing from there. `text_schema` delegates table clauses to `text_table`, and column
+//! definitions to `text_column`. `table_names` and `views` use `query_names` for the query of a
+//! view.
 
 mod batch;
 mod databases;

@@ -1,11 +1,12 @@
 //! Finds the tables, aliases and column qualifiers in the query of a view, and rewrites them.
 //!
-//! TiDB ignores the case of tables and aliases, and accepts a database in front of an alias. MySQL
-//! does neither. Also, a route must rename a table, but not an alias with the same name.
+//! TiDB resolves tables and aliases case-insensitively, and accepts a database qualifier on an
+//! alias, whereas MySQL does neither. In addition, a route must rename a table, but not an alias
+//! with the same name.
 //!
-//! So column qualifiers keep the old name, and a renamed table gets that name as an alias:
-//! `SELECT t.a FROM t` becomes `SELECT t.a FROM u AS t`. Each name then keeps its meaning in every
-//! subquery.
+//! Column qualifiers therefore keep the old name, and a renamed table gets that name as an alias:
+//! `SELECT t.a FROM t` becomes `SELECT t.a FROM u AS t`. This preserves the meaning of each name in
+//! every subquery.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -28,7 +29,7 @@ const AFTER_FROM: [&str; 11] = [
     "select",
     "with",
 ];
-/// Other keywords that can follow a table, and must not be taken for its alias.
+/// Other keywords that can follow a table, and must not be mistaken for its alias.
 const AFTER_TABLE: [&str; 17] = [
     "on",
     "using",
@@ -75,7 +76,7 @@ struct LocalName {
     name: String,
 }
 
-/// What stands in front of a column: `name.` or `database.name.`.
+/// The qualifier of a column: `name.` or `database.name.`.
 #[derive(Debug)]
 struct Qualifier {
     bytes: Range<usize>,
@@ -90,7 +91,7 @@ struct CommonTable {
     scope: Range<usize>,
 }
 
-/// The clause that the parser is in, at one level of brackets.
+/// The clause that the parser is in, at one nesting level.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Clause {
     /// An expression, not a query. Here FROM names no table, as in `EXTRACT(DAY FROM d)`.
@@ -99,10 +100,10 @@ enum Clause {
     Other,
 }
 
-/// An open bracket.
+/// An open parenthesis.
 struct Bracket {
     outer: Clause,
-    /// Whether the bracket stands in place of a table, so that an alias may follow it.
+    /// Whether the parenthesis takes the place of a table, so that an alias may follow it.
     is_table: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Rewrites TiDB-specific syntax for destinations that do not support it.
+//! Rewrites TiDB-specific syntax for downstream databases that do not support it.
 
 use super::kind::{DdlKind, Object, Verb};
 use super::subject::take_one_table;
@@ -84,8 +84,9 @@ impl Statement<'_> {
         Some(format!("{head} {clause},{rest}"))
     }
 
-    /// Removes expression indexes and the word ENFORCED from a CREATE TABLE or ALTER TABLE. MariaDB
-    /// lacks both, and no row depends on them. Returns `None` if there is nothing to remove.
+    /// Removes expression indexes and the keyword ENFORCED from a CREATE TABLE or ALTER TABLE.
+    /// MariaDB supports neither, and neither affects row data. Returns `None` if there is nothing
+    /// to remove.
     pub fn without_mysql_8_parts(&self) -> Option<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let list = match Alter::parse(&words) {
@@ -147,7 +148,7 @@ impl Statement<'_> {
         let mut cursor = Cursor::new(&words);
         while let Some(token) = cursor.take_token() {
             depth = depth_after(token, depth);
-            // Deeper brackets belong to expressions.
+            // More deeply nested parentheses belong to expressions.
             if depth > 1 {
                 continue;
             }
@@ -181,8 +182,8 @@ fn is_expression_index(part: &[Token<'_>]) -> bool {
         && (cursor.has_ahead("( (") || cursor.has_ahead(", ("))
 }
 
-/// Whether the definition around the cursor has a COLLATE. Commas and enclosing brackets delimit a
-/// definition.
+/// Whether the definition around the cursor has a COLLATE. Commas and enclosing parentheses delimit
+/// a definition.
 fn has_collation(cursor: Cursor<'_>) -> bool {
     let finds_collate = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
         let mut depth = 0u32;

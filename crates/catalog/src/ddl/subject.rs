@@ -16,7 +16,7 @@ pub enum Subject {
     /// Tables, views or sequences. Names include the database, if the text or a preceding USE has
     /// it.
     Tables(Vec<Name>),
-    /// Other objects, or a statement that is not recognised.
+    /// Other objects, or a statement that is not recognized.
     Other,
 }
 

@@ -6,7 +6,7 @@ use crate::cursor::Cursor;
 use crate::sql::{Token, backtick, tokens};
 use crate::sql_name::SqlName as _;
 
-/// A table's name in the text.
+/// An occurrence of a table name in the statement.
 struct Mention {
     bytes: std::ops::Range<usize>,
     database: Option<String>,
@@ -19,7 +19,7 @@ enum Role {
     Table,
     /// The grammar allows no database here.
     BareTable,
-    /// It qualifies this column of the statement's own table. The bytes include the column.
+    /// The name qualifies this column of the statement's own table. `bytes` includes the column.
     Column(String),
 }
 
@@ -118,7 +118,7 @@ fn take_qualified_column(cursor: &mut Cursor<'_>, own_table: &str) -> Option<Men
         names.push(ahead.take_name()?);
         ahead.skip(1);
     }
-    // In a table named `1`, the number 1.5 is no column.
+    // In a table named `1`, the number 1.5 is not a column reference.
     let is_number = cursor.peek()?.text.bytes().all(|byte| byte.is_ascii_digit());
     let table = names.pop().filter(|table| table.is_same_name(own_table) && !is_number)?;
     let role = Role::Column(ahead.take_name()?);
@@ -127,7 +127,7 @@ fn take_qualified_column(cursor: &mut Cursor<'_>, own_table: &str) -> Option<Men
     Some(Mention { bytes, database: names.pop(), table, role })
 }
 
-/// Finds the further mentions of tables in a CREATE TABLE or ALTER TABLE of `own_table`.
+/// Finds the other table references in a CREATE TABLE or ALTER TABLE of `own_table`.
 fn in_definition(mut cursor: Cursor<'_>, own_table: &str) -> Vec<Mention> {
     let mut found = Vec::new();
     cursor.take("(");

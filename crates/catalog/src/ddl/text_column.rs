@@ -8,18 +8,18 @@ use crate::{Column, ColumnType, Table, flag, tp};
 /// What a parsed definition is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To compute the values of rows. The result has only what is certain whichever session and
-    /// version of TiDB ran the statement.
+    /// To compute row values. The result contains only attributes that do not depend on the session
+    /// or TiDB version that ran the statement.
     Rows,
     /// To create the table in a server. The result has every attribute, and its strings are read as
     /// that server would read them.
     Creation,
 }
 
-/// A column, and what its definition says about the table.
+/// A parsed column, and the table-level attributes that its definition implies.
 #[derive(Debug, Default)]
 pub(crate) struct ColumnDefinition {
-    /// The column, still without an id and an offset. A default is marked as an expression if its
+    /// The column, still without an ID and an offset. A default is marked as an expression if its
     /// exact value cannot be derived from the text.
     pub(crate) column: Column,
     pub(crate) is_primary: bool,
@@ -120,7 +120,7 @@ pub(crate) fn charset_of(collation: &str) -> String {
     collation.split('_').next().unwrap_or_default().to_owned()
 }
 
-/// TiDB's collation for a character set that a statement names without one:
+/// TiDB's default collation for a character set:
 /// <https://docs.pingcap.com/tidb/stable/character-set-and-collation>.
 pub(crate) fn default_collation(charset: &str) -> String {
     match charset.to_ascii_lowercase().as_str() {
@@ -196,7 +196,7 @@ fn parse_option(
     Some(())
 }
 
-/// Column options that affect no value of a row.
+/// Column options that do not affect row values.
 const OPTIONS_WITHOUT_EFFECT: [&str; 12] = [
     "null",
     "signed",
@@ -226,8 +226,7 @@ pub(crate) fn parse_default(
     }
     let start = cursor.position();
     if cursor.take_brackets().is_none() {
-        // A literal such as `-1.5e-3` or `_utf8'a'` has several tokens, without blanks between
-        // them.
+        // A literal such as `-1.5e-3` or `_utf8'a'` consists of several adjacent tokens.
         let mut last = cursor.take_token()?;
         while cursor.peek().is_some_and(|next| next.start == last.end() && !next.is_symbol('(')) {
             last = cursor.take_token()?;
@@ -250,8 +249,8 @@ pub(crate) fn parse_default(
     Some(())
 }
 
-/// The value of a literal, as [`Column::default`] has it. `None` unless it is certain that TiDB
-/// stores the same value.
+/// The value of a literal, in the format of [`Column::default`]. `None` unless TiDB is certain to
+/// store the same value.
 fn literal_value(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> {
     let number = match text.to_ascii_lowercase().as_str() {
         "true" => Some("1"),

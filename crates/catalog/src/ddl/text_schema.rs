@@ -1,6 +1,6 @@
-//! Derives table definitions from the texts of DDLs, for destinations that cannot run these texts.
+//! Derives table definitions from DDL text, for downstreams that cannot execute the statements.
 //!
-//! **Invariant:** a DDL whose effect on the rows is not certain is an error.
+//! **Invariant:** a DDL whose effect on the rows cannot be determined with certainty is an error.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::sql::{Token, tokens};
 use crate::sql_name::SqlName as _;
 use crate::{Database, Ddl, SchemaChange, Table, TableKind, TableRef};
 
-/// Derived tables, columns and indexes get ids above this one. TiDB's own ids are below it.
+/// Derived tables, columns and indexes get IDs above this one. TiDB's own IDs are below it.
 const FIRST_ID: i64 = 1 << 48;
 
-/// The tables that the DDLs of binlog files or of a topic have created so far. Give it all DDLs
-/// from the start, in order.
+/// The schema built by replaying the DDLs of binlog files or of a Kafka topic. It must receive all
+/// DDLs from the beginning, in order.
 #[derive(Debug)]
 pub struct TextSchema {
     /// The definition of each table, or the reason why it is unknown.
@@ -89,7 +89,7 @@ impl TextSchema {
         Some(&self.known_table(&(Some(database.to_owned()), table.to_owned())).ok()?.table)
     }
 
-    /// Like [`TextSchema::table`], but says why a definition is missing.
+    /// Like [`TextSchema::table`], but reports why a definition is missing.
     ///
     /// # Errors
     /// When the definition is not known.
@@ -238,7 +238,7 @@ impl TextSchema {
 
     fn drop_table(&mut self, effect: &StatementEffect) -> Option<SchemaChange> {
         let StatementEffect::Drop(name) = effect else { return None };
-        // Drop an unknown table, too: the destination may have it from elsewhere.
+        // Drop an unknown table too, because it may have been created downstream by other means.
         if self.known_table(name).is_err() {
             self.create(name, Table::default());
         }
@@ -305,7 +305,7 @@ impl TextSchema {
         }
     }
 
-    /// Like [`Self::put`], with a new id.
+    /// Like [`Self::put`], with a new ID.
     fn create(&mut self, name: &Name, table: Table) -> TableRef {
         self.last_id += 1;
         self.put(name, Table { id: TableId(self.last_id), ..table })

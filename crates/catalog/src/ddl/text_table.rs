@@ -22,8 +22,8 @@ pub(crate) enum IndexKind {
     Plain,
 }
 
-/// Parses a CREATE TABLE, so that the table can be created in another dialect. Of partitions,
-/// foreign keys and CHECK constraints, the result has only that they exist.
+/// Parses a CREATE TABLE, so that the table can be created in another dialect. For partitions,
+/// foreign keys and CHECK constraints, the result records only that they exist.
 ///
 /// # Errors
 /// If this is another statement, or a part of it is not understood.
@@ -42,13 +42,13 @@ pub fn table_of_definition(sql: &str) -> Result<Table, String> {
     editor.finish()
 }
 
-/// Changes a table by one statement.
+/// Applies one statement to a table definition.
 pub(crate) struct TableEditor<'a> {
     pub(crate) table: Table,
     /// The statement.
     pub(crate) sql: &'a str,
     pub(crate) purpose: Purpose,
-    /// The last id that was assigned to a column or an index.
+    /// The last ID that was assigned to a column or an index.
     pub(crate) last_id: &'a mut i64,
 }
 
@@ -159,7 +159,7 @@ impl TableEditor<'_> {
             }
             return Ok(());
         }
-        // No row depends on these, and only the server that has them could create them.
+        // These indexes do not affect row data, and only the originating server could create them.
         if cursor.take_any(&["fulltext", "vector index"]) {
             cursor.take_any(&["key", "index"]);
             let name = cursor.take_name();
@@ -189,7 +189,7 @@ impl TableEditor<'_> {
         self.insert_column(definition, self.table.columns.len())
     }
 
-    /// Adds the index over the columns in the next brackets.
+    /// Adds an index over the next parenthesized column list.
     pub(crate) fn add_index(
         &mut self,
         cursor: &mut Cursor<'_>,
@@ -241,7 +241,7 @@ impl TableEditor<'_> {
         });
     }
 
-    /// Inserts a column where its definition says, or else at `offset`.
+    /// Inserts a column at the position given by FIRST or AFTER, or else at `offset`.
     fn insert_column(&mut self, definition: ColumnDefinition, offset: usize) -> Result<(), String> {
         let ColumnDefinition { column, is_primary, is_unique, is_first, after } = definition;
         let offset = match after {

@@ -1,4 +1,4 @@
-//! Finds what a view reads, and an order in which a server can create views.
+//! Finds the dependencies of views, and sorts views topologically for creation.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! Compares the copies of a schema object that several pumps have.
+//! Compares copies of the same schema object that come from different pumps.
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{CommitTs, SchemaVersion};
@@ -66,7 +66,7 @@ pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
 /// schema version `version`, or `ts` if `ts` is not 0. The reader needs only the newest such
 /// version of each object.
 pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitTs) -> bool {
-    // A cancelled job has no version, so only its `finished_ts` counts. For other objects, version
+    // A canceled job has no version, so only its `finished_ts` counts. For other objects, version
     // 0 means a snapshot from before the first version.
     let versioned = object.schema_version > 0 || object.kind != ObjectKind::Job as i32;
     let snapshot = object.schema_version == 0 && ts > CommitTs::ZERO;
@@ -74,8 +74,8 @@ pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitT
         || (object.finished_ts != 0 && object.finished_ts <= ts.raw())
 }
 
-/// Whether a stored copy of this table may name a wrong database. The job of an EXCHANGE PARTITION
-/// describes the partitioned table, but names the database of the plain table.
+/// Whether a stored copy of this table may refer to the wrong database. The job of an EXCHANGE
+/// PARTITION describes the partitioned table, but names the database of the non-partitioned one.
 pub(super) fn may_name_another_database(table: &PackedTable) -> bool {
     table.partitioned && table.version > SchemaVersion(0)
 }

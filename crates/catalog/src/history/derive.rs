@@ -1,5 +1,5 @@
-//! Some DDL jobs change tables without including their definitions. Derives these from the schema
-//! history.
+//! Derives table definitions from the schema history for DDL jobs that change tables without
+//! including their definitions.
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ impl SchemaHistory {
         times.find(|ts| *ts != 0).unwrap_or(0)
     }
 
-    /// EXCHANGE PARTITION: the job describes the partitioned table. The plain table gets the id of
+    /// EXCHANGE PARTITION: the job describes the partitioned table. The plain table gets the ID of
     /// the exchanged partition.
     fn derive_exchange(&mut self, job: &Job) -> Vec<TableId> {
         let partitioned = job.changed_objects.iter().find(|o| !o.dropped).map(|o| TableId(o.id));
@@ -84,8 +84,8 @@ impl SchemaHistory {
             Some((id, (parent_id, plain))) => {
                 vec![self.put_derived(id, job, parent_id, Some((*plain).clone()))]
             }
-            // The history lacks one of the tables before the exchange. Use the plain table's
-            // definition from TiKV instead, if a pump read it at this version.
+            // One of the tables is missing from the history before the exchange. Fall back to the
+            // plain table's definition from TiKV, if a pump read it at this version.
             None => {
                 let has_definition = |versions: &Versions<PackedTable>| {
                     versions.get(&job.version).is_some_and(|version| version.value.is_some())
@@ -120,7 +120,7 @@ impl SchemaHistory {
     }
 
     /// RENAME TABLES: fills in the new database of each table, which the job's table definitions
-    /// lack.
+    /// omit.
     fn derive_rename(&mut self, job: &Job) -> Vec<TableId> {
         let described: Vec<TableId> = job.described_tables.iter().copied().map(TableId).collect();
         let databases = self.databases_after_rename(job, &described);
@@ -174,7 +174,7 @@ impl SchemaHistory {
         self.databases.keys().copied().find(named)
     }
 
-    /// CREATE OR REPLACE VIEW: marks the old view as dropped, because the new view has another id.
+    /// CREATE OR REPLACE VIEW: marks the old view as dropped, because the new view has another ID.
     fn derive_replaced_view(&mut self, job: &Job) -> Vec<TableId> {
         let Some(view) = self.table_at(TableId(job.table_id), job.version) else {
             return Vec::new();

@@ -13,8 +13,9 @@ use crate::row::PartitionLoss;
 use crate::{Error, Table};
 
 impl EarlyJob {
-    /// Keeps the lowest version. An ALTER gets the table of its last mark: in the others, a pump
-    /// before 0.3.0 may have stored the result of only some parts.
+    /// Merges another mark of the same job, keeping the lowest version. A multi-clause ALTER takes
+    /// the table from its last mark, because in earlier marks a pump older than 0.3.0 may have
+    /// stored the result of only some clauses.
     fn add_mark(&mut self, mut other: EarlyJob) {
         if other.job.version < self.job.version {
             std::mem::swap(self, &mut other);
@@ -28,7 +29,8 @@ impl EarlyJob {
         }
     }
 
-    /// Whether this is an ALTER, and `result` has other columns or indexes than its mark.
+    /// Whether this is a multi-clause ALTER, and the columns or indexes of `result` differ from
+    /// those in its mark.
     pub(crate) fn lacks_parts_of(&self, result: &Table) -> bool {
         self.job.job_type == job_type::MULTI_SCHEMA_CHANGE
             && (column_names(&self.table) != column_names(result)
@@ -36,7 +38,8 @@ impl EarlyJob {
     }
 }
 
-/// The hidden column of an expression index stays for some steps after that index.
+/// The names of the non-hidden columns. The hidden column of an expression index outlives the index
+/// by a few steps.
 fn column_names(table: &Table) -> BTreeSet<&str> {
     let visible = table.columns.iter().filter(|column| !column.hidden);
     visible.map(|column| &*column.name).collect()
@@ -68,7 +71,7 @@ impl SchemaHistory {
         Ok(())
     }
 
-    /// The job that has ended with this version.
+    /// The job whose final schema version is `version`.
     pub(crate) fn job_of_version(&self, version: SchemaVersion) -> Option<Arc<Job>> {
         self.jobs_by_version.get(&version).cloned()
     }
@@ -90,14 +93,14 @@ impl SchemaHistory {
         Some(early.map_or(table, |early| Arc::clone(&early.table)))
     }
 
-    /// Whether statements have seen the result of a job before its last step.
+    /// Whether a job's result became visible to statements before its last step.
     pub(crate) fn took_effect_early(&self, job: &Job, table: TableId) -> bool {
         // DROP PARTITION always takes effect early, even if an older pump stored no mark for it.
         job.job_type == job_type::DROP_TABLE_PARTITION
             || self.early_job(table, job.version).is_some_and(|early| early.job.id == job.id)
     }
 
-    /// The jobs on the table with this id that [duplicate rows](Job::duplicates_keyless_rows).
+    /// The jobs on the table with this ID that [duplicate rows](Job::duplicates_keyless_rows).
     pub(crate) fn duplicating_jobs(&self, id: TableId) -> impl Iterator<Item = &Job> {
         self.duplicating_jobs.get(&id).into_iter().flatten().map(Arc::as_ref)
     }

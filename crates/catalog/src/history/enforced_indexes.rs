@@ -17,13 +17,13 @@ pub(super) struct EnforcedHistory(HashMap<TableId, BTreeMap<SchemaVersion, Vec<S
 #[derive(Debug)]
 struct Step {
     enforced: EnforcedIndexes,
-    /// Roughly when the step became visible, as a TSO. If that is unknown, it is the end of time,
-    /// so that only the step's version counts. An index that goes too early lets rows double.
+    /// Roughly when the step became visible, as a TSO. If unknown, it is `u64::MAX`, so that only
+    /// the step's version counts: dropping an index too early would allow duplicate rows.
     finished_ts: u64,
 }
 
 impl EnforcedHistory {
-    /// Adds a step. A version may have several, because pumps read the table at different moments.
+    /// Adds a step. A version may have several, because pumps read the table at different times.
     pub(super) fn insert(&mut self, object: &SchemaObject) -> Result<(), Error> {
         let step = Step {
             enforced: EnforcedIndexes::parse(&object.json)?,

@@ -6,14 +6,14 @@ use crate::TableKind;
 use crate::packed::PackedTable;
 
 impl SchemaHistory {
-    /// The tables that are not dropped, as (database, table) and sorted. Leaves out views and
+    /// The tables that currently exist, as sorted (database, table) pairs. Excludes views and
     /// sequences.
     #[doc(hidden)]
     pub fn existing_tables(&self) -> Vec<(String, String)> {
         self.existing_tables_with(|_| true)
     }
 
-    /// The tables of [`SchemaHistory::existing_tables`] whose TTL is on.
+    /// The tables of [`SchemaHistory::existing_tables`] that have TTL enabled.
     #[doc(hidden)]
     pub fn tables_with_ttl(&self) -> Vec<(String, String)> {
         self.existing_tables_with(|table| {

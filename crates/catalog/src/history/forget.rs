@@ -1,5 +1,5 @@
-//! Deletes the old parts of a schema history, so that a reader's memory does not grow with the
-//! number of DDLs.
+//! Garbage collection of the schema history, so that a consumer's memory usage does not grow with
+//! the number of DDLs.
 
 use binlog_types::{JobId, SchemaVersion};
 

@@ -1,9 +1,10 @@
-//! Finds the tables that a physical import can have touched.
+//! Finds the tables that a physical import may have affected.
 //!
-//! BR names no table, but a snapshot restore of BR 8.5 keeps a checkpoint database while it runs,
-//! refuses to overwrite a table, and creates each table before it ingests its rows. An incremental
-//! restore, which does write into existing tables, has no such database, and a log restore has a
-//! second one. See `runSnapshotRestore` in
+//! BR does not report which tables it restores. However, a snapshot restore by BR 8.5 keeps a
+//! checkpoint database while it runs, refuses to overwrite a table, and creates each table before
+//! ingesting its rows, so its scope can be inferred from the schema history. An incremental
+//! restore, which does write into existing tables, has no checkpoint database, and a log restore
+//! has a second one. See `runSnapshotRestore` in
 //! <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/task/restore.go>, and
 //! <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/checkpoint/storage.go#L51>.
 
@@ -22,30 +23,30 @@ const LOG_CHECKPOINT: &str = "__TiDB_BR_Temporary_Log_Restore_Checkpoint";
 /// See `brComment` in <https://github.com/pingcap/tidb/blob/v8.5.3/br/pkg/gluetidb/glue.go#L35>.
 const BR_COMMENT: &str = "/*from(br)*/";
 
-/// A table that may have rows which no binlog has.
+/// A table that may contain rows that bypassed the binlog.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ImportedTable {
     /// Its database at `since`.
     pub database: String,
     /// Its name at `since`.
     pub table: String,
-    /// From when it may have such rows.
+    /// The commit_ts from which it may contain such rows.
     pub since: CommitTs,
 }
 
-/// What the schema history says about the tables of an import.
+/// The tables that an import affects, as inferred from the schema history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ImportScope {
-    /// Nothing so far.
+    /// The history has no evidence of the import's scope yet.
     NoEvidence,
-    /// It has touched only these tables so far.
+    /// The import has affected only these tables so far.
     Tables(Vec<ImportedTable>),
-    /// It can touch any table.
+    /// The import may affect any table.
     AnyTable,
 }
 
 impl SchemaHistory {
-    /// The scope of an ingestion at `ts` into the rows of a table or partition id.
+    /// The scope of an ingestion at `ts` into the key range of the table or partition `key_id`.
     #[doc(hidden)]
     pub fn scope_of_ingestion(&self, key_id: i64, ts: CommitTs) -> ImportScope {
         let has_partition = |id: &TableId| {

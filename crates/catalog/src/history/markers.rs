@@ -1,5 +1,5 @@
 //! Looks up the changes that no job describes: the pumps' [markers](DatedMarker), retired table
-//! ids, and rewritten foreign keys.
+//! IDs, and rewritten foreign keys.
 
 use std::ops::Bound::{Excluded, Included};
 
@@ -25,7 +25,8 @@ impl SchemaHistory {
         markers.filter_map(|dated| dated.marker.job_of(table)).find(|id| self.job(*id).is_none())
     }
 
-    /// Whether a reorganization of `table` had begun at `commit_ts`, and is not in the history yet.
+    /// Whether a partition reorganization of `table` had begun at `commit_ts`, and its job is not
+    /// in the history yet.
     pub(crate) fn has_unfinished_reorganization(
         &self,
         table: TableId,
@@ -41,8 +42,8 @@ impl SchemaHistory {
         })
     }
 
-    /// The table that gets the rows of the id `old`, if a job at or below `version` has replaced
-    /// that id and kept the rows.
+    /// The table that receives rows written under the ID `old`, if a job at or below `version` has
+    /// replaced that ID while keeping the rows.
     pub(crate) fn successor(&self, old: TableId, version: SchemaVersion) -> Option<TableId> {
         let (retired_at, _) = self.versions_of(old)?.range(..=version).next_back()?;
         self.job_of_version(*retired_at)?.successor_of(old)

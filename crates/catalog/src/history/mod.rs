@@ -1,10 +1,14 @@
-//! Holds all known versions of databases, tables and DDL jobs.
+//! The schema history: all known versions of databases, tables and DDL jobs.
 //!
-//! This file stores the versions, and looks them up. `compare` checks that the copies from
-//! different pumps agree. `derive` fills in the tables that a job changed but does not describe.
-//! `early_jobs` and `enforced_indexes` track the steps of a DDL before its end. `reload` corrects a
-//! stored history from TiKV, and `markers` finds such corrections for readers. `forget` bounds the
-//! memory.
+//! Binlogs contain table and column IDs rather than names, so a row can be decoded only with the
+//! table definition under which TiDB wrote it. The history is a multi-version map from each
+//! object's ID to its definitions by schema version. Table definitions are kept compressed.
+//!
+//! This module stores the versions and looks them up. `compare` checks that copies from different
+//! pumps agree, and `derive` fills in the tables that a job changed but does not describe.
+//! `early_jobs` and `enforced_indexes` track the intermediate steps of running DDLs. `reload`
+//! reconciles a stored history with TiKV, and `markers` looks up these corrections for consumers.
+//! `forget` garbage-collects old versions.
 
 mod compare;
 mod derive;
@@ -51,13 +55,13 @@ pub struct SchemaHistory {
     databases: HashMap<i64, Versions<Database>>,
     tables: HashMap<TableId, Versions<PackedTable>>,
     jobs: HashMap<JobId, Arc<Job>>,
-    /// An index of the effective jobs.
+    /// The jobs that changed the schema, indexed by their schema version.
     jobs_by_version: BTreeMap<SchemaVersion, Arc<Job>>,
-    /// The jobs that [duplicate rows](Job::duplicates_keyless_rows), by the old id of their table.
+    /// The jobs that [duplicate rows](Job::duplicates_keyless_rows), by the old ID of their table.
     duplicating_jobs: HashMap<TableId, Vec<Arc<Job>>>,
-    /// The ids of the views, by each of their names in lower case.
+    /// The IDs of the views, by each of their names in lower case.
     views: HashMap<String, BTreeSet<TableId>>,
-    /// The jobs that have brought dropped tables back.
+    /// The jobs that recovered dropped tables.
     recoveries: Vec<Arc<Job>>,
     /// Jobs that cannot be parsed, and why. This is an error only if the stream contains the job's
     /// DDL.
@@ -71,7 +75,7 @@ pub struct SchemaHistory {
     enforced: EnforcedHistory,
     /// The jobs that have taken effect before their end, by table.
     early_jobs: HashMap<TableId, Vec<EarlyJob>>,
-    /// By version and id.
+    /// The pumps' markers, keyed by schema version and object ID.
     markers: BTreeMap<(SchemaVersion, i64), DatedMarker>,
     /// The versions of the tables that have foreign keys.
     child_versions: BTreeSet<(SchemaVersion, TableId)>,
@@ -153,8 +157,8 @@ impl SchemaHistory {
         };
         let known = self.jobs.get(&JobId(job.id));
         if let Some(known) = known {
-            // Pumps of different releases capture some jobs at different steps. That is no
-            // conflict: keep the first copy.
+            // Pumps of different releases capture some jobs at different steps. This is not a
+            // conflict, so keep the first copy.
             let is_other_step = job_type::has_two_positions(job.job_type)
                 && (known.job_type, &known.query) == (job.job_type, &job.query)
                 && known.version != job.version;
@@ -232,7 +236,7 @@ impl SchemaHistory {
     }
 
     /// The tables that RECOVER TABLE, FLASHBACK TABLE or FLASHBACK DATABASE restored, with the
-    /// schema version of the restore. Restored tables keep their ids.
+    /// schema version of the restore. Restored tables keep their IDs.
     pub fn recovered_tables(&self) -> impl Iterator<Item = (TableId, SchemaVersion)> {
         self.recoveries.iter().flat_map(|job| {
             let described = job.changed_objects.iter();
@@ -266,7 +270,7 @@ impl SchemaHistory {
         names
     }
 
-    /// Returns the schema version of a running DDL's last step, and the ids of the unique indexes
+    /// Returns the schema version of a running DDL's last step, and the IDs of the unique indexes
     /// that TiDB no longer enforces; `None` if all are enforced. Considers only steps for which
     /// `applies(version, finished_ts)` is true.
     pub(crate) fn unenforced(
@@ -277,7 +281,7 @@ impl SchemaHistory {
         self.enforced.unenforced(table, applies)
     }
 
-    /// Whether any known table or partition has ever had this id.
+    /// Whether any known table or partition has ever had this ID.
     pub(crate) fn knows_table_or_partition(&self, id: i64) -> bool {
         let mut tables =
             self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
@@ -433,8 +437,8 @@ fn insert_version<T: SameContent + std::fmt::Debug>(
     if known.parent_id == 0 {
         known.parent_id = new.parent_id;
     }
-    // The smaller timestamp is more exact, because TiDB finishes a job some time after its version
-    // became visible.
+    // The smaller timestamp is more accurate, because TiDB finishes a job some time after its
+    // version becomes visible.
     if known.finished_ts == 0 || (new.finished_ts != 0 && new.finished_ts < known.finished_ts) {
         known.finished_ts = new.finished_ts;
     }
@@ -450,7 +454,7 @@ fn needs_history(job: &Job) -> bool {
         )
 }
 
-/// A job as it was when statements first saw its result.
+/// A job that took effect before its last step, as of when its result first became visible.
 #[derive(Clone, Debug)]
 pub(crate) struct EarlyJob {
     /// The job, with the first schema version in which its result was visible.
@@ -458,7 +462,7 @@ pub(crate) struct EarlyJob {
     pub(crate) table: Arc<Table>,
     /// The version of the mark that `table` comes from.
     table_mark: SchemaVersion,
-    /// Its marks have different columns or indexes.
+    /// Whether the job's marks disagree on the table's columns or indexes.
     pub(crate) has_partial_mark: bool,
 }
 

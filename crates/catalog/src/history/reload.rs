@@ -1,9 +1,10 @@
-//! Brings a stored schema history into line with a snapshot of TiDB's schema.
+//! Reconciles a stored schema history with a snapshot of TiDB's schema.
 //!
-//! A pump normally builds its history from DDL jobs, which is cheap and keeps every version. But it
-//! cannot interpret every change: FLASHBACK CLUSTER names no table, and each TiDB release has new
-//! job types. The pump then reads the whole schema, and stores what differs from its history. It
-//! does the same when it starts, which corrects what an earlier release has stored.
+//! A pump normally builds its history incrementally from DDL jobs, which is cheap and preserves
+//! every version. However, it cannot interpret every change: FLASHBACK CLUSTER names no table, and
+//! each TiDB release adds job types. In these cases the pump reads the whole schema, and stores the
+//! differences from its history. It does the same at startup, which corrects whatever an earlier
+//! release has stored.
 
 use std::collections::{HashMap, HashSet};
 
@@ -21,9 +22,9 @@ use crate::{Table, same_object};
 /// Why a pump reloads the schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReloadCause {
-    /// The pump has started. Readers can follow the jobs in its history.
+    /// The pump is starting up. The jobs in its history remain valid for consumers.
     Start,
-    /// The pump does not understand the snapshot's version, so all its changes are unexplained.
+    /// The pump cannot interpret the snapshot's version, so all changes in it are unexplained.
     UnknownChange,
 }
 
@@ -39,8 +40,9 @@ pub struct Reload<'a> {
 }
 
 impl Reload<'_> {
-    /// Returns the objects that differ from `stored`, and drop markers for the missing ones. They
-    /// may be packed. `stored` has the newest version of each object, up to the reload's version.
+    /// Returns the objects that differ from `stored`, and tombstones for those that no longer
+    /// exist. The objects may be packed. `stored` contains the newest version of each object, up to
+    /// the reload's version.
     pub fn differences(&self, stored: &[SchemaObject]) -> Vec<SchemaObject> {
         let stamped = |object: &SchemaObject| SchemaObject {
             schema_version: self.version.0,
@@ -63,9 +65,9 @@ impl Reload<'_> {
         differences
     }
 
-    /// Returns what a history lacks: the [differences](Self::differences), and a marker that makes
-    /// readers apply them. Leaves out the objects of `running_jobs`, which readers must get from
-    /// these jobs.
+    /// Returns the objects to add to the history: the [differences](Self::differences), and a
+    /// marker that makes consumers apply them. Excludes the objects of `running_jobs`, which
+    /// consumers must get from those jobs.
     pub fn corrections(
         &self,
         stored: &[SchemaObject],
@@ -73,7 +75,7 @@ impl Reload<'_> {
         cause: ReloadCause,
     ) -> Vec<SchemaObject> {
         let involved: HashSet<i64> = running_jobs.iter().flat_map(JobStep::involved_ids).collect();
-        // The arguments of a job on a table may name its database, whose other tables are at rest.
+        // The arguments of a table's job may name its database, whose other tables are unaffected.
         let on_databases = running_jobs.iter().filter(|job| job.table_id == 0);
         let databases: HashSet<i64> = on_databases.flat_map(JobStep::involved_ids).collect();
         let is_in_ddl = |object: &SchemaObject| {
@@ -83,7 +85,7 @@ impl Reload<'_> {
                 || databases.contains(&object.parent_id)
                 || (is_table && !has_no_running_ddl(&unpack_json(&object.json)))
         };
-        // A stored version never changes.
+        // Stored versions are immutable.
         let of_version = stored.iter().filter(|old| old.schema_version == self.version.0);
         let taken: HashSet<_> = of_version.clone().map(key).collect();
         let mut objects = self.differences(stored);
@@ -110,7 +112,8 @@ fn key(object: &SchemaObject) -> (i32, i64) {
     (object.kind, object.id)
 }
 
-/// Compares what readers use. A job and TiKV have different counters and timestamps for one table.
+/// Compares only the fields that consumers use, because the copies of a table in a job and in TiKV
+/// have different counters and timestamps.
 fn has_same_definition(stored: &SchemaObject, current: &SchemaObject) -> bool {
     if stored.dropped || stored.parent_id != current.parent_id {
         return false;

@@ -1,4 +1,4 @@
-//! Finds the tables whose old rows TiDB deletes by itself. It sends no binlogs for these deletes:
+//! Finds the tables with a TTL. TiDB deletes their expired rows without writing binlogs:
 //! <https://docs.pingcap.com/tidb/v7.5/time-to-live>.
 
 use binlog_types::TableId;
@@ -19,16 +19,16 @@ impl SchemaHistory {
     }
 }
 
-/// Whether a TableInfo has a TTL that is on.
+/// Whether a TableInfo has TTL enabled.
 pub fn has_ttl(json: &[u8]) -> bool {
-    // Few tables have one, and the search is much faster than the parser.
+    // Few tables have a TTL, and a substring search is much faster than parsing the JSON.
     str::from_utf8(json).is_ok_and(|text| text.contains(r#""ttl_info":{"#))
         && serde_json::from_slice::<serde_json::Value>(json)
             .is_ok_and(|table| table["ttl_info"]["enable"] == true)
 }
 
-/// The units from number 1 on, with their seconds. TiDB's compound units follow them:
-/// <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/parser/ast/functions.go>.
+/// TiDB's simple time units, numbered from 1, with their length in seconds. The compound units
+/// follow them: <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/parser/ast/functions.go>.
 const UNITS: [(&str, f64); 9] = [
     ("MICROSECOND", 1e-6),
     ("SECOND", 1.0),
@@ -55,17 +55,17 @@ const COMPOUND_UNITS: [&str; 11] = [
 ];
 const DAY: f64 = 86_400.0;
 
-/// The rule by which the rows of a table expire, whether it is on or not.
+/// A table's TTL expiration rule, whether or not it is enabled.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct TtlRule {
-    /// The column with the time.
+    /// The time column from which expiration is computed.
     pub column: String,
     count: String,
     unit: usize,
 }
 
 impl TtlRule {
-    /// Reads a TableInfo.
+    /// Parses the rule from a TableInfo. Returns `None` if there is none.
     pub fn of(json: &[u8]) -> Option<Self> {
         let table: serde_json::Value = serde_json::from_slice(json).ok()?;
         let info = &table["ttl_info"];
@@ -76,14 +76,14 @@ impl TtlRule {
         })
     }
 
-    /// How SHOW CREATE TABLE prints it.
+    /// Formats the rule as SHOW CREATE TABLE does.
     pub fn shown(&self) -> String {
         let mut names = UNITS.iter().map(|(name, _)| *name).chain(COMPOUND_UNITS);
         let unit = names.nth(self.unit.saturating_sub(1)).unwrap_or_default();
         format!("TTL=`{}` + INTERVAL {} {unit}", self.column.replace('`', "``"), self.count)
     }
 
-    /// Whether it surely keeps all rows that `other` keeps.
+    /// Whether this rule is guaranteed to retain every row that `other` retains.
     pub fn keeps_all_of(&self, other: &TtlRule) -> bool {
         let is_longer =
             self.seconds().zip(other.seconds()).is_some_and(|(own, other)| own >= other);

@@ -1,8 +1,8 @@
-//! Decodes the rows of upcoming records on worker threads.
+//! Speculatively decodes the rows of upcoming records on worker threads.
 //!
-//! The right plan for a record is known only when the interpreter reaches it. So the workers guess,
-//! and use the newest plan of each table. If a DDL makes the guess wrong, or a row is invalid, the
-//! interpreter decodes those rows again.
+//! The correct decoding plan for a record is known only when the interpreter reaches it, so the
+//! workers use the newest plan of each table. If a DDL invalidates that guess, or a row is invalid,
+//! the interpreter decodes those rows again.
 //!
 //! If a worker is still busy with the next record, the interpreter decodes a later record instead
 //! of waiting.
@@ -41,8 +41,8 @@ static THREADS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
         .ok()
 });
 
-/// A transaction, and the decoded rows of each mutation. An entry is `None` if the table had no
-/// plan, or decoding failed.
+/// A speculative result: a transaction, and the decoded rows of each mutation. An entry is `None`
+/// if the table had no plan, or decoding failed.
 type Guess = (PrewriteValue, Vec<Option<DecodedRows>>);
 
 /// The records of one message, which the threads and the interpreter decode together.
@@ -71,7 +71,7 @@ impl Work {
         true
     }
 
-    /// Decodes a record, or waits for the thread that does so.
+    /// Decodes a record, or waits for the thread that is already decoding it.
     fn decode<'a>(&self, record: &'a Record) -> &'a Mutex<Option<Guess>> {
         record
             .guess
@@ -132,7 +132,7 @@ impl DecodedAhead {
         while record.guess.get().is_none() && self.work.decode_next() {}
         let guess = self.work.decode(record).lock().take();
         if self.indexes.is_empty() {
-            // Free the message now: the next one may come much later.
+            // Free the message now, because the next one may arrive much later.
             self.work = Arc::default();
         }
         guess

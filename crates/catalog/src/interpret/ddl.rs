@@ -1,10 +1,10 @@
-//! Applies a DDL job to the tracked schema, and finds out which databases and tables changed.
+//! Applies a DDL job to the tracked schema, and determines which databases and tables changed.
 //!
-//! `docs/design/schema.md` lists what each kind of job does. Two functions here depend on the
-//! kind: [`affects_only_tidb`] and [`table_changes`].
+//! `docs/design/schema.md` lists the effect of each job type. Two functions here depend on the
+//! type: [`affects_only_tidb`] and [`table_changes`].
 //!
-//! Jobs without an effect never get here: [`super`] skips cancelled jobs, SETVAL, and the early
-//! binlog of DROP COLUMN.
+//! Jobs without an effect never reach this module: [`super`] skips canceled jobs, SETVAL, and the
+//! early binlog of DROP COLUMN.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::history::Version;
 use crate::meta::{Job, job_type};
 use crate::{SchemaChange, SchemaHistory, Table, TableRef};
 
-/// Whether jobs of this kind affect only TiDB-specific features, which a destination does not have.
+/// Whether jobs of this type affect only TiDB-specific features, which are not replicated.
 fn affects_only_tidb(job_type: u8) -> bool {
     use job_type::*;
     matches!(
@@ -122,7 +122,8 @@ pub(super) fn apply(
         }
         effects.push(Effect { id, before, after });
     }
-    // The downstream rewrites these foreign keys by itself, so they are no schema change.
+    // The downstream rewrites these foreign keys itself, so they are not reported as schema
+    // changes.
     for id in history.children_changed_at(job.version).filter(|id| !ids.contains(id)) {
         if let Some(Version { value: Some(child), parent_id, .. }) =
             history.table_version(id, job.version)
@@ -147,7 +148,7 @@ pub(super) fn apply(
 }
 
 /// Checks that both tables of an EXCHANGE PARTITION are known. The exchange moves rows without a
-/// binlog, so the destination would silently diverge if one table were unknown.
+/// binlog, so the downstream would silently diverge if one table were unknown.
 fn check_exchange(
     state: &State,
     history: &SchemaHistory,
@@ -221,7 +222,7 @@ fn table_changes(job: &Job, mut effects: Vec<Effect>) -> Vec<SchemaChange> {
             }
             return Vec::new();
         }
-        // CREATE OR REPLACE VIEW drops the old view, which has its own id.
+        // CREATE OR REPLACE VIEW drops the old view, which has its own ID.
         CREATE_VIEW if effects.len() == 2 => {
             let before =
                 effects.iter_mut().find(|e| e.after.is_none()).and_then(|e| e.before.take());

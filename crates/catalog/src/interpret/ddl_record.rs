@@ -1,4 +1,4 @@
-//! Interprets the record of a DDL: finds its job, decides whether it takes effect, and makes its
+//! Interprets a DDL record: looks up its job, decides whether it has an effect, and builds its
 //! event.
 
 use binlog_proto::PrewriteBody;
@@ -15,7 +15,7 @@ pub(super) const DELETE_ONLY: i32 = 1;
 /// How many schema versions to keep behind the current one. A row's schema version may lag by up to
 /// this many.
 pub(super) const KEPT_OLD_VERSIONS: i64 = 1024;
-/// The minimum number of DDLs between two clean-ups of old schema versions. A clean-up visits all
+/// The minimum number of DDLs between two GC passes over old schema versions. A pass visits all
 /// tables, so the interval grows with their number.
 pub(super) const FORGET_EVERY_DDLS: usize = 256;
 
@@ -81,7 +81,7 @@ impl Interpreter {
         if self.history.complete_version() < job.version {
             return Ok(Interpreted::NeedVersion(job.version));
         }
-        // The last step of a multi-part ALTER creates no schema version. So the stream may have
+        // The last step of a multi-clause ALTER creates no schema version, so the stream may have
         // passed the job's version before the job's record arrives.
         let may_be_overtaken =
             job.job_type == job_type::MULTI_SCHEMA_CHANGE && commit_ts.raw() <= job.finished_ts;
@@ -162,7 +162,7 @@ impl Interpreter {
         Ok(Interpreted::Event(Event::Ddl(ddl)))
     }
 
-    /// Deletes old schema versions from time to time, so that memory does not grow with the number
+    /// Periodically deletes old schema versions, so that memory usage does not grow with the number
     /// of DDLs.
     fn forget_old_versions(&mut self) {
         self.ddls_since_forget += 1;

@@ -1,10 +1,10 @@
-//! Moves a DDL forward in the stream, to just before the first row that was written after the DDL
+//! Moves a DDL earlier in the stream, to just before the first row that was written after the DDL
 //! took effect.
 //!
-//! DROP PARTITION and an ALTER with several parts take effect some steps before their job ends.
-//! Rows in between have the new shape, or lie in the range of the dropped partition. The
-//! [`Interpreter`] returns the whole DDL before the first such row, and nothing for the DDL's own
-//! record.
+//! DROP PARTITION and a multi-clause ALTER take effect several steps before their job ends, but
+//! TiDB sends their binlog only with the last step. Rows written in between already have the new
+//! columns, or fall into the range of the dropped partition. The [`Interpreter`] therefore emits
+//! the whole DDL before the first such row, and emits nothing for the DDL's own record.
 
 use std::sync::Arc;
 
@@ -22,20 +22,20 @@ impl Interpreter {
     /// `after`.
     ///
     /// A moved DDL arrives as [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop),
-    /// with its job's id, and with [`Ddl::early_index_drop`] false. Do not save a checkpoint while
+    /// with its job's ID, and with [`Ddl::early_index_drop`] false. Do not save a checkpoint while
     /// [`Interpreter::is_inside_ddl`] is true: after a restart, the DDL would be returned again.
     pub fn move_ddls_early(&mut self, after: CommitTs) {
         self.early.after = Some(after);
     }
 
-    /// Sets the next commit_ts at which the reader stops or skips a record. No DDL moves across
-    /// this point, because the user may want to leave that DDL out.
+    /// Sets the next commit_ts at which the consumer stops or skips a record. No DDL is moved
+    /// across this point, because the user may want to exclude that DDL.
     pub fn set_next_stop(&mut self, stop: Option<CommitTs>) {
         self.early.next_stop = stop;
     }
 
-    /// Names the jobs that an earlier run has begun to apply after the stream's start. They move
-    /// whatever the stops are, because the destination may have their result.
+    /// Sets the jobs that an earlier run had begun to apply after the stream's start. They are
+    /// moved regardless of stops, because the downstream may already reflect them.
     #[doc(hidden)]
     pub fn set_begun_jobs(&mut self, jobs: Vec<JobId>) {
         self.early.begun = jobs;
@@ -89,9 +89,10 @@ impl Interpreter {
         self.index_drop_before_rows(start_ts, commit_ts, version, tables)
     }
 
-    /// Decides whether to return a job before the row at `commit_ts`. A job cannot move if its
-    /// record may lie before the stream's start or beyond the next stop. The table is then in doubt
-    /// once the job is applied. A job that an earlier run has begun always moves.
+    /// Decides whether to emit a job before the row at `commit_ts`. A job cannot be moved if its
+    /// record may lie before the stream's start or beyond the next stop, in which case the table
+    /// becomes suspect once the job is applied. A job that an earlier run has begun is always
+    /// moved.
     fn decide_to_move(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
         let id = JobId(job.id);
         let after = self.early.after.unwrap_or_default().raw();
@@ -105,8 +106,8 @@ impl Interpreter {
         if finished_ts <= after.max(commit_ts.raw()) {
             return false;
         }
-        // A checkpoint may lie in that time. Its schema version then tells whether the record has
-        // passed, unless another DDL has overtaken this one.
+        // A checkpoint may fall into that interval. Its schema version then shows whether the
+        // record has already passed, unless another DDL has overtaken this one.
         let last_version = self.ended_job(id).map_or(job.version, |ended| ended.version);
         let is_ahead = after < last_change_ts
             || matches!(self.start, Start::Version(version) if version < last_version);
@@ -148,8 +149,9 @@ impl Interpreter {
         self.moved_ddl(job, vec![change], start_ts, commit_ts)
     }
 
-    /// Doubts the table of a moved ALTER if an older pump has marked it with only some parts. An
-    /// earlier run, another drainer or this reader may have applied only these parts.
+    /// Flags the table of a moved ALTER as suspect if an older pump's mark reflects only some of
+    /// its clauses. An earlier run, another drainer or this consumer may have applied only those
+    /// clauses.
     pub(super) fn check_marks(&mut self, job: &Job, changes: &[SchemaChange], commit_ts: CommitTs) {
         let [SchemaChange::AlterTable { after, .. }] = changes else { return };
         let Some(early) = self.history.early_job(after.table.id, job.version) else { return };
@@ -157,13 +159,14 @@ impl Interpreter {
         if is_partial && self.early.partly_marked.insert(JobId(job.id)) {
             let reason = "a pump before 0.3.0 has recorded only half of a running ALTER";
             self.add_doubt(doubt_about(after, commit_ts, DoubtCause::DdlUnderWrites, reason));
-            // Equal rows do not show a missed DROP INDEX. Only a copy mends the definition.
+            // Comparing rows does not detect a missed DROP INDEX. Only a table copy repairs the
+            // definition.
             let doubt = doubt_about(after, commit_ts, DoubtCause::Definition, reason);
             self.remarks.replica_doubts.push(doubt);
         }
     }
 
-    /// Makes the event of a job that comes just before the record with these timestamps.
+    /// Builds the event for a job that is emitted just before the record with these timestamps.
     pub(super) fn moved_ddl(
         &mut self,
         job: &Job,

@@ -41,7 +41,7 @@ impl Interpreter {
     }
 
     /// Returns the index drop to apply before another DDL on `tables`, if any. A drop that was in
-    /// progress when the stream started is repeated, because the destination may have missed it.
+    /// progress when the stream started is repeated, because the downstream may have missed it.
     pub(super) fn index_drop_before_ddl(
         &mut self,
         start_ts: StartTs,

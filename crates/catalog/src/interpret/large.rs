@@ -52,7 +52,7 @@ pub struct LargeTransaction {
     changes: u64,
 }
 
-/// The place of a table's rows in the payload.
+/// The location of a table's rows in the payload.
 #[derive(Clone, Copy, Debug, Default)]
 struct RowLists {
     table: i64,
@@ -81,7 +81,7 @@ struct OpenTable {
     remaining: u64,
     /// The index of the next change, for error messages.
     at: u64,
-    /// Where the table's changes begin in the present chunk.
+    /// The index at which the table's changes begin in the current chunk.
     first_in_chunk: usize,
     /// The table's last changes in the earlier chunks, newest first.
     preceding: Vec<ChangeKind>,
@@ -97,15 +97,15 @@ struct ChangeKinds {
 }
 
 impl LargeTransaction {
-    /// The ids of the tables whose rows are not decoded yet.
+    /// The IDs of the tables whose rows are not decoded yet.
     pub fn table_ids(&self) -> Vec<TableId> {
         self.tables.as_slice().iter().map(|rows| TableId(rows.table)).collect()
     }
 }
 
 impl Interpreter {
-    /// Puts the mark of an undo into the first chunk of a large transaction. A capture sorts the
-    /// tables by id, so the mark may be anywhere in the record.
+    /// Moves an undo's marker row into the first chunk of a large transaction. Capture mode sorts
+    /// the tables by ID, so the marker may be anywhere in the record.
     #[doc(hidden)]
     pub fn put_undo_marks_first(&mut self) {
         self.puts_undo_marks_first = true;
@@ -118,10 +118,10 @@ impl Interpreter {
     }
 
     /// Starts decoding a record whose payload is too large for memory. Read all its chunks before
-    /// the next call of [`Interpreter::interpret`].
+    /// the next call to [`Interpreter::interpret`].
     ///
     /// # Errors
-    /// When the record cannot be decoded. The state is unchanged then.
+    /// When the record cannot be decoded, in which case the state is unchanged.
     pub fn begin_large(
         &mut self,
         start_ts: StartTs,
@@ -134,7 +134,7 @@ impl Interpreter {
             return Ok(InterpretedLarge::NeedVersion(version));
         }
         let wrap = |source| record_error(commit_ts, "(not known yet)", "finding its rows", source);
-        // In a `PrewriteBody`, field 5 is the prewrite value, and field 7 is the DDL job id.
+        // In a `PrewriteBody`, field 5 is the prewrite value, and field 7 is the DDL job ID.
         let mut value = 0..0;
         let mut is_ddl = false;
         let mut cursor = Cursor::new(Arc::clone(&payload), 0, payload.len());
@@ -309,7 +309,8 @@ impl Interpreter {
     }
 }
 
-/// A table's changes in the present chunk, followed by its last ones in the `earlier` chunks.
+/// Iterates backward over a table's changes in the current chunk, and then over its last ones in
+/// the `earlier` chunks.
 fn newest_first<'a>(
     chunk: &'a [RowChange],
     earlier: &'a [ChangeKind],

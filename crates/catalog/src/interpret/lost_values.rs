@@ -1,8 +1,9 @@
-//! Names the rows in which TiDB has lost the value of a column.
+//! Reports the rows in which TiDB has lost the value of a column.
 //!
-//! A prepared UPDATE can keep its plan in a transaction that outlasts an ALTER. TiDB 6.7 then writes
-//! the whole row without the columns that the ALTER has added or rewritten, and reads their defaults
-//! from then on. A destination keeps the values. The live test `update_of_the_old_shape` shows that.
+//! A prepared UPDATE can keep its cached plan in a transaction that outlasts an ALTER. TiDB 6.7
+//! then writes the whole row without the columns that the ALTER has added or rewritten, and
+//! subsequently reads their defaults, while the downstream keeps the values. The live test
+//! `update_of_the_old_shape` reproduces this.
 
 use binlog_types::{CommitTs, DoubtCause, HIDDEN_VALUE, hides_values};
 
@@ -12,7 +13,7 @@ use crate::row::Plan;
 use crate::{ChangeKind, Row, Table, TableRef};
 
 impl Interpreter {
-    /// Logs the row and doubts its table, if `change` is an update that lacks columns.
+    /// Logs the row and flags its table as suspect, if `change` is an update with missing columns.
     #[inline]
     pub(super) fn report_lost_values(
         &mut self,
@@ -22,7 +23,7 @@ impl Interpreter {
         change: &ChangeKind,
     ) {
         let ChangeKind::Update { after, .. } = change else { return };
-        // A caller that moves no DDLs, such as a pump's indexer, has no destination.
+        // A caller that does not move DDLs, such as a pump's indexer, has no downstream.
         if plan.newer_columns.is_empty() || self.early.after.is_none() {
             return;
         }
@@ -37,7 +38,7 @@ impl Interpreter {
             row = key_text(&plan.target, after, hides_values()), columns, %commit_ts,
             "an update from before an ALTER has reset columns of this row in the source"
         );
-        // Anybody can read the doubts, so they have no values.
+        // Anyone can read the reason for a suspect table, so it must not contain row values.
         let reason = format!(
             "an update from before an ALTER has reset {columns} in the source, while the \
              destination keeps the values (the log has the rows)"
@@ -46,7 +47,7 @@ impl Interpreter {
     }
 }
 
-/// Writes `id=1, name=a`. Without a whole key, all values name the row.
+/// Formats a row's key as `id=1, name=a`. Without a complete key, all values identify the row.
 fn key_text(table: &Table, row: &Row, is_hidden: bool) -> String {
     if is_hidden {
         return HIDDEN_VALUE.to_owned();

@@ -1,8 +1,8 @@
-//! Recognizes the second copy of a change that TiDB wrote during a partition reorganization.
+//! Deduplicates the double writes that TiDB makes during a partition reorganization.
 //!
 //! While such a job runs, TiDB applies each change to the partitions that statements read, and then
 //! mirrors it into the other set of partitions. Both writes reach the binlog. The mirror is not
-//! always a repetition: in the job's first state, an UPDATE is mirrored as a DELETE. See
+//! always identical: in the job's first state, an UPDATE is mirrored as a DELETE. See
 //! `partitionedTableUpdateRecord` in
 //! <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/table/tables/partition.go>.
 //!
@@ -13,13 +13,13 @@
 //! | update a to b | any of: update a to b; insert b; delete a |
 //! | insert b, delete a (a row moves to another partition) | the same |
 //!
-//! A binlog's schema version does not tell whether its writer saw the job, so mirrors are
+//! A binlog's schema version does not show whether its writer saw the job, so mirrors are
 //! recognized by their content: a transaction cannot remove a row that it has just removed. In a
 //! table with a key, it cannot insert a row that it has just written either.
 //!
-//! In a keyless table, the hidden row id identifies a removed row. But a mirrored insert has a new
-//! row id, and TiDB may keep it as a second row. All new images therefore stay, so that later
-//! changes of either copy find a row, and `partition_writes` flags the table.
+//! In a keyless table, the hidden row ID identifies a removed row. A mirrored insert, however, has
+//! a new row ID, and TiDB may keep it as a second row. All after images are therefore kept, so that
+//! later changes to either copy find a row, and `partition_writes` flags the table as suspect.
 
 use binlog_types::CommitTs;
 use bytes::Bytes;
@@ -36,13 +36,13 @@ pub(super) const LOOKBACK: usize = 2;
 #[derive(Debug)]
 pub(super) struct MirrorFilter {
     has_row_key: bool,
-    /// The last update or delete in a keyless table, as the binlog has it.
+    /// The last update or delete in a keyless table, in its binlog encoding.
     last_removal: Bytes,
 }
 
 impl Interpreter {
-    /// A transaction can carry an old schema version, and still write to a table whose key is
-    /// being dropped. Its equal rows are then real.
+    /// Creates the filter for one table. A transaction can carry an old schema version and still
+    /// write to a table whose key is being dropped, in which case its duplicate rows are genuine.
     pub(super) fn mirror_filter(
         &self,
         table: &Table,
@@ -62,8 +62,9 @@ impl Interpreter {
 }
 
 impl MirrorFilter {
-    /// Returns what is left of `change`. `encoded` is its row in the binlog, and is needed for an
-    /// update or a delete. `preceding` has the earlier results, newest first.
+    /// Returns what remains of `change` after deduplication. `encoded` is its row in the binlog,
+    /// and is required for an update or a delete. `preceding` yields the earlier results, newest
+    /// first.
     pub(super) fn apply<'a>(
         &mut self,
         plan: &Plan,
@@ -78,7 +79,7 @@ impl MirrorFilter {
             return Some(change);
         };
         let last_removal = std::mem::replace(&mut self.last_removal, encoded.clone());
-        // With `tidb_opt_write_row_id`, an insert can bring a row back under its old row id.
+        // With `tidb_opt_write_row_id`, an insert can bring a row back under its old row ID.
         let (Insert(image) | Update { before: image, .. } | Delete(image)) = &change;
         let is_decisive = |earlier: &&ChangeKind| match earlier {
             Insert(row) => is_same_row(row, image),
@@ -97,7 +98,7 @@ impl MirrorFilter {
     }
 }
 
-/// For a table with a key.
+/// Whether `change` mirrors a preceding change, in a table with a key.
 fn is_mirror<'a>(
     plan: &Plan,
     change: &ChangeKind,
@@ -106,7 +107,7 @@ fn is_mirror<'a>(
     let Some(last) = preceding.next() else { return false };
     match (last, change) {
         (Insert(written) | Update { after: written, .. }, Insert(row)) => is_same_row(written, row),
-        // A row moves in this order only if it keeps its hidden row id.
+        // A row moves in this order only if it keeps its hidden row ID.
         (Delete(removed), Insert(row)) => {
             plan.has_row_ids()
                 && matches!(preceding.next(), Some(Insert(written)) if is_same_row(written, row))

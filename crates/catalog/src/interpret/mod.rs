@@ -1,21 +1,22 @@
 //! Decodes records (committed transactions and DDLs) into events: row changes and schema changes.
 //!
-//! Rows are encoded with the schema version that their writer saw. The interpreter decodes them
-//! with that version, then maps them to the table's definition at the current stream position.
+//! Because TiDB's DDL is online, a row is encoded with the schema version that its writer saw,
+//! which need not be the version in effect when it commits. The interpreter decodes each row with
+//! the writer's version, and then maps it to the table's definition at the current stream position.
 //!
-//! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the
-//! object.
+//! The interpreter is a state machine that fetches nothing itself. If it is missing a schema
+//! object, it returns a request for it, and the caller adds the object and retries the record.
 //!
 //! Each record takes one of two paths:
 //!
-//! - Transactions go to `rows`, which calls `mutation` with a plan from `plans`. `ahead` does the
-//!   same work on other threads. `large` and `payload` decode a transaction from a file.
+//! - Transactions go to `rows`, which calls `mutation` with a decoding plan from `plans`. `ahead`
+//!   does the same work on other threads. `large` and `payload` decode a transaction from a file.
 //! - DDLs go to `ddl_record`. `ddl` applies the job to the schema in `state`, and `session_names`
-//!   corrects the DDL's text.
+//!   makes the DDL's text independent of its session.
 //!
 //! `early_ddl`, `early_index_drop`, `lost_values`, `mirrored_writes`, `new_tables` and
-//! `partition_writes` handle rows that are written while a DDL runs. `reloads` follows the schema
-//! changes that have no DDL. `notices` collects the [`Remarks`].
+//! `partition_writes` handle rows that are written concurrently with a DDL. `reloads` applies the
+//! schema changes that have no DDL. `notices` collects the [`Remarks`], such as suspect tables.
 
 mod ahead;
 mod ddl;
@@ -100,7 +101,7 @@ impl std::str::FromStr for UnknownDdlPolicy {
 pub enum SkipReason {
     /// It is a fake binlog: its start_ts equals its commit_ts.
     Fake,
-    /// It changes nothing, for example because its DDL was cancelled. The text says why.
+    /// It changes nothing, for example because its DDL was canceled. The string gives the reason.
     NoEffect(String),
 }
 
@@ -156,19 +157,19 @@ pub struct Interpreter {
     early: EarlyDdls,
     partition_writes: PartitionWrites,
     remarks: Remarks,
-    /// How many entries of `remarks.doubts` were added before the last DDL.
+    /// The number of entries in `remarks.doubts` that were added before the last DDL.
     doubts_before_ddl: usize,
     /// The schema version at which the tables were last searched for TTLs.
     ttls_checked_at: Option<SchemaVersion>,
     remarked_ttls: HashSet<TableId>,
     omitted: Omitted,
     passes_undecodable_rows: bool,
-    /// The tables whose definitions the caller no longer waits for.
+    /// The tables whose definitions the caller has stopped waiting for.
     given_up_tables: BTreeSet<TableId>,
 }
 
 impl Interpreter {
-    /// An interpreter with an empty schema history. It asks for the objects that it needs.
+    /// Creates an interpreter with an empty schema history. It requests schema objects on demand.
     pub fn new(start: Start) -> Self {
         let history = SchemaHistory::default();
         let plans = Plans::default();
@@ -237,11 +238,11 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Interprets the next record. Call this in the order of commit_ts.
+    /// Interprets the next record. Records must be passed in commit_ts order.
     ///
     /// # Errors
-    /// When the record cannot be decoded, or the schema history lacks one of its tables. The state
-    /// is unchanged then.
+    /// When the record cannot be decoded, or one of its tables is missing from the schema history.
+    /// The state is then unchanged.
     pub fn interpret(
         &mut self,
         start_ts: StartTs,
@@ -334,29 +335,30 @@ impl Interpreter {
         &self.history
     }
 
-    /// Number of rows skipped because their table was dropped or truncated before they were
-    /// committed. The original drainer skips such rows, too.
+    /// The number of rows skipped because their table was dropped or truncated before they were
+    /// committed. The Go drainer also skips such rows.
     pub fn skipped_rows(&self) -> u64 {
         self.skipped_rows
     }
 }
 
-/// What the interpreter knows of the jobs that take effect early.
+/// The interpreter's state for jobs that take effect before their last step.
 #[derive(Debug, Default)]
 struct EarlyDdls {
     /// The stream begins after this commit_ts. `None` if moving DDLs is disabled.
     pub(super) after: Option<CommitTs>,
     /// The next commit_ts at which the reader stops or skips a record.
     next_stop: Option<CommitTs>,
-    /// Whether the reader skips the present record.
+    /// Whether the consumer is skipping the current record.
     is_skipping: bool,
     /// The jobs that an earlier run has begun to apply after the stream's start.
     begun: Vec<JobId>,
-    /// The jobs for which it is already decided whether they move.
+    /// The jobs for which the decision whether to move them has been made.
     decided: HashSet<JobId>,
     /// The jobs that were returned early, and whose own records are still to come.
     pub(super) moved: HashSet<JobId>,
-    /// The jobs whose tables are in doubt, because a pump has marked only some of their parts.
+    /// The jobs whose tables were flagged as suspect, because a pump's mark reflects only some of
+    /// their clauses.
     partly_marked: HashSet<JobId>,
 }
 

@@ -1,13 +1,14 @@
-//! Finds the table of rows whose schema version is older than the table's id.
+//! Resolves the table of rows whose schema version predates the table's ID.
 //!
-//! That happens in two ways:
+//! This happens in two cases:
 //!
 //! - TiDB creates a table with a foreign key in two steps, and accepts rows after the first one:
 //!   see `createTableWithForeignKeys` in
-//!   <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/table.go>. The CREATE then moves before
-//!   the first row.
-//! - A binlog has the version at which its transaction began, but each table is as the transaction
-//!   first touched it. If the stream starts just after a TRUNCATE, it has not seen the new id.
+//!   <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/table.go>. The CREATE is then moved
+//!   before the first row.
+//! - A binlog carries the schema version at which its transaction began, but the transaction sees
+//!   each table as of its first access. If the stream starts just after a TRUNCATE, the interpreter
+//!   has not seen the new ID.
 
 use std::sync::Arc;
 
@@ -17,12 +18,12 @@ use super::{Interpreter, session_names};
 use crate::meta::{Job, MAX_GLOBAL_ID, job_type};
 use crate::{Ddl, Error, SchemaChange};
 
-/// More DDLs than TiDB runs at once.
+/// An upper bound on the number of DDLs that TiDB runs concurrently.
 const MAX_MOVED_DDLS: u64 = 1024;
 
 impl Interpreter {
-    /// Says whether the reader skips the next record. No CREATE moves before such a record, because it
-    /// would be skipped, too.
+    /// Sets whether the consumer skips the next record. No CREATE is moved before such a record,
+    /// because it would be skipped along with it.
     #[doc(hidden)]
     pub fn set_skipping(&mut self, is_skipping: bool) {
         self.early.is_skipping = is_skipping;
@@ -32,7 +33,8 @@ impl Interpreter {
     /// CREATE, if that must come before the rows.
     ///
     /// # Errors
-    /// [`Error::UnknownTable`] if the history lacks the table or its job. Both may still arrive.
+    /// [`Error::UnknownTable`] if the table or its job is not in the history. Both may still
+    /// arrive.
     pub(super) fn add_new_table(
         &mut self,
         start_ts: StartTs,
@@ -52,7 +54,7 @@ impl Interpreter {
         let first = self.history.versions_of(id).and_then(|versions| versions.first_key_value());
         let (&first_version, first) = first.ok_or_else(unknown)?;
         let definition = first.value.as_ref().ok_or_else(unknown)?;
-        // A caller that moves no DDLs, such as the indexer, need not have the jobs.
+        // A caller that does not move DDLs, such as the indexer, may not have loaded the jobs.
         if self.early.after.is_none() {
             state.put_table(first.parent_id, Arc::clone(definition));
             return Ok(None);
@@ -70,11 +72,12 @@ impl Interpreter {
         if !precedes_create || !self.selection.includes(&table) {
             return Ok(None);
         }
-        // Unlike other DDLs, it moves even if the reader stops before its record: without it, no
-        // destination could take the rows.
+        // Unlike other DDLs, a CREATE is moved even if the consumer stops before its record,
+        // because no downstream could accept the rows without it.
         let changes = vec![SchemaChange::CreateTable(table)];
         let mut ddl = self.moved_ddl(&job, changes, start_ts, commit_ts);
-        // Sinks need ascending identities, and other moved DDLs come just before the record.
+        // Sinks require ascending (commit_ts, start_ts) pairs, and other moved DDLs use the
+        // start_ts values just below the record's.
         let distance = MAX_MOVED_DDLS.saturating_sub(self.early.moved.len() as u64);
         ddl.start_ts = StartTs::new(start_ts.raw().saturating_sub(distance));
         if let Some(state) = &self.state {
@@ -85,7 +88,8 @@ impl Interpreter {
     }
 }
 
-/// After any other job, the table is older than its history, and its earlier columns are unknown.
+/// Whether `job` assigns new table IDs. After any other job, the table predates its history, and
+/// its earlier columns are unknown.
 fn gives_new_ids(job: &Job) -> bool {
     use job_type::{
         ALTER_TABLE_PARTITIONING, EXCHANGE_TABLE_PARTITION, REMOVE_PARTITIONING, TRUNCATE_TABLE,

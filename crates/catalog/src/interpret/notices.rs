@@ -1,4 +1,4 @@
-//! Collects [`Remarks`] from notices and DDLs: doubts about tables, and the values of sequences.
+//! Collects [`Remarks`] from notices and DDLs: suspect tables, and the values of sequences.
 
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 
@@ -18,7 +18,8 @@ impl Interpreter {
         std::mem::take(&mut self.remarks)
     }
 
-    /// Adds the selected tables that have got a TTL to the remarks. A capture needs no such remark.
+    /// Adds to the remarks the selected tables that have newly acquired a TTL. This is not needed
+    /// in capture mode.
     #[doc(hidden)]
     pub fn remark_on_ttls(&mut self) {
         let version = self.state.as_ref().map(|state| state.version);
@@ -42,8 +43,8 @@ impl Interpreter {
         self.selection.includes(table)
     }
 
-    /// Adds a doubt, unless it repeats a recent one. Duplicates would pile up if the caller never
-    /// takes the remarks.
+    /// Flags a table as suspect, unless the flag duplicates a recent one. Duplicates would
+    /// accumulate if the caller never takes the remarks.
     pub(super) fn add_doubt(&mut self, doubt: Doubt) {
         const RECENT: usize = 8;
         let is_same = |known: &Doubt| {
@@ -51,7 +52,7 @@ impl Interpreter {
                 && known.after_job == doubt.after_job
                 && (&known.database, &known.table) == (&doubt.database, &doubt.table)
         };
-        // Compare only with doubts since the last DDL, which may have given the name to another
+        // Compare only with flags since the last DDL, which may have given the name to another
         // table.
         let since_ddl = self.remarks.doubts.get(self.doubts_before_ddl..).unwrap_or_default();
         if !since_ddl.iter().rev().take(RECENT).any(is_same) {
@@ -59,7 +60,7 @@ impl Interpreter {
         }
     }
 
-    /// Adds what a sink must know of a DDL, and cannot learn from its filtered changes.
+    /// Records what a sink needs to know about a DDL, but cannot learn from its filtered changes.
     pub(super) fn remark_on_ddl(
         &mut self,
         job: &Job,
@@ -78,7 +79,7 @@ impl Interpreter {
             {
                 let reason = "the source has renamed it to a name that the filter excludes. Drop \
                               it in the destination, and run `binlogctl trust`";
-                // Just before the DDL, which may give the name to another table.
+                // Date the flag just before the DDL, which may give the name to another table.
                 let since = commit_ts.ts().prev().into();
                 let doubt = doubt_about(before, since, DoubtCause::Outdated, reason);
                 self.remarks.replica_doubts.push(doubt);
@@ -95,7 +96,7 @@ impl Interpreter {
             let Some(table) = self.selected_table(id) else { continue };
             self.add_doubt(doubt_about(&table, commit_ts, DoubtCause::Import, IMPORTED));
         }
-        // Ignore ids that once existed: a transaction may still commit after its table or partition
+        // Ignore IDs that once existed: a transaction may still commit after its table or partition
         // was dropped.
         for id in notice.unknown_tables {
             if self.omitted.has_table(id) || self.history.knows_table_or_partition(id) {
@@ -111,7 +112,7 @@ impl Interpreter {
         }
     }
 
-    /// Reads the binlog `SELECT SETVAL(database.name, value)`.
+    /// Handles the binlog `SELECT SETVAL(database.name, value)`.
     pub(super) fn read_setval(&mut self, query: &str, commit_ts: CommitTs) {
         let Some((database, name, value)) = crate::ddl_text::parse_setval(query) else { return };
         let named = self.state.iter().flat_map(|state| state.tables_named(&name));
@@ -128,7 +129,7 @@ impl Interpreter {
         self.remarks.sequences.push(new);
     }
 
-    /// Adds a doubt for each selected table that the job describes and has not dropped.
+    /// Flags as suspect each selected table that the job describes and has not dropped.
     pub(super) fn add_doubts_for_job(
         &mut self,
         job: &Job,
@@ -146,9 +147,10 @@ impl Interpreter {
         }
     }
 
-    /// Adds doubts for the tables that a job prepares for an import, whose rows bypass the binlog.
+    /// Flags as suspect the tables that a job prepares for an import, whose rows bypass the binlog.
     pub(super) fn add_import_doubts(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
-        // A restore creates its tables first. The pumps' list of imports covers a slower one.
+        // A restore creates its tables first, normally within this time. A slower restore is
+        // covered by the pumps' list of imports.
         const CREATION_MILLIS: u64 = 3_600_000;
         let started_after = commit_ts.ts().minus_millis(CREATION_MILLIS);
         let is_restored = [query, &job.query]
@@ -164,7 +166,7 @@ impl Interpreter {
         self.add_doubts_for_job(job, commit_ts, DoubtCause::Import, reason);
     }
 
-    /// Adds a doubt for the table of a `REFRESH_META` job. BR runs such a job after it has written
+    /// Flags the table of a `REFRESH_META` job as suspect. BR runs such a job after it has written
     /// a table into TiKV without a DDL.
     pub(super) fn add_refresh_doubt(&mut self, job: &Job, commit_ts: CommitTs) {
         let own = (job.schema_name.clone(), job.table_name.clone());

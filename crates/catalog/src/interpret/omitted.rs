@@ -10,7 +10,7 @@ pub struct Omitted {
 }
 
 impl Omitted {
-    /// Creates the lists from table ids and job ids, in any order.
+    /// Creates the lists from table IDs and job IDs, in any order.
     pub fn new(mut tables: Vec<i64>, mut jobs: Vec<i64>) -> Self {
         tables.sort_unstable();
         jobs.sort_unstable();

@@ -13,7 +13,7 @@ impl Interpreter {
         self.omitted = omitted;
     }
 
-    /// Adds the history of a table that was left out so far. This is for callers that interpret no
+    /// Adds the history of a previously omitted table. This is for callers that do not interpret
     /// DDLs. Unlike [`Interpreter::add_schema_objects`], it does not visit the other tables.
     ///
     /// # Errors

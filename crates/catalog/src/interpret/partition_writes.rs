@@ -1,19 +1,20 @@
-//! Handles the rows that are written while a DDL changes partitions. A binlog does not name the
-//! partition of a row.
+//! Handles rows that are written concurrently with a partition DDL. A binlog does not identify a
+//! row's partition, so it must be computed from the row's values.
 //!
-//! While such a job runs, some transactions see the old partitions, and others the new ones. The
-//! schema version in a binlog does not tell which. See `GetPrewriteValue` in
+//! While such a job runs, some transactions see the old partitions and others the new ones, and a
+//! binlog's schema version does not show which. See `GetPrewriteValue` in
 //! <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>:
 //!
-//! - A transaction's binlog has the schema version of its start. But the transaction uses the
-//!   newest definition of each table when it first touches that table:
+//! - A transaction's binlog carries the schema version at its start, but the transaction uses the
+//!   definition of each table that is current when it first accesses that table:
 //!   <https://docs.pingcap.com/tidb/v7.5/metadata-lock>.
-//! - An autocommit statement's binlog has the version at its first change. But the statement may
-//!   have been planned with the previous version.
+//! - An autocommit statement's binlog carries the version at its first change, but the statement
+//!   may have been planned with the previous version.
 //!
 //! A partition is *lost* if the job drops, truncates or exchanges it. A row that maps to a lost
-//! partition and commits during the job puts its table in doubt. Later rows are safe, because the
-//! job waits for all transactions that see the old partitions.
+//! partition and commits during the job makes its table suspect, unless the row was certainly
+//! deleted with the partition. Later rows are safe, because the job waits for all transactions that
+//! see the old partitions.
 
 use binlog_types::{CommitTs, DoubtCause, JobId, TableId};
 
@@ -44,8 +45,9 @@ fn old_image(change: &ChangeKind) -> Option<&Row> {
 }
 
 impl Interpreter {
-    /// Removes the images of a change that were deleted with their partition. Returns `None` if no
-    /// image is left. Also records the write, and adds a doubt if the row's partition is uncertain.
+    /// Removes the images of a change that were deleted with their partition, and returns `None` if
+    /// none remains. Also records the write, and flags the table as suspect if the row's partition
+    /// is uncertain.
     pub(super) fn discard_lost_rows(
         &mut self,
         table: &TableRef,
@@ -81,8 +83,8 @@ impl Interpreter {
     /// Whether a job, which has already taken effect, was still running at `commit_ts`.
     fn is_running(&self, job: &Job, commit_ts: CommitTs) -> bool {
         match self.history.job(JobId(job.id)) {
-            // Only a captured transaction can share its commit_ts with the job's end, and the
-            // capture has left out its lost rows.
+            // Only in capture mode can a transaction share its commit_ts with the job's end, and
+            // there the pump has already omitted its lost rows.
             Some(Ok(ended)) => commit_ts.raw() < ended.finished_ts,
             _ => self.early.moved.contains(&JobId(job.id)),
         }
@@ -103,11 +105,11 @@ impl Interpreter {
             plan.partitioning.as_ref().is_some_and(|now| now.partition_of(row).is_some())
         };
         let new_rows = &mut self.partition_writes.0.entry(table.table.id).or_default().new_rows;
-        // If the old image was not written since the job took effect, it exists only in a lost
-        // partition. So the writer saw the old partitions.
+        // If the before image was not written since the job took effect, it exists only in a lost
+        // partition, so the writer must have seen the old partitions.
         let changes_lost_row = old_image(&change)
             .is_some_and(|row| loss.covers(row) && !new_rows.contains(&value_of(row)));
-        // A reader that has started during the job does not know all rows written since then.
+        // A consumer that started during the job has not seen all rows written since the job began.
         let has_missed_writes =
             self.early.after.is_some_and(|after| after.raw() > loss.job.run_start_ts);
         let may_be_new_row = has_missed_writes
@@ -137,8 +139,7 @@ impl Interpreter {
         }
     }
 
-    /// Adds a doubt for a partitioned table. If `job` is an exchange, also adds one for the other
-    /// table.
+    /// Flags a partitioned table as suspect. If `job` is an exchange, also flags the other table.
     fn add_partition_doubts(&mut self, table: &TableRef, job: &Job, commit_ts: CommitTs) {
         let others = self.history.derived(JobId(job.id)).iter();
         let others: Vec<TableRef> =
@@ -155,11 +156,11 @@ impl Interpreter {
         }
     }
 
-    /// Adds doubts for the tables that concurrent writes may have made inconsistent during `job`.
-    /// Call this for each DDL that the interpreter returns.
+    /// Flags the tables that concurrent writes may have made inconsistent during `job`. Call this
+    /// for each DDL that the interpreter returns.
     pub(super) fn check_writes_during(&mut self, job: &Job, ddl: &Ddl) {
-        // Tell TiDB's binlogs from captured records. A captured job ends exactly at its record,
-        // while a binlog comes before the job's end. A moved job may have no end yet.
+        // Distinguish TiDB's binlogs from captured records: a captured job ends exactly at its
+        // record, whereas a binlog precedes the job's end. A moved job may not have ended yet.
         let is_binlog =
             ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
         self.check_writes_before_reorganization(job, ddl.commit_ts);
@@ -184,7 +185,7 @@ impl Interpreter {
     }
 
     /// Whether a row that precedes the DDL in the stream may have gone into the new partitions. The
-    /// DDL would then delete the row in the destination, although the source still has it.
+    /// DDL would then delete the row downstream, although it still exists upstream.
     fn may_have_written_new_partitions(
         &self,
         job: &Job,
@@ -192,8 +193,7 @@ impl Interpreter {
         after: &TableRef,
     ) -> bool {
         let writes = self.partition_writes.0.get(&after.table.id);
-        // A reader does not know the writes before its start. They may have gone into any
-        // partition.
+        // A consumer has not seen the writes before its start, so they may be in any partition.
         let is_during_job = |last_write: Option<CommitTs>| {
             last_write.max(self.early.after).is_some_and(|at| at.raw() > job.run_start_ts)
         };
@@ -231,9 +231,10 @@ impl Interpreter {
         }
     }
 
-    /// The same for a write under the id `id`, if the history has the job or its marker. A reader
-    /// may start after the job's record or stop before it, and until the job ends, there are
-    /// transactions that write to both sets of partitions.
+    /// Flags a keyless table if a write under the ID `id` falls into a reorganization whose job or
+    /// marker is in the history. Checking at the job's record is not enough, because a consumer may
+    /// start after that record or stop before it, and transactions write to both sets of partitions
+    /// until the job ends.
     pub(super) fn check_write_during_reorganization(
         &mut self,
         id: TableId,

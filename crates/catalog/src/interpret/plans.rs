@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::row::{Partitioning, Plan};
 use crate::{Error, SchemaHistory, Table};
 
-/// The plans for decoding rows, by table id. A table has one for each schema version that is still
+/// The plans for decoding rows, by table ID. A table has one for each schema version that is still
 /// in use.
 #[derive(Debug, Default)]
 pub(super) struct Plans {

@@ -9,11 +9,11 @@ pub(super) struct PartitionWrites(pub(super) HashMap<TableId, TableWrites>);
 
 #[derive(Debug, Default)]
 pub(super) struct TableWrites {
-    /// When the table last got changes.
+    /// The commit_ts of the last write to the table.
     pub(super) last: CommitTs,
-    /// Whether that write was known to fall into a reorganization, so that its table is flagged.
+    /// Whether that write was known to fall into a reorganization, and has already been checked.
     pub(super) is_last_checked: bool,
-    /// When each partition last got a new or changed row, by its id.
+    /// The commit_ts of the last insert or update in each partition, keyed by partition ID.
     pub(super) last_by_partition: HashMap<i64, CommitTs>,
     /// The partitioning values of the rows that went into the replacements of lost partitions
     /// during the last job.

@@ -1,8 +1,8 @@
-//! Follows the schema versions that a pump has [marked](SchemaMarker), because no finished job
+//! Applies the schema versions that a pump has [marked](SchemaMarker) because no finished job
 //! explains them.
 //!
-//! A reload has no record of its own, so it takes effect before the first record of its version.
-//! No DDL can reproduce it downstream, so the tables whose rows it may affect are flagged.
+//! A reload has no record of its own, so it takes effect before the first record of its version. No
+//! DDL can reproduce it downstream, so the tables whose rows it may affect are flagged as suspect.
 
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ impl Interpreter {
         }
     }
 
-    /// A table as the history has it at `version`. `None` for views, sequences and system tables.
+    /// The table's definition at `version`. `None` for views, sequences and system tables.
     fn user_table_at(&self, id: TableId, version: SchemaVersion) -> Option<TableRef> {
         let next = SchemaVersion(version.0 + 1);
         let (parent_id, table) = self.history.table_before(id, next)?;
@@ -122,7 +122,7 @@ fn has_same_rows(a: &TableRef, b: &TableRef) -> bool {
         let columns = Vec::from_iter(table.columns.iter().filter(|c| c.is_visible()).map(column));
         let unique = table.indexes.iter().filter(|index| index.unique && index.public);
         let unique = Vec::from_iter(unique.map(|index| index.id));
-        // A rolled-back PARTITION BY leaves a placeholder in TiDB 7.5.0, whose id is the table's.
+        // A rolled-back PARTITION BY leaves a placeholder in TiDB 7.5.0, whose ID is the table's.
         let mut partitions = partition_ids(&table.json);
         partitions.retain(|id| *id != table.id.0);
         (Arc::clone(schema), table.name.clone(), columns, unique, partitions)

@@ -1,29 +1,29 @@
-//! Remarks: information from the stream that is not an event.
+//! Out-of-band information (*remarks*) that the interpreter reports in addition to events.
 
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId};
 
 use crate::TableRef;
 
-/// The doubts and sequence values that the interpreter has collected.
+/// The suspect tables and sequence values that the interpreter has collected.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Remarks {
-    /// The tables that may differ from the source.
+    /// The suspect tables, which may be inconsistent with the upstream.
     pub doubts: Vec<Doubt>,
     /// The values that sequences have reached, in the order of the stream.
     pub sequences: Vec<SequenceValue>,
-    /// The tables whose TTL deletes rows without a binlog. A stream names each one once.
+    /// The tables whose TTL deletes rows without a binlog. Each is reported once per stream.
     pub tables_with_ttl: Vec<TableRef>,
-    /// The doubts that matter only in a database that keeps following the source's DDLs.
+    /// The suspect-table flags that matter only for a replica that keeps applying upstream DDLs.
     #[doc(hidden)]
     pub replica_doubts: Vec<Doubt>,
     /// The returned DDLs that were already running at the stream's start. A backup or a restore
-    /// that ends there may have their result.
+    /// that ends at that position may already include their result.
     #[doc(hidden)]
     pub jobs_across_start: Vec<JobId>,
 }
 
-/// The last value of a sequence that TiDB may have handed out.
+/// The highest value of a sequence that TiDB may have allocated.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct SequenceValue {
@@ -45,7 +45,7 @@ impl Remarks {
         self.jobs_across_start.append(&mut later.jobs_across_start);
     }
 
-    /// Removes the remarks of the records above `position`.
+    /// Removes the suspect-table flags and sequence values that come from records after `position`.
     pub fn truncate(&mut self, position: CommitTs) {
         self.doubts.retain(|doubt| doubt.since <= position);
         self.replica_doubts.retain(|doubt| doubt.since <= position);
@@ -53,7 +53,7 @@ impl Remarks {
     }
 }
 
-/// Makes a doubt about a table.
+/// Creates a flag that marks `table` as suspect from `since` onward.
 pub fn doubt_about(
     table: &TableRef,
     since: CommitTs,

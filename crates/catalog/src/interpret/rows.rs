@@ -66,7 +66,7 @@ impl Interpreter {
         Ok(changes)
     }
 
-    /// Returns the current table for the table id `id`, and the plan for decoding its rows. Returns
+    /// Returns the current table for the table ID `id`, and the plan for decoding its rows. Returns
     /// `None` if the rows are skipped or filtered out. `rows` is added to `skipped_rows` if a user
     /// table was dropped or truncated.
     pub(super) fn plan(
@@ -109,7 +109,7 @@ impl Interpreter {
         Ok(Some((table, plan)))
     }
 
-    /// Resolves the table id of a row to the current table; `None` for dropped and internal tables.
+    /// Resolves the table ID of a row to the current table; `None` for dropped and internal tables.
     pub(super) fn current_table(
         &mut self,
         commit_ts: CommitTs,
@@ -122,7 +122,7 @@ impl Interpreter {
         }
         if state.is_removed(id) {
             let Some(new) = self.history.successor(id, state.version) else { return Ok(None) };
-            // A caller that loads only the tables it meets may not have met the new id.
+            // A caller that loads tables lazily may not have loaded the new ID yet.
             if !state.knows(new) {
                 let position = state.version;
                 state.add_table(&self.history, new, |version, _| version <= position);

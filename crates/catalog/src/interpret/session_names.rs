@@ -39,7 +39,7 @@ fn resolve_names(ddl: &mut Ddl, state: &State) {
         ddl.changes.as_slice()
         && view.table.kind == TableKind::View
     {
-        // TiDB finds a table in any letter case, but MySQL does not.
+        // TiDB resolves table names case-insensitively, but MySQL does not.
         let spelling = |database: &str, table: &str| {
             let mut named = state.tables_named(table);
             match named.find(|found| found.schema.is_same_name(database)) {
@@ -66,12 +66,12 @@ fn restore_backslashes(ddl: &mut Ddl) {
     }
 }
 
-/// Qualifies the table names that refer to another database than the DDL's own. Returns `None` if
+/// Qualifies the table names that refer to a database other than the DDL's own. Returns `None` if
 /// the text needs no change.
 fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
     let mut cursor = Cursor::new(&words);
-    // Each place of a table's name in the text, with the table that it stands for.
+    // The position of each table name in the text, with the table that it refers to.
     let names: Vec<(Cursor<'_>, TableRef)> = match ddl.changes.as_slice() {
         [SchemaChange::ExchangePartition { partitioned, plain }] => {
             let places = std::iter::from_fn(|| cursor.skip_past("table").then_some(cursor));
@@ -108,7 +108,7 @@ fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     (text != ddl.query).then_some(text)
 }
 
-/// Reads a name. With `ANSI_QUOTES`, it may stand in double quotes.
+/// Parses an identifier, which may be double-quoted under `ANSI_QUOTES`.
 fn name_of(token: &Token<'_>) -> Option<String> {
     let quoted = || Some(token.text.strip_prefix('"')?.strip_suffix('"')?.replace("\"\"", "\""));
     token.name().or_else(quoted)
@@ -132,9 +132,9 @@ fn has_same_shape(a: &Table, b: &Table) -> bool {
     columns(a) == columns(b) && indexes(a) == indexes(b) && a.partitioned == b.partitioned
 }
 
-/// Replaces the query of a view by the one that TiDB has stored, if the text depends on the
-/// session: on its database, or on how its `sql_mode` reads `"` and `||`. The stored query has
-/// neither dependence.
+/// Replaces the query of a view with the one that TiDB has stored, if the text depends on the
+/// session's database, or on how its `sql_mode` interprets `"` and `||`. The stored query depends
+/// on neither.
 fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> {
     let query = stored_query(&view.table)?;
     let uses_session = takes_database_from_session(words, view);

@@ -18,14 +18,14 @@ pub(super) struct State {
     pub(super) version: SchemaVersion,
     databases: HashMap<i64, (Arc<Database>, Arc<str>)>,
     tables: HashMap<TableId, (i64, Arc<PackedTable>)>,
-    /// An index of the tables by the id of their database.
+    /// An index of the tables by the ID of their database.
     by_database: BTreeSet<(i64, TableId)>,
     /// An index of the tables by [`name_hash`].
     by_name: BTreeSet<(i64, TableId)>,
-    /// The ids that tables no longer have.
+    /// The IDs that are no longer in use, because their table was dropped or got a new ID.
     removed: HashSet<TableId>,
     /// Tables that had an index drop in progress when the stream started, with the schema version
-    /// of the drop's last step. Whether the destination has dropped the index is unknown.
+    /// of the drop's last step. It is unknown whether the downstream has dropped the index.
     unconfirmed_drop: HashMap<TableId, SchemaVersion>,
 }
 
@@ -57,8 +57,8 @@ impl State {
                 state.put_database(Arc::clone(database));
             }
         }
-        // TiDB creates the database `mysql` without a DDL job. So a history that was built from jobs
-        // lacks it, or has it only from the version of a reload.
+        // TiDB creates the `mysql` database without a DDL job, so a history built from jobs either
+        // does not contain it, or contains it only from the version of a reload.
         let stored = history.database_before(1, SchemaVersion(i64::MAX));
         let is_system = stored.map_or(!history.has_database(1), |found| found.name == "mysql");
         if is_system && !state.databases.contains_key(&1) {
@@ -178,7 +178,7 @@ impl State {
         self.removed.insert(id);
     }
 
-    /// Whether a table has this id, or had it.
+    /// Whether a table has this ID, or had it.
     pub(super) fn knows(&self, id: TableId) -> bool {
         self.tables.contains_key(&id) || self.is_removed(id)
     }

@@ -1,4 +1,4 @@
-//! Lets a reader go on without the rows that cannot be decoded.
+//! Lets a consumer skip rows that cannot be decoded, instead of failing.
 
 use binlog_types::{Doubt, DoubtCause, TableId};
 
@@ -7,27 +7,28 @@ use super::remarks::doubt_about;
 use crate::Error;
 
 impl Interpreter {
-    /// Makes rows that cannot be decoded a doubt with [`DoubtCause::MissingRows`], instead of an
-    /// error. The interpreter raises no other doubt with this cause.
+    /// Makes undecodable rows flag their table as suspect with [`DoubtCause::MissingRows`], instead
+    /// of causing an error. The interpreter uses this cause for nothing else.
     #[doc(hidden)]
     pub fn pass_undecodable_rows(&mut self) {
         self.passes_undecodable_rows = true;
     }
 
-    /// Takes the rows of a table that the history lacks for undecodable. Returns false if they are
-    /// an error all the same.
+    /// Stops waiting for a table that is missing from the history, and treats its rows as
+    /// undecodable. Returns false if they remain an error.
     #[doc(hidden)]
     pub fn give_up_table(&mut self, id: TableId) -> bool {
         self.passes_undecodable_rows && self.given_up_tables.insert(id)
     }
 
-    /// Turns an error about the rows of the table `id` into a doubt, if the caller allows that.
+    /// Converts an error about the rows of table `id` into a suspect-table flag, if that is
+    /// enabled.
     pub(super) fn pass_rows(&mut self, id: TableId, error: Error) -> Result<(), Error> {
         if !self.passes_undecodable_rows {
             return Err(error);
         }
         let table = self.state.as_ref().and_then(|state| state.table(id));
-        // The reason leaves the error out, because that may show values.
+        // The reason omits the error, which may contain row values.
         let doubt = match (&error, table) {
             (Error::Record { commit_ts, .. }, Some(table)) => {
                 let reason = "some of its rows cannot be decoded (see the log)";

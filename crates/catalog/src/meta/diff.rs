@@ -7,18 +7,18 @@ use super::job_type;
 use super::json_keys::lower_keys;
 use crate::Error;
 
-/// The ids of the objects that a schema version changed.
+/// The IDs of the objects that a schema version changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaDiff {
     /// The schema version.
     pub version: SchemaVersion,
     /// TiDB's number for the kind of DDL job.
     pub action: u8,
-    /// The database's id.
+    /// The database's ID.
     pub schema_id: i64,
-    /// The table's new id.
+    /// The table's new ID.
     pub table_id: TableId,
-    /// The table's old id; 0 if it is unchanged.
+    /// The table's old ID; 0 if it is unchanged.
     pub old_table_id: TableId,
     /// The table's old database; 0 if it is unchanged.
     pub old_schema_id: i64,
@@ -77,8 +77,9 @@ pub fn parse_diff(json: &[u8]) -> Result<SchemaDiff, Error> {
     })
 }
 
-/// Whether only a reload of the whole schema shows what this diff has changed. That is so if the
-/// diff or its job type is unknown, or if TiDB itself asks for a reload, as after FLASHBACK CLUSTER:
+/// Whether the changes of this diff can be determined only by reloading the whole schema. This is
+/// the case if the diff cannot be parsed, its job type is unknown, or TiDB itself requests a
+/// reload, as after FLASHBACK CLUSTER:
 /// <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/schema_version.go#L281>.
 pub fn requires_reload(json: &[u8]) -> bool {
     !serde_json::from_slice::<Diff>(&lower_keys(json))

@@ -1,8 +1,8 @@
 //! Marks DDL jobs whose result becomes visible before the job ends.
 //!
-//! TiDB sends the binlog of a DDL with its last step. So a pump that follows the schema marks the
-//! earlier versions at which the job was in effect. The mark is an extra field in the version's
-//! list of enforced indexes, which older readers ignore.
+//! TiDB sends the binlog of a DDL only with its last step, so a pump that follows the schema marks
+//! the earlier versions at which the job was already in effect. The mark is an extra field in the
+//! version's list of enforced indexes, which older consumers ignore.
 
 use binlog_proto::store::SchemaObject;
 use binlog_types::SchemaVersion;
@@ -18,7 +18,7 @@ use crate::Error;
 const JOB: &str = "job_in_effect";
 
 /// Whether a schema diff with this action may belong to a job that takes effect before its end. The
-/// list includes the possible parts of a multi-part ALTER, because each part writes its own action
+/// list includes the possible sub-jobs of a multi-clause ALTER, because each writes its own action
 /// into the diff.
 pub fn may_be_in_effect(action: u8) -> bool {
     matches!(action, DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION | MULTI_SCHEMA_CHANGE)
@@ -53,8 +53,8 @@ impl JobStep {
             DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION => {
                 diff.action == self.job_type && self.last_version() != Some(diff.version)
             }
-            // All parts take effect in one step. Before that step, no part ends and no drop creates
-            // a version. So either event proves that the step has happened.
+            // All sub-jobs take effect in one step. Before that step, no sub-job ends and no drop
+            // creates a version, so either event proves that the step has happened.
             MULTI_SCHEMA_CHANGE => {
                 let parts =
                     self.multi_schema_info.iter().flat_map(|info| info.sub_jobs.iter().flatten());
@@ -67,19 +67,19 @@ impl JobStep {
         }
     }
 
-    /// The version that the job has ended with. `None` while it runs.
+    /// The job's final schema version. `None` while it is running.
     pub fn last_version(&self) -> Option<SchemaVersion> {
         let version = self.result_field("schemaversion")?.as_i64()?;
         (version > 0).then_some(SchemaVersion(version))
     }
 
-    /// The JSON of the table that the job has made. `None` while it runs.
+    /// The JSON of the table that the job produced. `None` while it is running.
     pub fn last_table(&self) -> Option<bytes::Bytes> {
         self.result_field("tableinfo").as_ref().map(canonical_json)
     }
 
     fn result_field(&self, name: &str) -> Option<Value> {
-        // Each part of an ALTER writes its own result into the running job. See `ToProxyJob` in
+        // Each sub-job of an ALTER writes its own result into the running job. See `ToProxyJob` in
         // <https://github.com/pingcap/tidb/blob/ad01574a71b3/parser/model/ddl.go>.
         if !self.is_done() {
             return None;

@@ -35,8 +35,8 @@ impl EnforcedIndexes {
             .map_err(|source| Error::Json { what: "list of enforced indexes".to_owned(), source })
     }
 
-    /// Whether the index is still enforced. Matches by id or by name, because changing a column's
-    /// type changes the index's id, and renaming the index changes its name.
+    /// Whether the index is still enforced. Matches by ID or by name, because changing a column's
+    /// type changes the index's ID, and renaming the index changes its name.
     pub(crate) fn contains(&self, index: &Index) -> bool {
         self.unique.iter().any(|u| u.id == index.id || u.name.is_same_name(&index.name))
     }
@@ -65,7 +65,7 @@ pub fn enforced_indexes_object(table: &SchemaObject) -> Result<SchemaObject, Err
     let enforced = info.indexes.iter().filter(|index| index.unique && index.public);
     let unique =
         enforced.map(|index| EnforcedIndex { id: index.id, name: index.name.clone() }).collect();
-    // Serialising numbers and strings cannot fail.
+    // Serializing numbers and strings cannot fail.
     let json = serde_json::to_vec(&EnforcedIndexes { unique }).unwrap_or_default();
     let kind = ObjectKind::EnforcedIndexes as i32;
     Ok(SchemaObject { kind, dropped: false, json: json.into(), ..table.clone() })

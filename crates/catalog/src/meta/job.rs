@@ -17,23 +17,23 @@ const SYNCED: i64 = 6;
 /// history.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// The job's id.
+    /// The job's ID.
     pub id: i64,
     /// TiDB's number for the kind of job, see [`job_type`](super::job_type).
     pub job_type: u8,
-    /// The database's id; for a rename, the new one.
+    /// The database's ID; for a rename, the new one.
     pub schema_id: i64,
-    /// The table's id; if the job changes the id, the old one.
+    /// The table's ID; if the job changes the ID, the old one.
     pub table_id: i64,
     /// The database's name.
     pub schema_name: String,
     /// The statement as the user wrote it.
     pub query: String,
-    /// The schema version that the job made; 0 if none.
+    /// The schema version that the job created; 0 if none.
     pub version: SchemaVersion,
-    /// Whether the job completed, and was not cancelled or rolled back.
+    /// Whether the job completed, and was not canceled or rolled back.
     pub done: bool,
-    /// Whether the job changed the schema: it completed and made a schema version.
+    /// Whether the job changed the schema: it completed and created a schema version.
     pub effective: bool,
     /// The time zone of the user's session. `None` if it is UTC or unknown.
     pub zone: Option<Zone>,
@@ -55,7 +55,7 @@ pub struct Job {
     pub(crate) start_ts: u64,
     /// When TiDB began to run the job. This is later than `start_ts` if the job was queued.
     pub(crate) run_start_ts: u64,
-    /// The version of the job's own format: 2 since TiDB 8.4, and less before.
+    /// The version of the job's format: 2 since TiDB 8.4, and lower before that.
     format: i64,
 }
 
@@ -69,7 +69,7 @@ pub(crate) struct ChangedObject {
 
 impl Job {
     /// The timestamp at which the job began to run, if known. A snapshot at this timestamp includes
-    /// all earlier jobs on the same tables, and nothing of this job.
+    /// all earlier jobs on the same tables, and none of this job's changes.
     pub fn ran_after(&self) -> Option<u64> {
         (self.run_start_ts > self.start_ts).then_some(self.run_start_ts)
     }
@@ -100,12 +100,12 @@ impl Job {
         tables.map(|o| TableId(o.id))
     }
 
-    /// The table that gets the rows which are committed under the id `old` after this job has
-    /// retired that id. `None` if the job has dropped or truncated the table instead.
+    /// The table that receives rows committed under the ID `old` after this job has retired that
+    /// ID. `None` if the job dropped or truncated the table instead.
     #[doc(hidden)]
     pub fn successor_of(&self, old: TableId) -> Option<TableId> {
         use job_type::{ALTER_TABLE_PARTITIONING, EXCHANGE_TABLE_PARTITION, REMOVE_PARTITIONING};
-        // After an exchange, the plain table's old id identifies a partition of the table that the
+        // After an exchange, the plain table's old ID identifies a partition of the table that the
         // job describes.
         let keeps_rows = matches!(
             self.job_type,
@@ -114,13 +114,13 @@ impl Job {
         self.remaining_tables().next().filter(|_| keeps_rows && self.table_id == old.0)
     }
 
-    /// Whether the job has reorganized partitions in a TiDB that gives the mirror of an inserted row
-    /// a hidden row id of its own. Without a key, the mirror is then a second row in the binlog, and
-    /// may become one in TiDB. TiDB 8.5 keeps the row id: see `partitionedTableAddRecord` in
+    /// Whether the job reorganized partitions in a TiDB version that gives a mirrored insert its
+    /// own hidden row ID. In a keyless table, the mirror is then a second row in the binlog, and
+    /// may become one in TiDB. TiDB 8.5 keeps the row ID: see `partitionedTableAddRecord` in
     /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/table/tables/partition.go>.
     pub(crate) fn duplicates_keyless_rows(&self) -> bool {
         let reorganizes = job_type::reorganizes_partitions(self.job_type);
-        // A job that was cancelled before its first step has no version.
+        // A job that was canceled before its first step has no version.
         reorganizes && self.format < 2 && self.version > SchemaVersion(0)
     }
 
@@ -214,7 +214,7 @@ impl FullJob {
         match self.job.job_type {
             DROP_SCHEMA => {
                 objects.push(self.dropped(ObjectKind::Database, self.job.schema_id));
-                // Find the ids of the dropped tables. Depending on the TiDB version, they are in
+                // Find the IDs of the dropped tables. Depending on the TiDB version, they are in
                 // the first argument, the second argument, or a named argument.
                 let named =
                     self.args.as_object().and_then(|args| field(args, "all_dropped_table_ids"));
@@ -242,8 +242,8 @@ impl FullJob {
                     objects.retain(|o| (o.kind, o.id) != (object.kind, object.id));
                     objects.push(object);
                 }
-                // The job gave the table a new id (TRUNCATE, new partitioning, exchange): mark the
-                // old id as dropped.
+                // The job gave the table a new ID (TRUNCATE, new partitioning, exchange): mark the
+                // old ID as dropped.
                 let tables = || objects.iter().filter(|o| o.kind == ObjectKind::Table as i32);
                 if self.job.table_id != 0
                     && tables().count() > 0
@@ -378,7 +378,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Returns the objects that a job created, changed or dropped, and then the job itself as a schema
-/// object. A cancelled job changed none.
+/// object. A canceled job changed none.
 ///
 /// # Errors
 /// When the JSON is not a DDL job, or describes something that is not a DBInfo or TableInfo.

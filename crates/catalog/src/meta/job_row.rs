@@ -14,14 +14,14 @@ use crate::row::stored_bytes;
 use crate::sql_name::SqlName as _;
 use crate::{Error, TableFilter};
 
-/// The id of the column `job_meta` in `mysql.tidb_ddl_job`.
+/// The ID of the column `job_meta` in `mysql.tidb_ddl_job`.
 const JOB_COLUMN_ID: i64 = 5;
 /// Values of [`JobStep::schema_state`].
 const DELETE_ONLY: i32 = 1;
 const WRITE_ONLY: i32 = 2;
 const DELETE_REORGANIZATION: i32 = 4;
 const PUBLIC: i64 = 5;
-// TiDB's states of a job. 5 is *cancelled*.
+// TiDB's job states. 5 is *canceled*.
 const RUNNING: u8 = 1;
 const ROLLING_BACK: u8 = 2;
 const ROLLED_BACK: u8 = 3;
@@ -31,9 +31,9 @@ const SYNCED: u8 = 6;
 /// A DDL job after one of its steps.
 #[derive(Clone, Debug, Deserialize)]
 pub struct JobStep {
-    /// The job's id.
+    /// The job's ID.
     pub id: i64,
-    /// The id of its table. If the job changes the id, this is the old one.
+    /// The ID of its table. If the job changes the ID, this is the old one.
     #[serde(default)]
     pub table_id: i64,
     /// The state of the job's object: 5 is public, 0 is absent.
@@ -72,21 +72,21 @@ pub(super) struct MultiSchemaInfo {
     pub(super) sub_jobs: Option<Vec<SubJob>>,
 }
 
-/// One part of an ALTER.
+/// A sub-job: one clause of a multi-clause ALTER.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct SubJob {
     #[serde(rename = "type")]
     pub(super) job_type: u8,
     state: u8,
-    /// The schema version of the part's latest step. It is 0 if an earlier part shares that
+    /// The schema version of the sub-job's latest step; 0 if an earlier sub-job shares that
     /// version.
     pub(super) schema_version: i64,
     raw_args: Value,
 }
 
 impl SubJob {
-    /// Whether this part is still dropping the index with this name, as TiDB's JSON has it.
+    /// Whether this sub-job is still dropping the index `name`, given in TiDB's JSON format.
     fn drops_index(&self, name: &Value) -> bool {
         let mut names = BTreeSet::new();
         collect_names(&self.raw_args, &mut names);
@@ -126,14 +126,14 @@ impl JobStep {
         matches!(self.state, DONE | SYNCED)
     }
 
-    /// Whether readers need no later step: the job has completed, was rolled back or cancelled, or
-    /// [has truncated its partitions](Self::has_truncated_partitions).
+    /// Whether later steps are irrelevant to consumers: the job has completed, was rolled back or
+    /// canceled, or [has truncated its partitions](Self::has_truncated_partitions).
     pub fn has_ended(&self) -> bool {
         matches!(self.state, ROLLED_BACK..=SYNCED) || self.has_truncated_partitions()
     }
 
-    /// Whether this is a TRUNCATE PARTITION that still runs, but has replaced the partitions
-    /// already. The new ones take rows while the job cleans up, and it can no longer be rolled
+    /// Whether this is a TRUNCATE PARTITION that is still running, but has already replaced the
+    /// partitions. The new ones accept rows while the job cleans up, and it can no longer be rolled
     /// back.
     pub fn has_truncated_partitions(&self) -> bool {
         self.job_type == job_type::TRUNCATE_TABLE_PARTITION
@@ -141,7 +141,7 @@ impl JobStep {
             && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
     }
 
-    /// Whether a DROP PARTITION, MODIFY COLUMN or multi-part ALTER is still running, although its
+    /// Whether a DROP PARTITION, MODIFY COLUMN or multi-clause ALTER is still running, although its
     /// result is already visible. The remaining steps only remove invisible data, and cannot be
     /// rolled back. See `onDropTablePartition` and `onMultiSchemaChange` in
     /// <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
@@ -197,7 +197,8 @@ impl JobStep {
         if !is_renaming {
             return false;
         }
-        // The layout of the arguments depends on TiDB's version, so any two names count as a pair.
+        // The argument layout depends on the TiDB version, so treat any two names as a possible
+        // (database, table) pair.
         let job: Value = serde_json::from_slice(&self.json).unwrap_or_default();
         let mut names = BTreeSet::from([&*self.schema_name, &*self.table_name]);
         collect_names(&job["raw_args"], &mut names);
@@ -215,8 +216,8 @@ impl JobStep {
     /// Whether `diff` can be a step of this job.
     #[doc(hidden)]
     pub fn has_step(&self, diff: &SchemaDiff) -> bool {
-        // The job of a multi-table RENAME has the id of its last table, and the diff that of its
-        // first one. See `onRenameTables` in
+        // The job of a multi-table RENAME carries the ID of its last table, whereas the diff
+        // carries that of its first. See `onRenameTables` in
         // <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/ddl/table.go#L1058>.
         let is_renamed_with_it = self.job_type == job_type::RENAME_TABLES
             && diff.action == self.job_type
@@ -233,10 +234,10 @@ impl JobStep {
         job_type::reorganizes_partitions(self.job_type) && self.has_started() && !self.has_ended()
     }
 
-    /// The ids of the databases and tables that this job may have written so far, and other
-    /// numbers. The layout of a job's arguments depends on its type and on TiDB's version, so
-    /// every integer in them counts. The arguments of an unknown job do not count, because the
-    /// objects that it changes must be found by a reload.
+    /// A superset of the IDs of the databases and tables that this job may have written so far. The
+    /// layout of a job's arguments depends on its type and on the TiDB version, so every integer in
+    /// them is included. The arguments of an unknown job type are excluded, because a reload must
+    /// find the objects that it changes.
     pub(crate) fn involved_ids(&self) -> Vec<i64> {
         let mut ids = Vec::new();
         if !self.has_started() || self.job_type == job_type::FLASHBACK_CLUSTER {
@@ -248,7 +249,7 @@ impl JobStep {
             collect_integers(&job["raw_args"], &mut ids);
             collect_integers(&job["binlog"]["TableInfo"]["id"], &mut ids);
         }
-        // 0 stands for no object, such as the parent of a database.
+        // 0 means no object, as in the parent ID of a database.
         ids.retain(|id| *id > 0);
         ids
     }
@@ -265,7 +266,7 @@ impl JobStep {
             job_type::RENAME_TABLES | job_type::EXCHANGE_TABLE_PARTITION => true,
             _ if self.table_id == 0 => self.schema_name.is_same_name(&table.schema),
             _ if self.table_id == table.table.id.0 => true,
-            // TRUNCATE gives the table another id than the job has.
+            // After TRUNCATE, the table's ID differs from the job's, so compare by name.
             _ => {
                 self.table_name.is_same_name(&table.table.name)
                     && (self.schema_name.is_empty() || self.schema_name.is_same_name(&table.schema))
@@ -301,9 +302,9 @@ impl JobStep {
         Self::parse(canonical_json(&job.into()))
     }
 
-    /// A part that rewrites a column makes its indexes public again, even if an earlier part has
-    /// begun to drop one. See `replaceOldIndexes` in
-    /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/column.go>.
+    /// Removes the indexes that sub-jobs are dropping. A sub-job that rewrites a column makes its
+    /// indexes public again, even if an earlier sub-job has begun to drop one. See
+    /// `replaceOldIndexes` in <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/column.go>.
     fn remove_dropped_indexes(&self, table: &mut Value) {
         let Some(indexes) = table.get_mut("index_info").and_then(Value::as_array_mut) else {
             return;
@@ -363,7 +364,7 @@ fn elements<'a>(
     object.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
 }
 
-/// Sets the moment at which a job finished. In the job table, it is still 0.
+/// Sets a job's finish timestamp, which is still 0 in the job table.
 ///
 /// # Errors
 /// When the bytes are not JSON.

@@ -80,9 +80,9 @@ pub const REMOVE_PARTITIONING: u8 = 72;
 /// A vector, inverted or full-text index.
 pub const ADD_COLUMNAR_INDEX: u8 = 73;
 pub const MODIFY_ENGINE_ATTRIBUTE: u8 = 74;
-/// Marks the start or the end of an import. The job's text is no statement.
+/// Marks the start or the end of an import. The job's query is not a SQL statement.
 pub const ALTER_TABLE_MODE: u8 = 75;
-/// BR has written a table into TiKV without a DDL. The job's text is no statement.
+/// BR has written a table into TiKV without a DDL. The job's query is not a SQL statement.
 pub const REFRESH_META: u8 = 76;
 pub const MODIFY_SCHEMA_READ_ONLY: u8 = 77;
 pub const ALTER_TABLE_AFFINITY: u8 = 78;

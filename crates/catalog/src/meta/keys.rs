@@ -57,7 +57,7 @@ pub fn running_jobs_range() -> (Bytes, Bytes) {
     (key(b"_r"), key(b"_s"))
 }
 
-/// Returns the id of the sequence that owns this key, or `None` for other keys. The key stores the
+/// Returns the ID of the sequence that owns this key, or `None` for other keys. The key stores the
 /// sequence's last reserved value, as decimal text.
 pub fn sequence_of_key(key: &[u8]) -> Option<i64> {
     let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
@@ -75,7 +75,7 @@ pub fn job_key(job: JobId) -> Bytes {
     hash_key(JOBS, &job.0.to_be_bytes())
 }
 
-/// The job id in a key of [`job_history_range`]; `None` for other keys.
+/// The job ID in a key of [`job_history_range`]; `None` for other keys.
 pub fn job_of_key(key: &[u8]) -> Option<JobId> {
     match MetaKey::parse(key)? {
         MetaKey::FinishedJob(id) => Some(id),
@@ -104,22 +104,22 @@ pub fn table_key(database_id: i64, table: TableId) -> Bytes {
     hash_key(format!("DB:{database_id}").as_bytes(), format!("Table:{table}").as_bytes())
 }
 
-/// The key of a table's highest reserved id, as text. `kind` is `TID`, `IID` or `TARID`:
+/// The key of a table's highest reserved ID, as text. `kind` is `TID`, `IID` or `TARID`:
 /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/meta_autoid.go>.
 pub fn counter_key(database_id: i64, kind: &str, table: TableId) -> Bytes {
     hash_key(format!("DB:{database_id}").as_bytes(), format!("{kind}:{table}").as_bytes())
 }
 
-/// What a key of the schema stands for.
+/// A parsed key of TiDB's schema metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetaKey {
-    /// The database with this id.
+    /// The database with this ID.
     Database(i64),
     /// A table.
     Table {
-        /// The id of its database.
+        /// The ID of its database.
         database: i64,
-        /// The table's id.
+        /// The table's ID.
         id: TableId,
     },
     /// The schema diff of a version.
@@ -163,7 +163,7 @@ pub(super) fn is_object_key(key: &[u8]) -> bool {
     matches!(MetaKey::parse(key), Some(MetaKey::Database(_) | MetaKey::Table { .. }))
 }
 
-/// The id of `mysql.tidb_ddl_job`.
+/// The ID of `mysql.tidb_ddl_job`.
 pub const JOB_TABLE_ID: i64 = (1 << 48) - 2;
 
 #[cfg(test)]

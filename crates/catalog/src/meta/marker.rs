@@ -1,7 +1,7 @@
-//! Markers: what a pump records about a schema version that no finished DDL job explains.
+//! Markers, which a pump records for schema versions that no finished DDL job explains.
 //!
-//! A marker is stored as a DDL job with a negative id that never completed. It therefore reaches
-//! the same readers as the objects of its version, and earlier releases ignore it.
+//! A marker is stored as a never-completed DDL job with a negative ID. It therefore reaches the
+//! same consumers as the objects of its version, and earlier releases ignore it.
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{JobId, SchemaVersion, TableId, Ts};
@@ -11,37 +11,37 @@ use serde_json::json;
 use super::parse::canonical_json;
 use crate::packed::unpack_json;
 
-/// A note about one schema version.
+/// An annotation on one schema version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SchemaMarker {
     /// The pump has reloaded the schema from TiKV, and found these objects changed.
     Reload {
-        /// The ids of the databases.
+        /// The IDs of the databases.
         databases: Vec<i64>,
-        /// The ids of the tables, views and sequences.
+        /// The IDs of the tables, views and sequences.
         tables: Vec<i64>,
     },
     /// The version is the last one of a job that is still waiting for transactions. They may write
-    /// to `tables` with the previous definitions, and only the job tells where such rows belong.
+    /// to `tables` with the previous definitions, and only the job shows where such rows belong.
     UnfinishedJob {
-        /// The job's id.
+        /// The job's ID.
         job: i64,
-        /// The old and new ids of the job's tables.
+        /// The old and new IDs of the job's tables.
         tables: Vec<i64>,
     },
     /// The version is a step of a partition reorganization that is still running.
     Reorganization {
-        /// The job's id.
+        /// The job's ID.
         job: i64,
-        /// The id of the table before the job.
+        /// The ID of the table before the job.
         table: i64,
     },
 }
 
 #[derive(Deserialize)]
 struct StoredMarker {
-    /// The name has the version of the format.
+    /// The field name includes the format version.
     marker_1: SchemaMarker,
 }
 

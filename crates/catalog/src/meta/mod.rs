@@ -42,5 +42,5 @@ pub use parse::{
 pub use running_ddl::{has_no_running_ddl, is_being_imported, reorganised_partition_ids};
 pub use write::{JobSpec, database_json, job_json, table_json};
 
-/// Table ids above this belong to tables that TiDB uses internally for DDL.
+/// Table IDs above this belong to tables that TiDB uses internally for DDL.
 pub const MAX_GLOBAL_ID: i64 = (1 << 48) - 1 - 1000;

@@ -1,16 +1,17 @@
-//! Notices: records by which a capture reports changes that have no rows, such as imports.
+//! Notices: records with which a pump in capture mode reports changes that no row carries, such as
+//! imports.
 //!
-//! A notice is a `PrewriteValue` without mutations and with extra fields. Older readers take it for
+//! A notice is a `PrewriteValue` with extra fields and no mutations, so older consumers treat it as
 //! an empty transaction.
 
 use binlog_proto::PrewriteBody;
 use binlog_types::SchemaVersion;
 use prost::Message;
 
-/// The version of the format that this program writes. A later one only adds fields.
+/// The format version that this release writes. Later versions only add fields.
 const VERSION: u32 = 1;
 
-/// What a transaction has changed besides rows of known tables.
+/// The changes of a transaction other than to the rows of known tables.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[non_exhaustive]
 pub struct Notice {
@@ -18,19 +19,19 @@ pub struct Notice {
     schema_version: i64,
     #[prost(uint32, tag = "1000")]
     version: u32,
-    /// The ids of the tables into which files are imported.
+    /// The IDs of the tables into which files are imported.
     #[prost(int64, repeated, tag = "1001")]
     pub imported_tables: Vec<i64>,
-    /// The ids of tables or partitions that received rows, but are missing in the schema.
+    /// The IDs of tables or partitions that received rows, but are missing in the schema.
     #[prost(int64, repeated, tag = "1002")]
     pub unknown_tables: Vec<i64>,
-    /// For each sequence by its id, the last value that TiDB has reserved.
+    /// The last value that TiDB has reserved for each sequence, keyed by its ID.
     #[prost(btree_map = "int64, int64", tag = "1003")]
     pub sequences: std::collections::BTreeMap<i64, i64>,
 }
 
 impl Notice {
-    /// Whether there is nothing to tell.
+    /// Whether there is nothing to report.
     pub fn is_empty(&self) -> bool {
         self.imported_tables.is_empty()
             && self.unknown_tables.is_empty()

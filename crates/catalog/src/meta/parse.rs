@@ -16,7 +16,7 @@ fn json_error(what: &str) -> impl Fn(serde_json::Error) -> Error + '_ {
     move |source| Error::Json { what: what.to_owned(), source }
 }
 
-/// Serialises JSON canonically, with sorted keys and no whitespace, so that equal contents give
+/// Serializes JSON canonically, with sorted keys and no whitespace, so that equal contents give
 /// equal bytes.
 pub(super) fn canonical_json(value: &Value) -> Bytes {
     value.to_string().into()
@@ -166,7 +166,7 @@ pub fn parse_table(json: &Bytes, version: SchemaVersion) -> Result<Table, Error>
     })
 }
 
-/// Synthesises the primary index of a table whose integer key is the row handle. TiDB stores no
+/// Synthesizes the primary index of a table whose integer key is the row handle. TiDB stores no
 /// such index.
 fn handle_index(columns: &[Column]) -> Option<Index> {
     let key = columns.iter().find(|c| c.ty.flag & flag::PRI_KEY != 0)?;
@@ -246,7 +246,7 @@ fn index(info: IndexInfo) -> Index {
     }
 }
 
-/// The ids of a table's indexes that are unique only among the rows that meet a condition.
+/// The IDs of a table's indexes that are unique only among the rows that meet a condition.
 /// [`Index::unique`] is false for them, because they identify no row.
 pub fn partial_unique_indexes(json: &[u8]) -> Vec<i64> {
     let info: Option<TableInfo> = serde_json::from_slice(&lower_keys(json)).ok();
@@ -258,7 +258,7 @@ pub fn partial_unique_indexes(json: &[u8]) -> Vec<i64> {
         .collect()
 }
 
-/// The ids of a table's partitions; empty if it is not partitioned.
+/// The IDs of a table's partitions; empty if it is not partitioned.
 pub fn partition_ids(json: &[u8]) -> Vec<i64> {
     let info: Option<TableInfo> = serde_json::from_slice(&lower_keys(json)).ok();
     let definitions =

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use super::json_keys::field;
 use super::json_types::PUBLIC;
 
-/// The ids of the partitions that a running DDL fills or empties. Their rows are copies of other
+/// The IDs of the partitions that a running DDL fills or empties. Their rows are copies of other
 /// rows, or no longer visible.
 pub fn reorganised_partition_ids(json: &[u8]) -> Vec<i64> {
     let table: Value = serde_json::from_slice(json).unwrap_or_default();

@@ -128,19 +128,19 @@ fn database_value(database: &Database) -> Value {
 /// The contents of a finished DDL job.
 #[derive(Clone, Debug, Default)]
 pub struct JobSpec<'a> {
-    /// Job id.
+    /// Job ID.
     pub id: i64,
     /// TiDB's number for the kind of job, see [`super::job_type`].
     pub job_type: u8,
-    /// Database id.
+    /// Database ID.
     pub schema_id: i64,
     /// Database name.
     pub schema_name: &'a str,
-    /// Table id; for TRUNCATE, the old one. 0 if the job has no table.
+    /// Table ID; for TRUNCATE, the old one. 0 if the job has no table.
     pub table_id: i64,
     /// The statement.
     pub query: &'a str,
-    /// The schema version that the job made.
+    /// The schema version that the job created.
     pub schema_version: i64,
     /// The start_ts of the job.
     pub start_ts: u64,

@@ -98,7 +98,7 @@ impl ColumnType {
     }
 }
 
-/// Builds a table column by column. Columns and indexes get the ids 1, 2, 3, …
+/// Builds a table column by column. Columns and indexes get the IDs 1, 2, 3, …
 #[derive(Clone, Debug)]
 pub struct TableBuilder {
     table: Table,
@@ -157,7 +157,7 @@ impl TableBuilder {
         };
         self.table.pk_is_handle = single_integer;
         self.table.is_common_handle = !single_integer;
-        // A single integer primary key is the row handle. Give its index the id 0, as `parse_table`
+        // A single integer primary key is the row handle. Give its index the ID 0, as `parse_table`
         // does.
         let id = if single_integer { 0 } else { index.id };
         self.table.indexes.insert(0, Index { id, primary: true, ..index });

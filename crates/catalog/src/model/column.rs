@@ -176,7 +176,7 @@ pub struct Column {
     pub comment: String,
 }
 
-/// A default that is the time of the insert.
+/// A default that evaluates to the time of the insert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeDefault {
     /// CURRENT_TIMESTAMP, for TIMESTAMP and DATETIME columns.
@@ -186,7 +186,7 @@ pub enum TimeDefault {
 }
 
 impl Column {
-    /// Recognises a default of CURRENT_TIMESTAMP or CURRENT_DATE; `None` for a literal value. TiDB
+    /// Recognizes a default of CURRENT_TIMESTAMP or CURRENT_DATE; `None` for a literal value. TiDB
     /// does not mark these defaults as expressions.
     pub fn time_default(&self, default: &[u8]) -> Option<TimeDefault> {
         let begins = |word: &str| {

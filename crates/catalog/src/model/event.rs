@@ -18,8 +18,9 @@ pub struct TableRef {
 
 /// The values of a row, one for each entry of `table.columns`.
 ///
-/// `None`: the row has no value for this column. The column is virtual, hidden or not public yet,
-/// or newer than the schema version of the row. On an insert, the destination uses its default.
+/// `None` means that the row has no value for the column, because the column is virtual, hidden,
+/// not public yet, or newer than the row's schema version. On an insert, the downstream uses its
+/// default.
 ///
 /// Rows may have values for stored generated columns. Sinks must not write these: see
 /// [`Column::is_writable`](crate::Column::is_writable).
@@ -59,10 +60,10 @@ pub struct Transaction {
     pub changes: Vec<RowChange>,
 }
 
-/// The place of a chunk in its transaction.
+/// The position of a chunk within its transaction.
 ///
-/// A transaction that is too large for memory arrives in several chunks, one directly after the
-/// other. Decoding it again gives the same chunks.
+/// A transaction that is too large for memory arrives as consecutive chunks. Chunk boundaries are
+/// deterministic: decoding the transaction again yields the same chunks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Chunk {
     /// Number of the transaction's row changes in earlier chunks, including filtered ones.
@@ -100,7 +101,7 @@ pub enum SchemaChange {
     /// A new table, view or sequence.
     CreateTable(TableRef),
     /// New columns, indexes, attributes or partitions, or a replaced view. The name stays the same.
-    /// The id changes only with new partitioning and for views.
+    /// The ID changes only with new partitioning and for views.
     AlterTable {
         /// The table before the change.
         before: TableRef,
@@ -117,17 +118,17 @@ pub enum SchemaChange {
     },
     /// A dropped table, view or sequence.
     DropTable(TableRef),
-    /// A truncated table. TRUNCATE changes the id.
+    /// A truncated table. TRUNCATE changes the ID.
     TruncateTable {
-        /// The table under its old id.
+        /// The table under its old ID.
         before: TableRef,
-        /// The table under its new id.
+        /// The table under its new ID.
         after: TableRef,
     },
     /// A restored table. No binlog contains the restored rows.
     RecoverTable(TableRef),
     /// `ALTER TABLE … DROP PARTITION` or `… TRUNCATE PARTITION`. No binlog contains the deleted
-    /// rows. If the destination's table is partitioned differently, the sink must find these rows
+    /// rows. If the downstream table is partitioned differently, the sink must find these rows
     /// itself.
     DropPartitions {
         /// The table before the change.
@@ -140,14 +141,14 @@ pub enum SchemaChange {
     ExchangePartition {
         /// The partitioned table.
         partitioned: TableRef,
-        /// The other table after the exchange. Its new id is the partition's old one.
+        /// The other table after the exchange. Its new ID is the partition's old one.
         plain: TableRef,
     },
 }
 
 impl SchemaChange {
-    /// The tables, views and sequences that the change concerns. A changed one appears before and
-    /// after the change.
+    /// The tables, views and sequences that the change affects. A modified one appears twice, with
+    /// its old and its new definition.
     pub fn tables(&self) -> Vec<&TableRef> {
         match self {
             SchemaChange::CreateDatabase(_) | SchemaChange::AlterDatabase { .. } => Vec::new(),
@@ -171,13 +172,13 @@ pub struct Ddl {
     pub start_ts: StartTs,
     /// The DDL's commit_ts.
     pub commit_ts: CommitTs,
-    /// The id of TiDB's DDL job; 0 for an early index drop.
+    /// The ID of TiDB's DDL job; 0 for an early index drop.
     pub job_id: JobId,
     /// TiDB's number for the kind of DDL job.
     pub job_type: u8,
     /// The default database for names in `query`.
     pub schema: String,
-    /// The schema version that the job made.
+    /// The schema version that the job created.
     pub schema_version: SchemaVersion,
     /// The statement from the binlog, as TiDB rewrote it.
     pub query: String,
@@ -186,8 +187,7 @@ pub struct Ddl {
     /// The time zone of the user's session; `None` if UTC or unknown. Column type changes use it to
     /// convert TIMESTAMPs.
     pub zone: Option<Zone>,
-    /// The schema changes. Empty if the DDL changes nothing in a destination, such as a placement
-    /// policy.
+    /// The schema changes. Empty if the DDL has no effect downstream, as with a placement policy.
     pub changes: Vec<SchemaChange>,
     /// Whether this is an early index drop, which has no record of its own. It drops unique indexes
     /// that TiDB no longer enforces, before the binlog of the real DDL arrives.
@@ -197,7 +197,7 @@ pub struct Ddl {
     pub early_index_drop: bool,
 }
 
-/// What a record does.
+/// A decoded record: a transaction or a DDL.
 #[derive(Clone, Debug, PartialEq)]
 #[allow(missing_docs, reason = "the types say it")]
 pub enum Event {

@@ -38,7 +38,7 @@ pub struct Index {
     pub comment: String,
 }
 
-/// What a table id stands for.
+/// The kind of object that a table ID refers to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TableKind {
     /// A table with rows.
@@ -53,11 +53,11 @@ pub enum TableKind {
 /// One version of a table, view or sequence.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Table {
-    /// Unique in the cluster. TRUNCATE gives the table a new id.
+    /// Unique in the cluster. TRUNCATE gives the table a new ID.
     pub id: TableId,
     /// The name as written in the DDL.
     pub name: String,
-    /// The schema version that made this definition.
+    /// The schema version that introduced this definition.
     pub version: SchemaVersion,
     /// Whether it is a table, view or sequence.
     pub kind: TableKind,
@@ -79,7 +79,7 @@ pub struct Table {
     /// Whether a column is AUTO_INCREMENT.
     pub auto_increment: bool,
     /// Whether the table is partitioned. `json` has the partitions. Rows in binlogs carry the
-    /// table's id, never a partition's.
+    /// table's ID, never a partition's.
     pub partitioned: bool,
     /// The names of its foreign keys.
     pub foreign_keys: Vec<String>,
@@ -142,7 +142,7 @@ impl Table {
         self.indexes.iter().find(|i| i.primary)
     }
 
-    /// Finds a column by name, in any case.
+    /// Finds a column by name, ignoring case.
     pub fn column(&self, name: &str) -> Option<&Column> {
         self.columns.iter().find(|c| c.name.is_same_name(name))
     }
@@ -159,6 +159,6 @@ pub struct Database {
     pub charset: String,
     /// Default collation.
     pub collate: String,
-    /// The schema version that made this definition.
+    /// The schema version that introduced this definition.
     pub version: SchemaVersion,
 }

@@ -155,7 +155,7 @@ impl Conversion<'_> {
 
     fn integer(&self) -> Result<i128, CodecError> {
         match self.value {
-            // Halves round to the even neighbour.
+            // Round half to even.
             Value::Float(v) => Ok(f64::from(*v).round_ties_even() as i128),
             Value::Double(v) => Ok(v.round_ties_even() as i128),
             Value::Json(json) if json.as_double().is_some() => {

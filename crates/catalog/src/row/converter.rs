@@ -1,7 +1,7 @@
-//! Converts rows as TiKV stores them into the rows of a binlog.
+//! Converts rows from TiKV's storage format to the binlog format.
 //!
-//! A stored row lacks the columns that are in its key, most NULLs, and the columns that were added
-//! after it was written. The binlog's row gets all of them.
+//! A stored row omits the columns that are in its key, most NULLs, and the columns that were added
+//! after it was written. The conversion fills in all of them.
 
 use bytes::Bytes;
 
@@ -19,7 +19,7 @@ use crate::{Column, Error, Table, Value};
 /// Converts the stored rows of one version of a table.
 #[derive(Debug)]
 pub struct RowConverter {
-    /// Sorted by id.
+    /// Sorted by ID.
     columns: Vec<StoredColumn>,
     /// For each column of a clustered key: its position in `columns`. `None` if the key has only a
     /// prefix of it.
@@ -30,9 +30,9 @@ pub struct RowConverter {
 #[derive(Debug)]
 struct StoredColumn {
     column: Column,
-    /// The id as a datum, which precedes the value in a binlog.
+    /// The ID as a datum, which precedes the value in a binlog.
     encoded_id: Vec<u8>,
-    /// The value in rows that lack the column, if known.
+    /// The value to use for rows that omit the column, if known.
     absent: Option<Datum>,
     /// The position of the new column, if a running MODIFY COLUMN has replaced this column.
     replacement: Option<usize>,
@@ -45,11 +45,11 @@ struct StoredColumn {
 pub struct ConvertedRow {
     /// The change.
     pub mutation: Mutation,
-    /// If the change is an update of a unique value: the same change as a delete and an insert.
+    /// If the change updates a unique key: the same change as a delete followed by an insert.
     pub split: Option<[Mutation; 2]>,
 }
 
-/// The memory in which rows are converted one after the other, so that they need none of their own.
+/// Reusable scratch space for row conversion, which avoids allocating for each row.
 #[derive(Debug, Default)]
 pub struct RowBuffer {
     handle: Vec<Datum>,
@@ -62,7 +62,7 @@ pub struct RowBuffer {
     new: Image,
 }
 
-/// What has happened to a row.
+/// The kind of a row change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum RowKind {
@@ -76,7 +76,7 @@ pub enum RowKind {
 pub struct BufferedRow<'a> {
     /// The kind of the change. An update can also be encoded as a delete and an insert.
     pub kind: RowKind,
-    /// Whether this is an update of a unique value.
+    /// Whether this is an update that changes a unique key.
     pub changes_unique_value: bool,
     converter: &'a RowConverter,
     buffer: &'a RowBuffer,
@@ -85,9 +85,9 @@ pub struct BufferedRow<'a> {
 impl RowConverter {
     /// Creates a converter for the rows of `table`.
     ///
-    /// If a DDL is changing the table, `before_ddl` is the table before it. Readers use that
-    /// definition until the DDL is done. So rows still get the columns that the DDL has already
-    /// removed.
+    /// If a DDL is changing the table, `before_ddl` is its definition before that DDL. Consumers
+    /// use that definition until the DDL is done, so converted rows still include the columns that
+    /// the DDL has already removed.
     pub fn new(table: &Table, before_ddl: Option<&Table>) -> Self {
         Self::of_columns(table, before_ddl, |_| true)
     }
@@ -99,7 +99,7 @@ impl RowConverter {
     ) -> Self {
         let earlier =
             before_ddl.into_iter().flat_map(|table| &table.columns).filter(|column| column.public);
-        // For equal ids, the sort keeps the earlier definition first.
+        // For equal IDs, the sort keeps the earlier definition first.
         let mut all: Vec<&Column> = earlier.chain(&table.columns).collect();
         all.retain(|column| {
             is_wanted(column) && (!column.is_generated() || column.generated_stored)
@@ -145,10 +145,10 @@ impl RowConverter {
         }
     }
 
-    /// Converts the change of a row. `handle` is the part of the row's key after `_r`.
+    /// Converts a row change. `handle` is the part of the row's key after `_r`.
     ///
-    /// Returns `None` if nothing changes that users can see. A DDL that converts a column rewrites
-    /// rows like this.
+    /// Returns `None` if no user-visible value changes, as when a DDL rewrites rows to convert a
+    /// column.
     ///
     /// # Errors
     /// When the handle or a row cannot be decoded.
@@ -263,7 +263,7 @@ impl RowConverter {
 }
 
 impl RowBuffer {
-    /// Like [`RowConverter::convert`], but lets the caller encode the row where it needs it.
+    /// Like [`RowConverter::convert`], but lets the caller encode the row into its own buffer.
     ///
     /// # Errors
     /// When the handle or a row cannot be decoded.
@@ -295,7 +295,7 @@ impl RowBuffer {
         if kind == RowKind::Update {
             let mut changes_visible_value = false;
             for (at, stored) in converter.columns.iter().enumerate() {
-                // Both halves of an update must have the same columns.
+                // Both images of an update must have the same columns.
                 match (self.old.get(at), self.new.get(at)) {
                     (old, new) if old == new => continue,
                     (None, Some(new)) => self.old.set(at, |out| out.extend_from_slice(new)),
@@ -321,7 +321,7 @@ impl BufferedRow<'_> {
         len
     }
 
-    /// Appends the row as a binlog has it. Only an update may be encoded as another `kind`.
+    /// Appends the row in the binlog format. Only an update may be encoded as a different `kind`.
     pub fn encode(&self, kind: RowKind, out: &mut Vec<u8>) {
         self.for_each_part(kind, |part| out.extend_from_slice(part));
     }

@@ -175,7 +175,7 @@ impl Plan {
     }
 }
 
-/// The hidden row id in an updated or deleted row of a binlog, if it has one.
+/// The hidden row ID in an updated or deleted row of a binlog, if it has one.
 pub(crate) fn row_id_of(bytes: &Bytes) -> Option<i64> {
     let mut reader = Reader::new(bytes.clone());
     while next_id(&mut reader).ok()?? != ROW_ID {
@@ -187,7 +187,7 @@ pub(crate) fn row_id_of(bytes: &Bytes) -> Option<i64> {
     }
 }
 
-/// The next column's id; `None` at the end of the row.
+/// The next column's ID; `None` at the end of the row.
 #[inline(always)]
 pub(super) fn next_id(reader: &mut Reader) -> Result<Option<i64>, Error> {
     match reader.peek() {

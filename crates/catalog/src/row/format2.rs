@@ -5,7 +5,7 @@
 //!    | column ids: not-null, null | end offsets | data
 //! ```
 //!
-//! Column ids are u8 and end offsets u16; in large rows, both are u32. Numbers are little-endian.
+//! Column IDs are u8 and end offsets u16; in large rows, both are u32. Numbers are little-endian.
 //! Ids are sorted within the not-null and the null group.
 
 use crate::codec::{CodecError, Datum, Reader, datum, decimal, json, put_varint};
@@ -15,7 +15,7 @@ use crate::{ColumnType, Value, tp};
 pub(crate) const FORMAT_BYTE: u8 = 0x80;
 const LARGE: u8 = 1;
 
-/// Calls `each` with the id and the data of each column. NULLs have no data.
+/// Calls `each` with the ID and the data of each column. NULLs have no data.
 pub(crate) fn for_each_column<E: From<CodecError>>(
     row: &[u8],
     mut each: impl FnMut(i64, Option<&[u8]>) -> Result<(), E>,
@@ -69,7 +69,7 @@ pub(crate) fn value_of_data(data: &[u8], ty: &ColumnType) -> Result<Value, Codec
     super::value_of(Datum::decode(&mut Reader::new(encoded.into()))?, ty)
 }
 
-/// Appends the datum that TiDB's old row format has for a column's data.
+/// Transcodes a column's data to a datum in TiDB's old row format, and appends it.
 pub(super) fn put_datum(data: &[u8], ty: &ColumnType, out: &mut Vec<u8>) -> Result<(), CodecError> {
     let mut put_with_flag = |flag: u8, len: usize| {
         out.push(flag);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::codec::{Datum, Reader};
 
-/// Encoded datums by their position. It keeps its memory from one row to the next.
+/// A row image: encoded datums by column position. Its buffers are reused from row to row.
 #[derive(Debug, Default)]
 pub(super) struct Image {
     bytes: Vec<u8>,
@@ -15,7 +15,7 @@ pub(super) struct Image {
 }
 
 impl Image {
-    /// Starts again with `count` missing datums.
+    /// Resets the image to `count` missing datums.
     pub(super) fn reset(&mut self, count: usize) {
         self.bytes.clear();
         self.datums.clear();

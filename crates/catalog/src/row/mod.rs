@@ -4,7 +4,7 @@
 //! row's handle. An update has the old row and then the new one. A delete has the old row. Inserts
 //! and deletes in row format 2 (first byte 0x80) are supported, too.
 //!
-//! `plan` maps the column ids of one table version to the columns of another, and `decode` applies
+//! `plan` maps the column IDs of one table version to the columns of another, and `decode` applies
 //! this plan to each row. Values take the fast path in `usual_form`, or else go through `convert`
 //! and `format2`. `partitioning` and `partition_loss` find the partition of a decoded row.
 //!
@@ -34,7 +34,7 @@ pub use partitioning::Partitioning;
 pub(crate) use plan::Plan;
 pub use project::Projection;
 
-/// The column id of TiDB's hidden row id.
+/// The column ID of TiDB's hidden row ID.
 pub(crate) const ROW_ID: i64 = -1;
 /// The single byte of a row without columns.
 pub(crate) const NO_COLUMNS: u8 = 0;

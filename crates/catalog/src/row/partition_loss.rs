@@ -12,7 +12,7 @@ pub(crate) struct PartitionLoss {
     pub(crate) job: Arc<Job>,
     /// The partitions before the job. `None` if the partition of a row cannot be computed.
     pub(crate) before: Option<Partitioning>,
-    /// The ids of the partitions that the table no longer has.
+    /// The IDs of the partitions that the table no longer has.
     lost: HashSet<i64>,
 }
 

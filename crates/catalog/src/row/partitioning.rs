@@ -1,4 +1,4 @@
-//! Computes the partition of a row, because a binlog does not name it.
+//! Computes the partition of a row from its values, because a binlog does not identify it.
 
 use std::collections::HashMap;
 
@@ -18,7 +18,7 @@ pub struct Partitioning {
     offset: usize,
     function: Function,
     method: Method,
-    /// The id of each partition.
+    /// The ID of each partition.
     ids: Vec<i64>,
 }
 
@@ -115,14 +115,14 @@ impl Partitioning {
         row.get(self.offset).and_then(Option::as_ref).and_then(|value| self.number(value))
     }
 
-    /// The id of the row's partition, or `None` if no partition accepts the row.
+    /// The ID of the row's partition, or `None` if no partition accepts the row.
     pub fn partition_of(&self, row: &Row) -> Option<i64> {
         let number = self.value_of(row);
         let position = match &self.method {
             // NULL is below every bound.
             Method::Range(bounds) => bounds.partition_point(|bound| Some(*bound) <= number),
             Method::List(positions) => *positions.get(&number)?,
-            // TiDB reads an unsigned number as a signed one.
+            // TiDB reinterprets an unsigned number as a signed one.
             Method::Hash => (number.unwrap_or(0) as i64)
                 .checked_rem(self.ids.len() as i64)?
                 .unsigned_abs() as usize,

@@ -1,5 +1,5 @@
-//! Plans for decoding rows written under one table version (the source) as rows of another (the
-//! target).
+//! Decoding plans, which map rows written under one table version (the source) to the columns of
+//! another (the target).
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::{Column, Error, Table, Value};
 /// The value of a column that an inserted row omits.
 #[derive(Clone, Debug)]
 pub(crate) enum Absent {
-    /// No value: the destination uses its default.
+    /// No value: the downstream uses its default.
     NoValue,
     Value(Value),
     /// The default is invalid for the column's type. Decoding fails only for rows that need the
@@ -23,7 +23,7 @@ pub(crate) enum Absent {
 /// The handle at the start of an inserted row.
 #[derive(Clone, Debug)]
 pub(crate) enum Handle {
-    /// TiDB's hidden row id, which belongs to no column.
+    /// TiDB's hidden row ID, which belongs to no column.
     RowId,
     /// The integer primary key, as its offset in the target; `None` if the target lacks the column.
     Int(Option<usize>),
@@ -35,14 +35,14 @@ pub(crate) enum Handle {
 /// Maps rows written under the definition `source` to rows of `target`, the table at this position
 /// of the stream.
 ///
-/// Columns are matched by id. Values for ids that `target` lacks are dropped. During an ADD COLUMN,
+/// Columns are matched by ID. Values for IDs that `target` lacks are dropped. During an ADD COLUMN,
 /// TiDB writes values for the new column before it is public in `source`. These values are used if
 /// `target` has the column.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) source: Arc<Table>,
     pub(crate) target: Arc<Table>,
-    /// For each column that rows may have: its id and its offset in the target. Sorted by id.
+    /// For each column that rows may have: its ID and its offset in the target. Sorted by ID.
     slots: Vec<(i64, usize)>,
     /// The expected encoding of each column of the target.
     pub(super) forms: Vec<UsualForm>,
@@ -95,8 +95,9 @@ impl Plan {
             }
         };
         let absent = target.columns.iter().map(|c| value_if_absent(c, &source)).collect();
-        // `source` can be the newer definition: an ALTER with several parts creates its last
-        // schema version before it sends its binlog. The columns that it lacks were then dropped.
+        // `source` can be the newer definition, because a multi-clause ALTER creates its last
+        // schema version before it sends its binlog. Columns missing from `source` were then
+        // dropped.
         let is_newer = |column: &Column| {
             source.version <= target.version && is_in_rows(column) && !is_public_in(&source, column)
         };
@@ -118,7 +119,7 @@ impl Plan {
         })
     }
 
-    /// Whether TiDB stores the rows under a hidden row id, and not under their primary key.
+    /// Whether TiDB stores the rows under a hidden row ID, and not under their primary key.
     pub(crate) fn has_row_ids(&self) -> bool {
         matches!(self.handle, Handle::RowId)
     }
@@ -132,8 +133,8 @@ impl Plan {
         self
     }
 
-    /// Finds a column by its id. Returns its offset in the target, and its position in `slots`.
-    /// Tries the position `hint` first, which avoids the search when a row lists its columns in id
+    /// Finds a column by its ID. Returns its offset in the target, and its position in `slots`.
+    /// Tries the position `hint` first, which avoids the search when a row lists its columns in ID
     /// order.
     #[inline]
     pub(crate) fn slot(&self, id: i64, hint: usize) -> Option<(usize, usize)> {
@@ -158,8 +159,8 @@ fn is_public_in(table: &Table, column: &Column) -> bool {
 
 fn value_if_absent(column: &Column, source: &Table) -> Absent {
     let known = is_public_in(source, column);
-    // TiDB reads the original default, also in a column that the writer did not know. The
-    // destination would fill in the present one.
+    // TiDB reads the original default, even for a column that the writer did not know about,
+    // whereas the downstream would fill in the current default.
     let has_other_default = column.default.is_some() && column.default != column.origin_default;
     if !is_in_rows(column) || !known && !has_other_default {
         return Absent::NoValue;

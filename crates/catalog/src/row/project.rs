@@ -26,8 +26,8 @@ enum Origin {
 /// Converts rows from one version of a table to a later one, using only the two definitions. Values
 /// that the database computed between the two versions cannot be reproduced.
 ///
-/// Columns are matched by id, because they may be renamed. If the id no longer exists, they are
-/// matched by name: TiDB gives a column a new id when a type change rewrites its values.
+/// Columns are matched by ID, because they may be renamed. If the ID no longer exists, they are
+/// matched by name: TiDB gives a column a new ID when a type change rewrites its values.
 #[derive(Debug)]
 pub struct Projection {
     from: Arc<Table>,
@@ -103,19 +103,19 @@ impl Projection {
                     .all(|(at, c)| matches!(c, Origin::Same(from) if *from == at))
     }
 
-    /// The old columns that the new version lacks.
+    /// The old columns that the new version no longer has.
     pub fn dropped(&self) -> impl Iterator<Item = &Column> {
         self.dropped.iter().filter_map(|at| self.from.columns.get(*at))
     }
 
-    /// The columns that the old version lacks.
+    /// The columns that were added since the old version.
     pub fn added(&self) -> impl Iterator<Item = &Column> {
         let is_added = |at: &usize| matches!(self.columns.get(*at), Some(Origin::Added(_)));
         (0..self.columns.len()).filter(is_added).filter_map(|at| self.to.columns.get(at))
     }
 
-    /// Converts a row. With `fill`, added columns get the value that existing rows got in the
-    /// source. Without `fill`, they have no value.
+    /// Converts a row. With `fill`, added columns get the value that existing rows received
+    /// upstream. Without `fill`, they have no value.
     ///
     /// # Errors
     /// When a value does not fit its column's new type.
@@ -150,7 +150,8 @@ impl Column {
         }
     }
 
-    /// TiDB saves each invalid UTF-8 byte of a default as three bytes, and reads what fits.
+    /// Truncates a binary default to the column's length. TiDB stores each invalid UTF-8 byte of a
+    /// default as three bytes, and reads back only what fits.
     pub(super) fn fitting_default<'a>(&self, raw: &'a [u8]) -> &'a [u8] {
         let is_cut = self.ty.is_bytes() && matches!(self.ty.tp, tp::STRING | tp::VARCHAR);
         let length = usize::try_from(self.ty.flen).ok().filter(|_| is_cut);

@@ -1,4 +1,4 @@
-//! Reads some columns of the rows that a scan of TiKV returns.
+//! Decodes selected columns from the rows that a TiKV scan returns.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub struct StoredRows {
 }
 
 impl StoredRows {
-    /// Reads the columns with these ids.
+    /// Creates a decoder for the columns with these IDs.
     ///
     /// # Errors
     /// When the table is invalid.
@@ -29,7 +29,7 @@ impl StoredRows {
         })
     }
 
-    /// Returns a stored row without the other columns, in TiDB's old row format.
+    /// Returns a stored row reduced to the selected columns, in TiDB's old row format.
     ///
     /// # Errors
     /// When the row cannot be decoded.
@@ -41,7 +41,7 @@ impl StoredRows {
         Ok(reduced.into())
     }
 
-    /// Returns the values, by the positions of their columns.
+    /// Returns the selected values, indexed by column position.
     ///
     /// # Errors
     /// When the row cannot be decoded.
