@@ -9,8 +9,8 @@ pub(crate) fn is_named(table: &TableRef, name: &QualifiedName) -> bool {
     name.table.is_same_name(&table.table.name) && name.database.is_same_name(&table.schema)
 }
 
-/// Encodes values so that their bytes are equal if an index takes the values for equal. `None`: one
-/// is NULL.
+/// Encodes values so that their bytes are equal whenever an index considers the values equal.
+/// Returns `None` if any of them is NULL.
 pub(crate) fn comparable_values(table: &Table, row: &Row, columns: &[String]) -> Option<Vec<u8>> {
     let mut values = Vec::new();
     for name in columns {
@@ -21,7 +21,7 @@ pub(crate) fn comparable_values(table: &Table, row: &Row, columns: &[String]) ->
     Some(values)
 }
 
-/// Encodes the values that an update of the columns at `key` leaves as they are.
+/// Encodes the values that an update of the columns at `key` leaves unchanged.
 pub(crate) fn other_values(table: &Table, row: &Row, key: &[usize]) -> Vec<u8> {
     let mut encoded = Vec::new();
     for (value, column) in row.iter().zip(&table.columns) {

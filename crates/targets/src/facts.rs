@@ -1,4 +1,4 @@
-//! All that the targets depend on, besides the binlogs.
+//! The inputs other than the binlogs that determine the targets.
 
 use std::collections::BTreeSet;
 
@@ -11,41 +11,41 @@ use binlog_undo_ddl::CopiedTable;
 
 use crate::plan::{Answer, DdlMistake, Plan, Resolution};
 
-/// Positions in [`Facts::plans`].
+/// A set of indexes into [`Facts::plans`].
 pub type PlanSet = BTreeSet<usize>;
 
 /// The input of a [`History`](crate::History).
 #[derive(Debug, Default)]
 pub struct Facts {
-    /// The plans whose mistakes all lie in the history.
+    /// The plans whose mistakes all fall within the history.
     pub plans: Vec<Plan>,
-    /// The plans whose rows are to be written.
+    /// The *own* plans: those whose rows the current command writes.
     pub own: PlanSet,
-    /// The other plans. Their mistakes and their writes count as kept.
+    /// The *settled* plans, whose history is incomplete. Their mistakes and writes count as kept.
     pub settled: Vec<Plan>,
-    /// The tables whose DDLs anybody has begun to undo.
+    /// The tables for which any command has started a DDL undo.
     pub copies: Vec<CopiedTable>,
-    /// The keys that the database enforces now.
+    /// The foreign keys that the database currently enforces.
     pub foreign_keys: Vec<ForeignKeyActions>,
-    /// The folded names of the tables to follow even without a mistake, such as parents.
+    /// The case-folded names of the tables to track even if they have no mistake, such as parents.
     pub tables: BTreeSet<QualifiedName>,
-    /// The changes come from TiKV's feed, and not from TiDB's binlogs.
+    /// The changes come from TiKV's change feed (capture mode) rather than from TiDB's binlogs.
     pub is_captured: bool,
     /// The cluster ignores the collations of its columns.
     pub compares_bytes: bool,
-    /// Memory for each sort.
+    /// The memory limits of each sort.
     pub memory: MemoryLimits,
 }
 
 impl Facts {
-    /// A settled plan that an own one has shared rows with. Without its mistakes, the targets are
-    /// no longer the same as in the earlier runs.
+    /// Returns a settled plan that has shared rows with an own plan. Without its mistakes, the
+    /// targets would differ from those of earlier runs.
     pub fn lost_plan(&self) -> Option<&str> {
         let mut shared = self.own.iter().flat_map(|own| &self.plans[*own].shared);
         shared.find(|id| self.plans.iter().all(|plan| plan.id != **id)).map(String::as_str)
     }
 
-    /// Adds the parents and the children to folded names.
+    /// Extends a set of case-folded table names with their parent and child tables.
     pub fn with_relatives(&self, tables: &BTreeSet<QualifiedName>) -> BTreeSet<QualifiedName> {
         let pairs =
             self.foreign_keys.iter().map(|one| [one.key.parent.folded(), one.key.child.folded()]);
@@ -53,7 +53,7 @@ impl Facts {
         touching.flatten().chain(tables.clone()).collect()
     }
 
-    /// The ids of the own plans, and of the plans among `plans` that count.
+    /// The IDs of the own plans, and of those in `plans` that have not been reverted.
     pub fn shared_ids(&self, plans: &PlanSet) -> BTreeSet<String> {
         let counted = plans.iter().filter(|plan| self.counts(**plan));
         counted.chain(&self.own).map(|plan| self.plans[*plan].id.clone()).collect()
@@ -85,8 +85,8 @@ impl Facts {
         !self.own.is_disjoint(plans)
     }
 
-    /// Finds the first answer to a conflict: `plans` have labels in a column, and a kept change at
-    /// `commit_ts` has written it.
+    /// Finds the first answer that applies to a conflict in a column that `plans` have labeled and
+    /// that a kept change wrote at `commit_ts`.
     pub(crate) fn resolution(
         &self,
         plans: &PlanSet,

@@ -1,12 +1,17 @@
-//! Computes the *target* of each row: its history without the mistakes. Nothing here uses a server.
-//! `docs/design/rescue.md` has the rules.
+//! Computes the *target* of each row: the result of replaying its history without the mistakes.
+//!
+//! The application keeps writing after a mistake, and several mistakes may affect the same row, so
+//! restoring before images is not enough. A rescue instead writes the difference between a row and
+//! its target, which lets rescues compose in any order. The computation accesses no server.
+//! `docs/design/rescue.md` describes the rescue, and links to the rules for targets.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! 1. `plan` says which changes are mistakes. `facts` has all plans, and what else is known.
-//! 2. `history` collects the changes, and follows their tables through DDLs.
-//! 3. `labels` gives each change its role, and sorts the changes by row.
-//! 4. `alone` replays each row, and so finds its `target`.
+//! 1. `plan` defines which changes are mistakes. All other changes are *kept*. `facts` holds all
+//!    plans and the remaining inputs. The *own* plans are those that the current command executes.
+//! 2. `history` collects the changes, and tracks their tables across DDLs.
+//! 3. `labels` assigns a role to each change, and sorts the changes by row.
+//! 4. `alone` replays each row in isolation to compute its `target`.
 //! 5. `together` checks the targets against unique keys, foreign keys and each other.
 //!
 //! [`Targets`] runs the last three steps on a [`History`].

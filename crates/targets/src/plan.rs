@@ -1,5 +1,5 @@
-//! The plan of a rescue. The database keeps it as JSON, so fields may only be added.
-//! `testdata/formats/rescue-plans-1.json` has a frozen example.
+//! The plan of a rescue. It is stored in the database as JSON, so fields may only be added.
+//! `testdata/formats/rescue-plans-1.json` is a frozen example.
 
 use std::collections::BTreeSet;
 
@@ -12,23 +12,24 @@ use sha2::{Digest as _, Sha256};
 /// Labels the changes of one incident, or of a part of it, as mistakes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// What `-revert` takes.
+    /// The ID that `-revert` accepts.
     pub id: String,
-    /// The id in the list.
+    /// The incident's ID in the list.
     pub incident: String,
-    /// No mistake is older.
+    /// A lower bound on the commit_ts of the mistakes.
     pub first: CommitTs,
-    /// The harmed tables, by their names at the time.
+    /// The damaged tables, by their names at the time.
     pub tables: BTreeSet<QualifiedName>,
-    /// The mistaken transactions. They may be too many for one row, so they are stored apart.
+    /// The mistaken transactions. They are stored separately, because they may not fit in one row.
     #[serde(skip)]
     pub transactions: BTreeSet<RecordId>,
-    /// The `transactions` outside of the user's own selection. Only the running command knows them.
+    /// The `transactions` outside the user's own selection. Not persisted, so only the running
+    /// command knows them.
     #[serde(skip)]
     pub inferred: BTreeSet<RecordId>,
-    /// The DDLs that have removed data. Mistaken inserts into a dropped table are a load.
+    /// The DDLs that removed data. Mistaken inserts into a dropped table count as a load.
     pub ddls: Vec<DdlMistake>,
-    /// `None`: all changes of the transactions are mistakes.
+    /// `None` if all changes of the transactions are mistakes.
     pub part: Option<Part>,
     /// The groups that the user has kept with `-except`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -36,19 +37,21 @@ pub struct Plan {
     /// The digest of the findings that the user has dismissed with `-dismiss`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dismissed: Option<String>,
-    /// Binlogs lack the transactions, which are the deletes of a TTL.
+    /// The transactions are TTL deletes, which are not logged in binlog mode.
     pub needs_capture: bool,
-    /// The labels no longer count. What the runs have written is still skipped.
+    /// The plan is inactive, so its labels no longer apply. The replay still skips the writes of
+    /// its runs.
     pub is_reverted: bool,
     /// Oldest first.
     pub answers: Vec<Answer>,
     /// Oldest first.
     pub runs: Vec<Run>,
-    /// The plans that have had labels in its rows. Their mistakes are a part of its history.
+    /// The plans that have labeled any of its rows. Their mistakes are part of its history.
     pub shared: BTreeSet<String>,
-    /// Its last command has left nothing.
+    /// Its last command left nothing unresolved.
     pub is_complete: bool,
-    /// All runs have committed by then. `None`: a command is at work, or was interrupted.
+    /// The timestamp by which all runs had committed, or `None` if a command is running or was
+    /// interrupted.
     pub ended_at: Option<CommitTs>,
 }
 
@@ -70,7 +73,7 @@ pub struct Part {
     pub tables: BTreeSet<QualifiedName>,
     /// The text of `-where`.
     pub condition: Option<String>,
-    /// The foreign keys among the incident's tables, when the user agreed.
+    /// The foreign keys among the incident's tables at the time the user confirmed the plan.
     pub references: Vec<Reference>,
 }
 
@@ -84,16 +87,16 @@ pub struct Reference {
     pub parent_columns: Vec<String>,
 }
 
-/// What the user has said about the conflicts in a column.
+/// The user's answer to the conflicts in a column.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Answer {
     /// `DB.TABLE.COLUMN`.
     pub column: String,
-    /// The flag.
+    /// The flag that the user gave.
     pub resolution: Resolution,
-    /// The plans that counted at the time. Other mistakes in a value make another conflict.
+    /// The plans that were active at the time. Any other mistake in a value creates a new conflict.
     pub counted: BTreeSet<String>,
-    /// The end of the command with the flag. Later changes make other conflicts.
+    /// When the command with the flag ended. Later changes create new conflicts.
     pub through: Option<CommitTs>,
 }
 
@@ -101,27 +104,28 @@ pub struct Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Resolution {
-    /// `-counters`: the kept change counts with its difference.
+    /// `-counters`: the delta of the kept change is applied to the target.
     Counter,
-    /// `-keep-newer`: the kept change counts with its new value.
+    /// `-keep-newer`: the new value of the kept change becomes the target.
     KeepNewer,
 }
 
-/// Transactions that have moved rows towards their targets.
+/// A set of rescue transactions that moved rows toward their targets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Run {
-    /// The id in their marks.
+    /// The ID in their marker rows.
     pub id: String,
-    /// The plans whose mistakes these targets have skipped.
+    /// The plans whose mistakes were skipped when computing these targets.
     pub shared: BTreeSet<String>,
-    /// It has taken the plan back.
+    /// The run reverted the plan.
     pub reverts: bool,
-    /// The targets follow from answers that 0.3.0 has not stored.
+    /// The targets depend on answers that release 0.3.0 did not store.
     pub lacks_answers: bool,
 }
 
 impl Plan {
-    /// A plan that has no mistakes yet. The same part of the same incident gets the same id.
+    /// Creates a plan with no mistakes yet. The same part of the same incident always gets the same
+    /// ID.
     pub fn new(incident: &str, first: CommitTs, part: Option<Part>) -> Self {
         let digest = part.as_ref().map(|part| format!("{:x}", Sha256::digest(part.to_string())));
         let id =
@@ -129,7 +133,8 @@ impl Plan {
         Plan { id, incident: incident.to_owned(), first, part, ..Plan::default() }
     }
 
-    /// For a plan with other transactions than its incident. The same ones get the same id.
+    /// Appends a digest of the transactions to the ID, for a plan whose transactions differ from
+    /// its incident's. The same transactions always yield the same ID.
     pub fn add_transactions_to_id(&mut self) {
         let mut digest = Sha256::new();
         for record in &self.transactions {

@@ -1,4 +1,4 @@
-//! What a row is, what it should be, and what stands in the way.
+//! A row's current state, its target state, and whatever prevents it from reaching that state.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,21 +12,21 @@ use binlog_undo::{Guard, GuardedChange};
 
 use crate::facts::PlanSet;
 
-/// A row with a key, or some equal rows without one. All images have the present columns, and are
-/// `None` while the row does not exist.
+/// One keyed row, or several identical keyless rows. All images have the current columns, and are
+/// `None` if the row does not exist at that point.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// The present definition.
+    /// The current table definition.
     pub table: TableRef,
-    /// At the end of the history.
+    /// The row at the end of the history.
     pub now: Option<Row>,
-    /// Without the mistakes. What has a conflict is as the kept change has left it.
+    /// The row without the mistakes. Values with a conflict stay as the kept change left them.
     pub wanted: Option<Row>,
-    /// Before the first mistake.
+    /// The row before the first mistake.
     pub original: Option<Row>,
-    /// After the last mistake.
+    /// The row after the last mistake.
     pub damaged: Option<Row>,
-    /// More than 1 only without a key.
+    /// The number of identical rows, which can exceed 1 only in a keyless table.
     pub copies: u64,
     /// How the row gets from `now` to `wanted`.
     pub fate: Fate,
@@ -34,21 +34,23 @@ pub struct Target {
     pub conflict: Option<Conflict>,
     /// Why a row that a mistake has deleted would be gone anyway.
     pub removal: Option<Removal>,
-    /// The rows of side tables that are needless once the row is as wanted.
+    /// The side table rows that become obsolete once the row has reached its target.
     pub old_rows: Vec<OldRow>,
-    /// The positions of the columns whose conflicts an answer has resolved.
+    /// The offsets of the columns whose conflicts were resolved by an answer.
     pub answered: Vec<usize>,
     /// The columns of `answered` that are counters.
     pub counters: Vec<usize>,
-    /// A kept change has happened to write the target.
+    /// A kept change happened to write the target value.
     pub is_reset_by_others: bool,
-    /// The columns in which that may be a counter's chance, as `DB.TABLE.COLUMN`.
+    /// The columns in which that may be a counter returning to its old value by coincidence, as
+    /// `DB.TABLE.COLUMN`.
     pub reset_numbers: BTreeSet<String>,
-    /// Why a column may be wrong although the row has its target. Each completes "These rows…".
+    /// Why a column may be wrong even though the row is at its target. Each text completes "These
+    /// rows…".
     pub stale_columns: Vec<String>,
     /// A referential action has changed `wanted`.
     pub follows_parent: bool,
-    /// A load has inserted the row, and the old table lacked it.
+    /// A load inserted the row, and the old table did not contain it.
     pub is_only_loaded: bool,
     /// One of its mistakes is among [`Plan::inferred`](crate::Plan::inferred).
     pub is_inferred: bool,
@@ -59,23 +61,24 @@ pub struct Target {
     pub(crate) past: Past,
 }
 
-/// What the check of the rows together must know of one row's history. Times are TSOs.
+/// The part of a row's history that the cross-row constraint check needs. Times are TSOs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Past {
-    /// From the first mistake until the row was last as wanted.
+    /// The interval from the first mistake until the row last returned to its target.
     pub(crate) wrong: Option<RangeInclusive<u64>>,
     /// A mistake has deleted the row, and no kept change has written it since.
     pub(crate) was_away: bool,
     /// A kept change has removed or replaced this half of an update, or the other half is kept.
     pub(crate) is_torn: bool,
-    /// The last kept change.
+    /// The commit_ts of the last kept change.
     pub(crate) written_at: u64,
     /// The row before its first kept update.
     pub(crate) before_updates: Option<Row>,
     pub(crate) deletion: Option<Deletion>,
-    /// The end of the last row that has had this key before.
+    /// The delete of the previous row with this key.
     pub(crate) predecessor: Option<Deletion>,
-    /// The target that cannot be there, and since when another row has its key.
+    /// The target that cannot be restored because another row holds its key, and the time at which
+    /// that row took it.
     pub(crate) displaced: Option<(Row, u64)>,
 }
 
@@ -83,22 +86,23 @@ pub(crate) struct Past {
 #[derive(Clone, Debug)]
 pub(crate) struct Deletion {
     pub(crate) row: Row,
-    /// Its whole transaction. The cascade misses a child that returns meanwhile.
+    /// The transaction's start_ts through its commit_ts. The cascade misses a child that is
+    /// restored during this interval.
     pub(crate) time: RangeInclusive<u64>,
-    /// The row may live on under another key.
+    /// The row may have moved to another key.
     pub(crate) may_move: bool,
 }
 
 /// What happens to a row next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It is as wanted.
+    /// It is already at its target.
     Stays,
     /// The guarded writer changes it.
     Write,
-    /// It has no history besides a DDL, so the undo of that DDL moves it out of its side table.
+    /// Its history consists only of a DDL, so the undo of that DDL moves it out of its side table.
     Move,
-    /// It cannot change.
+    /// It is blocked, and is left unchanged.
     Left(Obstacle),
 }
 
@@ -114,7 +118,7 @@ pub enum Obstacle {
     HasChild { key: String, child: String },
 }
 
-/// A kept change that does not fit the history without the mistakes.
+/// A kept change that is inconsistent with the history once the mistakes are removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum Conflict {
@@ -129,14 +133,14 @@ pub enum Conflict {
 /// A column with a conflict that an answer would resolve.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// `DB.TABLE.COLUMN`, as at the mistake.
+    /// `DB.TABLE.COLUMN`, using the names at the time of the mistake.
     pub column: String,
-    /// Otherwise only `-keep-newer` helps.
+    /// If false, only `-keep-newer` resolves the conflict.
     pub may_be_counter: bool,
 }
 
-/// Stands for a column in the question about equal rows of a table without a key. The number of
-/// copies is a counter, unless somebody has repaired it.
+/// The pseudo-column used in questions about identical rows of a keyless table. The number of
+/// copies behaves like a counter, unless it was repaired manually.
 pub fn whole_rows_of(table: &QualifiedName) -> String {
     format!("{table}.*")
 }
@@ -150,16 +154,16 @@ pub enum Removal {
     Ddl(CommitTs),
 }
 
-/// A row that waits in a side table.
+/// A row that is still in a side table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldRow {
-    /// The position in [`Facts::copies`](crate::Facts::copies).
+    /// The index into [`Facts::copies`](crate::Facts::copies).
     pub copy: usize,
-    /// Its number there.
+    /// Its row number in the side table.
     pub number: u64,
-    /// Otherwise it has only some columns of a row that the DDL has left in its table.
+    /// If false, it holds only some columns of a row that the DDL left in its table.
     pub is_whole: bool,
-    /// Nothing has refused it, or holds it back.
+    /// The row has not been rejected or held back.
     pub is_untried: bool,
 }
 
@@ -209,7 +213,7 @@ impl Target {
         images.into_iter().flatten().next().or(self.past.deletion.as_ref().map(|one| &one.row))
     }
 
-    /// Why the row is not free of its mistakes after the rescue. `None`: it is.
+    /// Why the row still contains a mistake after the rescue, or `None` if it does not.
     pub fn why_left(&self) -> Option<String> {
         match &self.fate {
             Fate::Left(obstacle) => Some(obstacle.to_string()),
@@ -217,7 +221,7 @@ impl Target {
         }
     }
 
-    /// Whether no mistake has touched the row, so that it only follows its parent's key.
+    /// Whether the row has no mistake of its own, and changes only to follow its parent's key.
     pub fn is_only_a_child(&self) -> bool {
         self.follows_parent && self.original.is_none() && self.damaged.is_none()
     }
@@ -241,7 +245,7 @@ impl Target {
     }
 }
 
-/// The positions of the writable columns in which `row` lacks a known value of `wanted`.
+/// The offsets of the writable columns in which `row` differs from a known value of `wanted`.
 pub(crate) fn differences<'a>(
     table: &'a Table,
     row: &'a Row,
@@ -260,7 +264,7 @@ pub(crate) fn is_as_wanted(table: &Table, row: Option<&Row>, wanted: Option<&Row
 }
 
 impl Obstacle {
-    /// Whether the cause may lie in another row that is left.
+    /// Whether the obstacle may merely be a consequence of another row being left unchanged.
     pub fn only_follows(&self) -> bool {
         matches!(self, Obstacle::OtherHalf | Obstacle::NoParent { .. })
     }

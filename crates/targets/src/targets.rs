@@ -12,20 +12,21 @@ use crate::target::Target;
 use crate::together::Decisions;
 use crate::{alone, labels, together};
 
-/// The rows of the own plans, and the rows of other plans that have only waited for them.
+/// The targets of the own plans' rows, and of other plans' rows that were blocked only by these.
 #[derive(Debug)]
 pub struct Targets {
-    /// What holds for whole tables.
+    /// Table-level findings.
     pub remarks: Remarks,
     labelled: LabelledChanges,
     decisions: Decisions,
 }
 
 impl Targets {
-    /// `masks` apply to the rows that an obstacle names.
+    /// Computes the targets. `masks` apply to the rows named in obstacles.
     ///
     /// # Errors
-    /// If temporary files fail, or the condition of a part does not fit its table.
+    /// If temporary files cannot be written or read, or if the condition of a part is invalid for
+    /// its table.
     pub fn of(mut history: History, masks: &Masks) -> Result<Self, Error> {
         history.foresee_definitions();
         let (mut labelled, remarks) = labels::label(history)?;
@@ -33,7 +34,7 @@ impl Targets {
         Ok(Targets { remarks, labelled, decisions })
     }
 
-    /// What the history was given.
+    /// The inputs that the history was created with.
     pub fn facts(&self) -> Arc<Facts> {
         Arc::clone(&self.labelled.facts)
     }

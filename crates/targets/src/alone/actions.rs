@@ -6,17 +6,18 @@ use super::life::{Life, Scope};
 use crate::facts::PlanSet;
 use crate::labels::key_changes::{ActiveReference, KeyEventKind, KeyValues};
 
-/// How far the actions have been applied to a row.
+/// Tracks how far the referential actions have been replayed for a row.
 #[derive(Default)]
 pub(super) struct Actions {
-    /// The first position whose actions are still to come.
+    /// The first position whose actions have not been applied yet.
     next: u64,
     /// An action has changed the target.
     pub(super) has_acted: bool,
 }
 
 impl Actions {
-    /// Applies the actions before `end` that have missed the row, because it was wrong.
+    /// Applies the actions before `end` that did not match the row because a mistake had changed or
+    /// deleted it.
     pub(super) fn catch_up(
         &mut self,
         scope: Scope<'_>,
@@ -32,7 +33,7 @@ impl Actions {
                 let is_elsewhere = now.is_none_or(|now| !refer_alike(reference, now, target));
                 let events = reference.events_of(scope.table(), target).iter();
                 let missed = events.filter(|event| {
-                    // A transaction that began before the row returned has not seen it either.
+                    // A transaction that began before the row was restored did not see it either.
                     let was_open = (event.record.start_ts.raw()..u64::MAX).contains(wrong.end());
                     (next..end).contains(&event.position) && (is_elsewhere || was_open)
                 });
@@ -49,8 +50,8 @@ impl Actions {
         }
     }
 
-    /// An action that has matched only a wrong reference is no change of the target. So this moves
-    /// it from the kept update into `now`.
+    /// An action that matched only because of a mistaken reference must not change the target. This
+    /// applies such an action to `now`, which removes it from the kept update.
     pub(super) fn skip_misdirected(
         scope: Scope<'_>,
         target: &Row,
@@ -71,8 +72,8 @@ impl Actions {
         }
     }
 
-    /// A kept change that refers to a parent by a mistaken key means that parent. Returns the plans
-    /// of these mistakes.
+    /// If a kept change refers to a parent by a mistaken key, gives the target that parent's
+    /// correct key. Returns the plans of these mistakes.
     pub(super) fn follow_misnamed(
         &mut self,
         scope: Scope<'_>,
@@ -106,7 +107,7 @@ fn refer_alike(reference: &ActiveReference, one: &Row, other: &Row) -> bool {
     reference.child_offsets.iter().all(|at| one[*at] == other[*at])
 }
 
-/// Sets some columns, and forgets the generated ones.
+/// Sets the columns at `offsets`, and marks the values of generated columns as unknown.
 pub(crate) fn assign(table: &Table, offsets: &[usize], row: &mut Row, values: &KeyValues) {
     for (value, column) in row.iter_mut().zip(&table.columns) {
         value.take_if(|_| column.is_generated());

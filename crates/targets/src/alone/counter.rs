@@ -1,4 +1,4 @@
-//! Adds the difference of a kept change to a counter.
+//! Counter arithmetic: applies the delta of a kept change to the target value.
 
 use binlog_catalog::{ColumnType, Value, tp};
 use binlog_types::CommitTs;
@@ -21,8 +21,9 @@ pub(super) fn is_flag(ty: &ColumnType) -> bool {
     ty.tp == tp::TINY && ty.flen == 1
 }
 
-/// Returns `target + new - old`. `None`: these are no exact numbers. An integer beyond 64 bits, or
-/// below an unsigned 0, becomes a decimal, because a later change may bring it back.
+/// Returns `target + new - old`, or `None` if these are not exact numbers. An integer that exceeds
+/// 64 bits, or is negative in an unsigned column, becomes a decimal, because a later change may
+/// bring it back into range.
 pub(super) fn add_difference(
     ty: &ColumnType,
     [target, old, new]: [&Option<Value>; 3],

@@ -11,17 +11,17 @@ use crate::target::{Conflict, Deletion, Fate, Past, Removal, Target, differences
 
 pub(super) struct KeyedRow<'a> {
     scope: Scope<'a>,
-    /// What the table has under the key.
+    /// The row that the table currently holds under the key.
     now: Option<Row>,
     life: Life,
-    /// Earlier rows of the key that a conflict keeps away.
+    /// Earlier rows with this key that cannot be restored because of a conflict.
     aside: Vec<Life>,
-    /// The wrong row that a kept DDL has removed. Somebody may load it again.
+    /// The damaged row that a kept DDL removed, remembered in case it is reloaded.
     removed: Option<(Row, Box<Life>)>,
     plans: PlanSet,
     links: Vec<Link>,
     is_torn: bool,
-    /// A mistake may have given this key to another row, as `SET id = id + 1` does.
+    /// A mistake may have reassigned this key to another row, as `SET id = id + 1` does.
     may_have_other_row: bool,
     actions: Actions,
     changes: u64,
@@ -46,8 +46,9 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// Adds the net change of a transaction. `links` tie it to its other halves, of which some are
-    /// kept if it `is_torn`. If its transaction `shifts_keys`, an update replaces the row by another.
+    /// Adds the net change of a transaction. `links` connect it to the other halves of a split
+    /// update, and `is_torn` means that some of those halves are kept. If `shifts_keys` is set, an
+    /// update replaces the row with a different one.
     pub(super) fn add(
         &mut self,
         mut change: Change,
@@ -66,7 +67,8 @@ impl<'a> KeyedRow<'a> {
         }
         let after = change.after.take().map(|after| self.completed(change.before.as_ref(), after));
         let may_move = !links.is_empty();
-        // One row has left the key, and another has come. Capture shows that as a plain update.
+        // One row has vacated the key and another has taken it, which capture mode reports as a
+        // plain update.
         let is_shift = links.len() > 1 || shifts_keys;
         let may_be_shift = is_shift || may_move && self.scope.facts.is_captured;
         self.may_have_other_row |= may_be_shift && change.role == Role::Mistake;
@@ -90,7 +92,7 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// Keeps a change of a row whose foreign keys have actions.
+    /// Applies a kept change to a row whose foreign keys have referential actions.
     fn keep_child(&mut self, change: &Change, after: Option<Row>, may_move: bool) {
         let KeyedRow { scope, life, now, .. } = self;
         if let (Some(target), Some(now), Some(after)) = (&life.target, now, &after) {
@@ -107,7 +109,7 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// Takes the values that an update has not changed from `now`, because its images may lack them.
+    /// Fills in the unchanged columns of an update from `now`, because its images may omit them.
     fn completed(&self, before: Option<&Row>, mut after: Row) -> Row {
         if let Some((before, now)) = before.zip(self.now.as_ref()) {
             for (at, value) in after.iter_mut().enumerate() {
@@ -119,7 +121,8 @@ impl<'a> KeyedRow<'a> {
         after
     }
 
-    /// Learns how the row was before `change`. A difference is a kept change without a binlog.
+    /// Reconciles `now` with the before image of `change`. Any difference is treated as a kept
+    /// change that is missing from the binlogs.
     fn observe(&mut self, seen: Option<&Row>, change: &Change) {
         if let Some((seen, now)) = seen.zip(self.now.as_mut()) {
             for row in [Some(now), self.life.target.as_mut(), self.life.original.as_mut()]
@@ -139,7 +142,7 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// The columns that an update to `after` changes. `None`: this is an insert or a delete.
+    /// The columns that an update to `after` changes, or `None` for an insert or a delete.
     fn changed_columns(&self, after: Option<&Row>) -> Option<Vec<usize>> {
         let (now, after) = self.now.as_ref().zip(after)?;
         Some((0..now.len()).filter(|at| now[*at] != after[*at]).collect())
@@ -149,7 +152,7 @@ impl<'a> KeyedRow<'a> {
         let columns = self.changed_columns(after);
         let life = &mut self.life;
         let facts = self.scope.facts;
-        // Other plans may have dealt with the row before.
+        // Other plans may already have repaired the row.
         let starts_anew = facts.has_own(&change.plans)
             && !facts.has_own(&self.plans)
             && self.now.is_some()
@@ -205,7 +208,8 @@ impl<'a> KeyedRow<'a> {
         self.now = after;
     }
 
-    /// Of several rows that want the key, the one that a rescue has inserted keeps it.
+    /// If several rows compete for the key, assigns it to the one that most closely matches the row
+    /// that a rescue inserted.
     fn turn_to_closest(&mut self, inserted: &Row, time: u64) {
         let distance = |life: &Life| {
             life.target.as_ref().map(|row| differences(self.scope.table(), inserted, row).count())
@@ -218,7 +222,8 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// What comes from a side table was the old row. If the history lacks that, it is news.
+    /// Handles a row or values restored from a side table. They are the state before the DDL, so
+    /// any part that the history does not contain is treated as a kept change.
     fn add_return(&mut self, mut change: Change) {
         let Some(after) = change.after.take() else { return self.keep(&change, None, false) };
         match (&change.before, &self.now) {
@@ -239,7 +244,8 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// Takes a settled rescue at its word, where it knew of all mistakes. Its rest is kept.
+    /// Accepts the values that a settled rescue wrote as the target, wherever that rescue knew of
+    /// all the mistakes. The rest of its write is treated as a kept change.
     fn accept(&mut self, change: &Change, after: Option<Row>) {
         let facts = self.scope.facts;
         let knew =
@@ -309,7 +315,8 @@ impl<'a> KeyedRow<'a> {
             self.life.past.was_away = false;
             return self.life.forget_conflicts();
         }
-        // A row that is deleted and inserted as it was has not changed, and keeps its mistakes.
+        // A row that is deleted and reinserted unchanged is still the same row, with the same
+        // mistakes.
         let is_same = |life: &Life| equals(life.past.deletion.as_ref().map(|one| &one.row));
         if self.life.target.is_none()
             && let Some(at) = self.aside.iter().rposition(is_same)
@@ -341,7 +348,7 @@ impl<'a> KeyedRow<'a> {
         if is_unwanted && may_move {
             life.add_conflict(Conflict::Moved);
         }
-        // The undo of the DDL follows such values to a new key, or discards them.
+        // The DDL undo follows such column values to a new key, or discards them.
         life.old_rows.retain(|old| old.is_whole);
         life.copied_columns.clear();
         life.is_only_loaded = false;
@@ -363,7 +370,7 @@ impl<'a> KeyedRow<'a> {
         }
     }
 
-    /// Sets the row aside, because another one takes its key.
+    /// Moves the row to `aside`, because another row takes its key.
     fn displace(&mut self, time: u64) {
         let mut life = std::mem::take(&mut self.life);
         life.add_conflict(Conflict::KeyTaken);
@@ -412,7 +419,7 @@ impl<'a> KeyedRow<'a> {
             }
         }
         for mut life in self.aside {
-            // Somebody may have made the old row of the new one.
+            // The new row may have been updated to match the old one.
             if wanted.is_some() && is_as_wanted(table, wanted.as_ref(), life.target.as_ref()) {
                 self.life.old_rows.append(&mut life.old_rows);
                 continue;

@@ -1,4 +1,4 @@
-//! Counts the copies of one row in a table without a key.
+//! Replays a row of a keyless table. The table is a multiset, so the state is a number of copies.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
@@ -20,19 +20,19 @@ fn copies_name(scope: Scope<'_>) -> String {
 #[derive(Default)]
 pub(super) struct Copies {
     row: Option<Row>,
-    /// An inserted copy. It differs from a deleted `row` if a later ALTER has cut a value.
+    /// An inserted copy. It differs from a deleted `row` if a later ALTER has truncated a value.
     inserted: Option<Row>,
-    /// How many the table lacks. Negative: it has too many.
+    /// The number of copies missing from the table. Negative if it has too many.
     missing: i64,
-    /// How many it is known to have.
+    /// The number of copies that the table is known to have.
     present: i64,
-    /// The missing ones that somebody may have put back by hand.
+    /// The missing copies that may have been reinserted manually.
     doubtful: i64,
-    /// The unwanted ones that somebody has updated.
+    /// The unwanted copies that a kept change has updated.
     moved: i64,
-    /// The loaded copies, less the copies of the old table.
+    /// The number of loaded copies minus the number of copies in the old table.
     only_loaded: i64,
-    /// The copies that a DDL has removed, and its undo has not moved back.
+    /// The copies that a DDL removed and that its undo has not moved back.
     copied: i64,
     removed: Option<(Removal, i64)>,
     old_rows: Vec<OldRow>,
@@ -41,7 +41,8 @@ pub(super) struct Copies {
     plans: PlanSet,
     links: Vec<Link>,
     past: Past,
-    /// A mistaken DDL has updated these columns, and so has made other rows of the old ones.
+    /// The columns that a mistaken DDL updated. Without a key, that turns each old row into a
+    /// different row.
     returned_columns: Vec<usize>,
 }
 
@@ -50,7 +51,7 @@ impl Copies {
         Copies { returned_columns: scope.lineage.returned_columns(), ..Copies::default() }
     }
 
-    /// Ties the rows together that differ only in returned columns.
+    /// Links the rows that differ only in `returned_columns`.
     fn link_across_ddls(&self, table: &Table) -> Option<Link> {
         let row = self.row.as_ref().filter(|_| !self.returned_columns.is_empty())?;
         let mut values = table.id.0.to_be_bytes().to_vec();
@@ -64,7 +65,8 @@ impl Copies {
         Some(BuildHasherDefault::<DefaultHasher>::new().hash_one(values))
     }
 
-    /// Call this for each change, before [`Copies::add`] gets the sum of its transaction.
+    /// Must be called for each change, before [`Copies::add`] receives the net change of its
+    /// transaction.
     pub(super) fn note(&mut self, change: &Change) {
         self.old_rows.extend(change.waiting);
         if self.inserted.is_none() {
@@ -75,7 +77,7 @@ impl Copies {
         }
     }
 
-    /// Adds a transaction that has `added` so many copies.
+    /// Adds a transaction whose net effect on the number of copies is `added`.
     pub(super) fn add(
         &mut self,
         scope: Scope<'_>,
@@ -140,7 +142,8 @@ impl Copies {
     fn keep(&mut self, added: i64, may_move: bool, answer: Option<Resolution>) {
         if added > 0 {
             self.has_kept_inserts = true;
-            // Nobody else has the rows that a DDL has removed.
+            // Only reparo has the rows that a DDL removed, so they cannot have been reinserted
+            // manually.
             let equal = added.min(self.missing - self.copied - self.doubtful).max(0);
             match answer {
                 None => self.doubtful += equal,
@@ -150,7 +153,7 @@ impl Copies {
             return;
         }
         self.doubtful = (self.doubtful + added).max(0);
-        // Copies look alike, so a delete takes an unwanted one first.
+        // Copies are indistinguishable, so a delete removes an unwanted one first.
         let unwanted = (-added).min(-self.missing).max(0);
         self.missing += unwanted;
         self.only_loaded -= unwanted;

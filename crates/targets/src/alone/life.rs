@@ -1,4 +1,5 @@
-//! The target of one row, column by column. A key may have several rows in turn.
+//! The replay state of one row (a `Life`): its target and conflicts, column by column. Several rows
+//! may hold the same key in succession, and each has its own state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +14,12 @@ use crate::labels::key_changes::ActiveReference;
 use crate::plan::Resolution;
 use crate::target::{Conflict, OldRow, Past, Question, Removal, Target, differences};
 
-/// What all rows of a table share.
+/// The context shared by all rows of a table.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'a> {
     pub(super) facts: &'a Facts,
     pub(super) lineage: &'a Lineage,
-    /// The position of `lineage` among all.
+    /// The index of `lineage` among all lineages.
     pub(super) number: usize,
     pub(super) all_references: &'a [ActiveReference],
 }
@@ -40,15 +41,16 @@ pub(super) struct Life {
     /// The plans that label an insert or a delete, and the plans that label a change of a column.
     row_plans: PlanSet,
     column_plans: BTreeMap<usize, PlanSet>,
-    /// The columns with an unresolved conflict, and what to ask if an own answer would help.
+    /// The columns with an unresolved conflict, each with a question if an answer in one of the own
+    /// plans would resolve it.
     conflicts: BTreeMap<usize, Option<Question>>,
-    /// Values that stay in the place of the target, for as long as there are conflicts.
+    /// Values that override the target for as long as there are conflicts.
     held: BTreeMap<usize, Option<Value>>,
     /// A conflict of the row as a whole.
     pub(super) conflict: Option<Conflict>,
     /// The plans whose labels have led to any of these conflicts.
     conflict_plans: PlanSet,
-    /// What a side table has had: the whole row, or these columns.
+    /// What was copied to a side table: the whole row, or only `copied_columns`.
     pub(super) is_copied: bool,
     pub(super) copied_columns: BTreeSet<usize>,
     pub(super) old_rows: Vec<OldRow>,
@@ -59,16 +61,18 @@ pub(super) struct Life {
     reset_numbers: BTreeSet<String>,
     pub(super) is_only_loaded: bool,
     answers: BTreeMap<usize, Resolution>,
-    /// The columns of `-keep-newer`, until their next mistake. The user has seen them with the
-    /// corrections of earlier rescues.
+    /// The columns answered with `-keep-newer`, until their next mistake. The values that the user
+    /// saw include the corrections of earlier rescues.
     kept_as_seen: BTreeSet<usize>,
-    /// The wrong values that further mistakes have overwritten: column, value, and target then.
+    /// The wrong values that later mistakes overwrote, as the column, the value, and the target at
+    /// that time.
     overwritten: Vec<(usize, Option<Value>, Option<Value>)>,
     pub(super) past: Past,
 }
 
 impl Life {
-    /// Notes the labels of a change of `columns`, or else of the whole row.
+    /// Records the plans that label a change of `columns`, or of the whole row if `columns` is
+    /// `None`.
     pub(super) fn add_labels(&mut self, plans: &PlanSet, columns: Option<&[usize]>) {
         self.kept_as_seen
             .retain(|at| plans.is_empty() || columns.is_some_and(|some| !some.contains(at)));
@@ -117,7 +121,7 @@ impl Life {
         }
     }
 
-    /// Takes a value for the target, whatever the history says.
+    /// Sets a column of the target unconditionally, and clears its conflict.
     pub(super) fn accept(&mut self, column: usize, value: &Option<Value>) {
         if let Some(target) = &mut self.target {
             target[column].clone_from(value);
@@ -127,14 +131,15 @@ impl Life {
         self.forget_holds();
     }
 
-    /// Notes a mistaken update, because a plain undo may take it back and leave an earlier one.
+    /// Records a mistaken update, because a plain undo may revert it and leave an earlier mistake
+    /// in place.
     pub(super) fn add_mistake(&mut self, table: &Table, [old, new]: [&Row; 2]) {
         let Some(target) = &self.target else { return };
         let wrong = differences(table, old, target).filter(|at| old[*at] != new[*at]);
         self.overwritten.extend(wrong.map(|at| (at, old[at].clone(), target[at].clone())));
     }
 
-    /// A held value stays as a rescue has written it, under other plans or answers.
+    /// Preserves what a rescue with other plans or answers wrote to a held or `-keep-newer` column.
     pub(super) fn add_rescue(&mut self, before: Option<&Row>, after: &Row) {
         if let Some((target, before)) = self.target.as_mut().zip(before) {
             for &at in self.kept_as_seen.iter().filter(|at| before[**at] != after[**at]) {
@@ -191,7 +196,7 @@ impl Life {
             }
             let sum = add_difference(&column.ty, [wanted, before, after]);
             let is_reset = after == wanted;
-            // A write of ours that removes the mistake must not be added to the target.
+            // The delta of a reparo write that removes the mistake must not be added to the target.
             let is_repair =
                 change.role == Role::SettledRescue || change.role != Role::Kept && is_reset;
             let sum = sum.filter(|_| !is_repair);
@@ -222,7 +227,7 @@ impl Life {
             };
             self.answers.extend(answer.map(|answer| (offset, answer)));
         }
-        // What one plan has changed in a row returns together.
+        // The columns that one plan changed in a row are restored together or not at all.
         for offset in differences(scope.table(), new, &target) {
             if !fresh_plans.is_empty() && !fresh_plans.is_disjoint(&self.plans_of(offset)) {
                 self.held.entry(offset).or_insert_with(|| new[offset].clone());
@@ -238,8 +243,8 @@ impl Life {
         is_own.then(|| Question { column: scope.lineage.column_name(column), may_be_counter })
     }
 
-    /// Judges the kept delete of the row with the values `old`. A wrong value may have been the
-    /// reason for it, unless a DDL has made that value. Returns whether there is a conflict.
+    /// Returns whether a kept delete of the row with the values `old` is a conflict. A wrong value
+    /// may have caused the delete, unless a DDL produced that value.
     pub(super) fn objects_to_delete(
         &mut self,
         scope: Scope<'_>,
@@ -270,7 +275,7 @@ impl Life {
         true
     }
 
-    /// The row is there again, so its columns decide.
+    /// Clears the row-level conflict because the row exists again. Only column conflicts remain.
     pub(super) fn resume(&mut self) {
         self.conflict = None;
         self.past.deletion = None;
@@ -278,7 +283,7 @@ impl Life {
         self.forget_holds();
     }
 
-    /// The target, with the held values.
+    /// Takes the target, with the held values applied.
     pub(super) fn take_wanted(&mut self, table: &Table) -> Option<Row> {
         let mut wanted = self.target.take()?;
         if !self.held.is_empty() {

@@ -1,7 +1,10 @@
-//! Replays each row alone: skips the mistakes and what rescues have written, and applies the rest.
+//! Per-row replay: computes each row's target in isolation, by skipping the mistakes and the writes
+//! of rescues and applying all other changes. Cross-row constraints are checked afterward, in
+//! `together`.
 //!
-//! `keyed` follows the rows that have a key in turn, and `life` the columns of each, also as a
-//! `counter`. `actions` applies what foreign keys do to a child. `keyless` counts copies.
+//! `keyed` tracks the successive rows under one key, and `life` tracks the columns of each row,
+//! using `counter` for delta arithmetic. `actions` replays referential actions on a child row, and
+//! `keyless` counts the copies of a row in a keyless table.
 
 mod actions;
 mod counter;
@@ -27,7 +30,7 @@ use crate::labels::derived::{DerivedColumn, Staleness};
 use crate::labels::halves::Halves;
 use crate::target::{Fate, Obstacle, Target};
 
-/// Calls `each` with the target of every row in the history. The order is the same each time.
+/// Calls `each` with the target of every row in the history, in a deterministic order.
 pub(crate) fn for_each_target(
     labelled: &mut LabelledChanges,
     mut each: impl FnMut(Target) -> Result<(), Error>,
@@ -83,7 +86,7 @@ enum Replay<'a> {
     Keyless(Copies),
 }
 
-/// All that one transaction has done to a row.
+/// The net effect of one transaction on a row.
 struct NetChange {
     change: Change,
     added_copies: i64,
@@ -99,11 +102,11 @@ struct TableFacts<'a> {
     derived: &'a [DerivedColumn],
 }
 
-/// The row whose changes are arriving.
+/// The row currently being replayed.
 struct OpenRow<'a> {
     scope: Scope<'a>,
     table: TableFacts<'a>,
-    /// For each derived column.
+    /// One entry per derived column.
     staleness: Vec<Staleness>,
     replay: Replay<'a>,
     last: Option<NetChange>,

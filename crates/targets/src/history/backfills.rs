@@ -1,26 +1,27 @@
-//! Recognizes *backfills*: kept transactions that copy one column into another. This sees every
-//! change, also those that the sieve drops.
+//! Detects *backfills*: kept transactions that copy one column into another. The detector sees
+//! every change, including those that the sieve drops.
 
 use std::collections::{BTreeMap, HashMap};
 
 use binlog_catalog::{ChangeKind, RowChange, Value};
 use binlog_undo::building_blocks::integer_of;
 
-/// A longer text is not compared with numbers.
+/// Longer strings are not compared with numbers.
 const MAX_NUMBER_BYTES: usize = 80;
 
-/// The transactions that have set a column to the value of another in each row where they changed it.
+/// The transactions that set a column to the value of another column in every row where they
+/// changed it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backfill {
     pub(crate) positions: Vec<u64>,
-    /// Otherwise they may have set a constant that the other column happens to have.
+    /// If false, they may have set a constant that the other column happens to contain.
     pub(crate) has_several_values: bool,
 }
 
-/// All maps go by layout, and then by the offsets of columns.
+/// All maps are keyed by layout, and then by column offsets.
 #[derive(Debug, Default)]
 pub(crate) struct Backfills {
-    /// By the written column and its source.
+    /// Keyed by the written column and the column it was copied from.
     pub(crate) copies: BTreeMap<(usize, usize, usize), Backfill>,
     /// The positions of the updates of each column that a DDL has added.
     pub(crate) fills: BTreeMap<(usize, usize), Vec<u64>>,
@@ -30,7 +31,7 @@ pub(crate) struct Backfills {
 
 #[derive(Debug)]
 struct WrittenColumn {
-    /// The unchanged columns that had the new value in every row so far.
+    /// The unchanged columns that have equaled the new value in every row so far.
     sources: Vec<usize>,
     first_value: Option<Value>,
     has_several_rows: bool,
@@ -52,7 +53,7 @@ impl Backfills {
         }
     }
 
-    /// `is_added` says whether the column at an offset is newer than the start of the history.
+    /// `is_added` returns whether the column at an offset was added after the start of the history.
     pub(super) fn add(
         &mut self,
         layout: usize,

@@ -1,5 +1,7 @@
-//! Ends a history as if the undos of some DDLs had begun, so that a plan can judge their old rows.
-//! [`Facts::copies`](crate::Facts::copies) has a *foreseen* copy for each of their tables.
+//! Extends a history as if the undos of some DDLs had begun, so that planning, which writes
+//! nothing, can compute targets for the rows that they removed.
+//! [`Facts::copies`](crate::Facts::copies) has a *foreseen* (simulated) copy for each of their
+//! tables.
 
 use std::sync::Arc;
 
@@ -13,13 +15,14 @@ use super::History;
 use super::lineage::{Lineage, Step};
 
 impl History {
-    /// Whether it has only mistaken DDLs, so that nothing can be in the way of their old rows.
+    /// Whether the history contains only mistaken DDLs, so that nothing can conflict with their old
+    /// rows.
     pub fn has_only_mistaken_ddls(&self) -> bool {
         let mut versions = self.lineages.all.iter().flat_map(|one| &one.versions[1..]);
         self.layouts.is_empty() && versions.all(|version| version.step.is_mistake)
     }
 
-    /// Adds a row that the DDL `job` has removed. `table` has the id from before the DDL, and the
+    /// Adds a row that the DDL `job` removed. `table` has the ID from before the DDL, and the
     /// columns of `row`.
     ///
     /// # Errors
@@ -34,7 +37,7 @@ impl History {
         }
     }
 
-    /// Brings the tables and columns of the foreseen copies back, from the newest DDL on.
+    /// Simulates restoring the tables and columns of the foreseen copies, newest DDL first.
     pub(crate) fn foresee_definitions(&mut self) {
         for lineage in &mut self.lineages.all {
             for at in (1..lineage.versions.len()).rev() {
@@ -51,7 +54,8 @@ impl History {
     }
 }
 
-/// The table after the undo of the DDL that has made the version `at`. `None`: it stays as it is.
+/// The table definition after undoing the DDL that produced version `at`, or `None` if the undo
+/// does not change it.
 fn mended(lineage: &Lineage, at: usize) -> Option<TableRef> {
     let [before, present] = [&lineage.versions[at - 1], lineage.present()];
     match lineage.versions[at].step.damage.as_ref()? {

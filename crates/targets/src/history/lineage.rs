@@ -1,5 +1,5 @@
-//! Follows tables and columns through DDLs, by the names that the application uses. A table or a
-//! column that is dropped and created again is the same one.
+//! Tracks tables and columns across DDLs by the names that the application uses. A table or column
+//! that is dropped and recreated keeps its identity.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -21,30 +21,31 @@ pub(crate) type ColumnNumber = usize;
 pub(crate) struct Lineage {
     /// Never empty.
     pub(crate) versions: Vec<Version>,
-    /// The last name of each column.
+    /// The most recent name of each column.
     column_names: Vec<String>,
     /// The version at the first change that an own plan labels.
     first_own: Option<usize>,
     /// The position of the last change that any plan labels.
     last_label: Option<u64>,
-    /// No row was written since its CREATE TABLE.
+    /// No row has been written since its CREATE TABLE.
     pub(super) is_new_and_empty: bool,
-    /// The tables that have made way for what is taken as their copy.
+    /// The tables that were renamed out of the way and replaced by what is assumed to be their
+    /// copy.
     pub(crate) originals: Vec<QualifiedName>,
     /// The lineage that a FLASHBACK has split this one from, and the position of that DDL.
     pub(crate) recovered: Option<(usize, u64)>,
 }
 
-/// A definition, and the DDL that has made it.
+/// A table definition, and the DDL that produced it.
 #[derive(Debug)]
 pub(crate) struct Version {
     pub(crate) table: TableRef,
-    /// For each column. `None`: a DDL is still adding or dropping it.
+    /// One entry per column, which is `None` while a DDL is still adding or dropping it.
     pub(crate) numbers: Vec<Option<ColumnNumber>>,
     pub(crate) step: Step,
 }
 
-/// What a DDL has done to one table.
+/// The effect of a DDL on one table.
 #[derive(Debug, Default)]
 pub(crate) struct Step {
     pub(crate) position: u64,
@@ -54,20 +55,20 @@ pub(crate) struct Step {
     pub(crate) is_drop: bool,
     pub(crate) damage: Option<Damage>,
     pub(crate) plans: PlanSet,
-    /// The position in [`Facts::copies`].
+    /// The index into [`Facts::copies`].
     pub(crate) copy: Option<usize>,
-    /// Its definition has returned, and no revert has followed.
+    /// The definition from before the DDL has been restored, and that has not been reverted.
     pub(crate) is_mistake: bool,
 }
 
-/// What becomes of the rows.
+/// The effect of a DDL on the table's rows.
 #[derive(Debug, Default)]
 pub(crate) enum Effect {
     #[default]
     KeepsRows,
     RemovesAll,
     RemovesPartitions(LostPartitions),
-    /// The binlogs do not tell, for this reason.
+    /// The effect cannot be determined from the binlogs, for the given reason.
     Unknown(&'static str),
 }
 
@@ -101,7 +102,7 @@ impl Lineage {
         &self.versions[self.versions.len() - 1]
     }
 
-    /// The positions of the present columns that the DDL of a version has dropped or narrowed.
+    /// The offsets of the current columns that the DDL of `version` dropped or narrowed.
     pub(crate) fn harmed_columns(&self, version: usize) -> Vec<usize> {
         let harmed = self.versions[version].step.damage.iter().flat_map(Damage::columns);
         let position = |old: &Column| {
@@ -112,7 +113,7 @@ impl Lineage {
         harmed.filter_map(position).collect()
     }
 
-    /// The same for all DDLs whose columns have returned.
+    /// The `harmed_columns` of all DDLs whose columns have been restored.
     pub(crate) fn returned_columns(&self) -> Vec<usize> {
         let undone = (0..self.versions.len()).filter(|at| self.versions[*at].step.copy.is_some());
         undone.flat_map(|at| self.harmed_columns(at)).collect()
@@ -127,13 +128,13 @@ impl Lineage {
         })
     }
 
-    /// The present position of a column, or else of a column that was added after it.
+    /// The current offset of a column or, if it no longer exists, of a column added after it.
     pub(crate) fn last_successor(&self, number: ColumnNumber) -> Option<usize> {
         let mut columns = (number..self.column_names.len()).map(|one| self.present().column(one));
         columns.find_map(|column| Some(column?.offset))
     }
 
-    /// The version that a kept DROP or TRUNCATE of the table `id` has made.
+    /// The version produced by a kept DROP or TRUNCATE of the table `id`.
     fn kept_removal_of(&self, id: TableId) -> Option<usize> {
         (1..self.versions.len()).find(|at| {
             let step = &self.versions[*at].step;
@@ -144,7 +145,7 @@ impl Lineage {
         })
     }
 
-    /// Makes another lineage of the versions from `at` on.
+    /// Splits the versions from `at` onward into a new lineage.
     fn split_off(&mut self, at: usize) -> Self {
         let versions = self.versions.split_off(at);
         let successor = Lineage {
@@ -177,21 +178,21 @@ impl Lineage {
         }
     }
 
-    /// The `DB.TABLE.COLUMN` of the present column `offset`, as in the list of incidents.
+    /// The `DB.TABLE.COLUMN` name of the current column `offset`, as shown in the incident list.
     pub(crate) fn column_name(&self, offset: usize) -> String {
         let mut since_mistake = self.versions[self.first_own.unwrap_or(0)..].iter();
         let number = self.present().numbers[offset];
         since_mistake.find_map(|version| version.name_of(number?)).unwrap_or_default()
     }
 
-    /// Whether the present column `offset` was called `name` at any time.
+    /// Whether the current column `offset` was ever called `name`.
     pub(crate) fn had_name(&self, offset: usize, name: &str) -> bool {
         let number = self.present().numbers[offset];
         let mut names = self.versions.iter().filter_map(|version| version.name_of(number?));
         names.any(|known| known.is_same_name(name))
     }
 
-    /// `successors` has the new position of each column that the DDL has kept.
+    /// `successors` holds the new offset of each column that survives the DDL.
     pub(super) fn add_version(
         &mut self,
         table: &TableRef,
@@ -220,23 +221,24 @@ impl Lineage {
     }
 }
 
-/// The followed tables. The maps lead to positions in `all`.
+/// The tracked tables. The maps contain indexes into `all`.
 #[derive(Debug, Default)]
 pub(crate) struct Lineages {
     pub(crate) all: Vec<Lineage>,
-    /// `None`: a DDL has removed the rows with this id. A late commit into them changes no table.
+    /// `None` means that a DDL removed the rows with this table ID, so a late commit to it affects
+    /// no table.
     by_id: HashMap<TableId, Option<usize>>,
-    /// The folded names that a DROP or a RENAME has set free, each with the position of that DDL.
+    /// The case-folded names that a DROP or RENAME has freed, each with the position of that DDL.
     vacated: HashMap<QualifiedName, (usize, u64)>,
-    /// The folded names before and after each RENAME, also of other tables.
+    /// The case-folded names before and after each RENAME, including those of untracked tables.
     renames: Vec<[QualifiedName; 2]>,
-    /// The folded names of tables that have taken another one's place, and may have been empty.
+    /// The case-folded names of tables that replaced another table and may have been empty.
     unknown_copies: Vec<QualifiedName>,
-    /// The caller moves its layouts accordingly, and clears this.
+    /// Pending splits. The caller reassigns its layouts accordingly, and clears this list.
     pub(super) splits: Vec<Split>,
 }
 
-/// The versions of the lineage `old` from `version` on are now the lineage `new`.
+/// The versions of lineage `old` from `version` onward now form lineage `new`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Split {
     pub(super) old: usize,
@@ -260,7 +262,7 @@ impl PlacedDdl<'_> {
         let plans = facts.plans_with_ddl(ddl.job_id, before);
         let copy = facts.copies.iter().position(|copy| (copy.job, copy.table) == (ddl.job_id, id));
         let copy = copy.filter(|_| damage.is_some());
-        // `undo -with-ddl` has no plan, but says the same of its DDL.
+        // `undo -with-ddl` has no plan, but also declares its DDL a mistake.
         let is_mistake = copy.is_some() && (plans.is_empty() || facts.any_counts(&plans));
         let Ddl { commit_ts, ref zone, .. } = *ddl;
         let zone = zone.clone();
@@ -269,7 +271,8 @@ impl PlacedDdl<'_> {
 }
 
 impl Lineages {
-    /// Finds the lineage of a table. Begins one if the table has a label, or is asked for.
+    /// Finds the lineage of a table, starting a new one if the table has a label or is listed in
+    /// `facts.tables`.
     pub(super) fn find(
         &mut self,
         table: &TableRef,
@@ -287,8 +290,8 @@ impl Lineages {
         Some(self.all.len() - 1)
     }
 
-    /// The folded names that the history needs besides the names of its mistakes. Foreign keys know
-    /// only the present names.
+    /// The case-folded names of the tables that the history needs in addition to those with
+    /// mistakes. Foreign keys refer only to current names.
     pub(super) fn needed_tables(&self, facts: &Facts) -> BTreeSet<QualifiedName> {
         let labelled = self.all.iter().filter(|one| one.last_label.is_some());
         let present: BTreeSet<_> =
@@ -360,7 +363,7 @@ impl Lineages {
         let mut step = ddl.step(before, effect);
         let at = self.find(before, !step.plans.is_empty(), ddl.facts)?;
         let lineage = &mut self.all[at];
-        // The list has no such DDL, so nobody could call it a mistake.
+        // The incident list omits such a DDL, so the user cannot mark it as a mistake.
         if lineage.is_new_and_empty && step.plans.is_empty() {
             step.effect = Effect::KeepsRows;
         }
@@ -380,7 +383,7 @@ impl Lineages {
         self.vacated.insert(QualifiedName::of(table).folded(), (at, ddl.position));
     }
 
-    /// Lets `table` continue the lineage `at`. Only the names tell which column is which.
+    /// Makes `table` the next version of lineage `at`. Columns are matched by name only.
     fn continue_as(&mut self, at: usize, table: &TableRef, effect: Effect, ddl: &PlacedDdl<'_>) {
         let lineage = &mut self.all[at];
         self.by_id.remove(&lineage.present().table.table.id);
@@ -400,8 +403,8 @@ impl Lineages {
         }
     }
 
-    /// A copy that takes a table's name, as with gh-ost, has that table's rows and mistakes. An
-    /// empty table that does so is no copy.
+    /// A copy that takes over a table's name, as in gh-ost's cut-over, inherits that table's rows
+    /// and mistakes. An empty table that does so is not a copy.
     fn follow_swap(&mut self, copy: &TableRef, renamed: &TableRef, ddl: &PlacedDdl<'_>) {
         let Some((at, left_at)) = self.vacated.remove(&QualifiedName::of(renamed).folded()) else {
             return;
@@ -429,7 +432,7 @@ impl Lineages {
         self.continue_as(at, renamed, Effect::KeepsRows, ddl);
     }
 
-    /// The plain table has a new id, so this goes by the name.
+    /// The non-partitioned table has a new ID, so the lineage is looked up by name.
     fn exchange(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
         let has_name = |lineage: &Lineage| {
             let Version { table: known, step, .. } = lineage.present();
@@ -440,7 +443,7 @@ impl Lineages {
         }
     }
 
-    /// After RECOVER or FLASHBACK, the DROP has never happened.
+    /// After RECOVER or FLASHBACK, the DROP is treated as if it had never happened.
     fn recover(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
         self.by_id.remove(&table.table.id);
         let is_same = |lineage: &Lineage| lineage.present().table.table.id == table.table.id;
@@ -454,8 +457,8 @@ impl Lineages {
         self.continue_as(at, table, Effect::KeepsRows, ddl);
     }
 
-    /// The earlier rows live on in the recovered table, with their mistakes. The table that has
-    /// taken its place is another one from now on.
+    /// Splits the lineage: the earlier rows continue in the recovered table, with their mistakes,
+    /// and the table that replaced it becomes a separate lineage.
     fn recover_beside_successor(&mut self, table: &TableRef, ddl: &PlacedDdl<'_>) {
         let mut removals = self.all.iter().map(|one| one.kept_removal_of(table.table.id)).zip(0..);
         let Some((version, old)) = removals.find_map(|(version, at)| Some((version?, at))) else {

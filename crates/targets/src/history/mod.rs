@@ -1,9 +1,10 @@
-//! Collects what has happened since the first mistake.
+//! Collects the row changes and DDLs since the first mistake.
 //!
-//! `lineage` follows the tables through DDLs, and `old_rows` learns what these have removed. The
-//! row changes that pass the `sieve` wait in the `spool`, until the present columns are known.
-//! `backfills` and `shifts` look at whole transactions. `forecast` adds what the undo of a DDL has
-//! yet to write.
+//! Row images can only be compared once they are converted to their table's final columns, which
+//! are unknown until the whole history has been read. The changes that pass the `sieve` are
+//! therefore buffered in the `spool`. Meanwhile, `lineage` tracks the tables across DDLs,
+//! `old_rows` collects the rows that DDLs removed, and `backfills` and `shifts` analyze whole
+//! transactions. `forecast` simulates what a DDL undo has yet to write.
 
 pub(crate) mod backfills;
 mod forecast;
@@ -34,7 +35,7 @@ use self::spool::{Author, Origin, Spool};
 use crate::facts::{Facts, PlanSet};
 use crate::plan::Run;
 
-/// Takes the events from before the first mistake of [`Facts::plans`] up to now.
+/// Accumulates the events from before the first mistake of [`Facts::plans`] up to the present.
 #[derive(Debug)]
 pub struct History {
     pub(crate) facts: Arc<Facts>,
@@ -45,24 +46,24 @@ pub struct History {
     pub(crate) runs: Vec<KnownRun>,
     pub(crate) backfills: Backfills,
     pub(crate) shifts: Shifts,
-    /// The position of the last transaction of any undo of a DDL.
+    /// The position of the last transaction of any DDL undo.
     pub(crate) last_ddl_undo: u64,
-    /// The position of the first one of each, by the id in its marks.
+    /// The position of the first transaction of each DDL undo, keyed by the ID in its marker rows.
     ddl_undos: HashMap<String, u64>,
     /// The layouts of each lineage.
     layouts_of: HashMap<usize, Vec<usize>>,
-    /// By table: the first flag on a write of an own plan.
+    /// For each table, the first suspect-table flag that affects a write of an own plan.
     pub(crate) uncertain_writes: BTreeMap<String, Doubt>,
     own_writes: UncertainTables,
     sieve: Sieve,
     missing: BTreeSet<RecordId>,
-    /// These three describe the transaction whose chunks are arriving.
+    /// These three fields describe the transaction whose chunks are currently arriving.
     origin: Origin,
     plans: PlanSet,
     side_writer: Writer,
 }
 
-/// The columns of some images, and the version that their table had at the time.
+/// The column layout of a set of row images, and the version of their table at the time.
 #[derive(Debug)]
 pub(crate) struct Layout {
     pub(crate) table: TableRef,
@@ -76,13 +77,13 @@ pub(crate) struct Layout {
 pub(crate) struct KnownRun {
     id: String,
     pub(crate) shared: PlanSet,
-    /// Whether all is still known from which it has computed its targets.
+    /// Whether all the inputs from which it computed its targets are still available.
     pub(crate) is_explained: bool,
     is_seen: bool,
 }
 
 impl History {
-    /// Starts without events.
+    /// Creates an empty history.
     pub fn new(facts: Facts) -> Self {
         let facts = Arc::new(facts);
         let own = facts.own.iter().map(|plan| &facts.plans[*plan]);
@@ -108,7 +109,7 @@ impl History {
         }
     }
 
-    /// Adds the next event. Transactions must have the marks of undos.
+    /// Adds the next event. Transactions must still contain the marker rows of undos.
     ///
     /// # Errors
     /// If temporary files cannot be written.
@@ -137,7 +138,7 @@ impl History {
         }
     }
 
-    /// Adds a flag of the stream, after the events of its batch.
+    /// Adds a suspect-table flag from the stream. Call this after adding the events of its batch.
     pub fn add_doubt(&mut self, doubt: &Doubt) {
         let own = self.facts.own.iter().map(|plan| &self.facts.plans[*plan]);
         let mut mistakes = own.flat_map(|plan| &plan.transactions);
@@ -147,24 +148,25 @@ impl History {
         }
     }
 
-    /// A transaction of an own plan that has not come.
+    /// A transaction of an own plan that has not appeared in the history.
     pub fn missing_transaction(&self) -> Option<RecordId> {
         self.missing.first().copied()
     }
 
-    /// The names that a RENAME has brought into play. Add them to [`Facts::tables`], and read again.
+    /// Additional tables that are needed because of a RENAME. Add them to [`Facts::tables`], and
+    /// read the history again.
     pub fn missing_tables(&self) -> BTreeSet<QualifiedName> {
         &self.lineages.needed_tables(&self.facts) - &self.facts.tables
     }
 
-    /// The runs of the plans of which no transaction has come.
+    /// The plans' runs for which the history contains no transaction.
     pub fn unseen_runs(&self) -> impl Iterator<Item = &Run> {
         let runs = self.facts.plans.iter().flat_map(|plan| &plan.runs);
         let is_seen = |run: &Run| self.runs.iter().any(|known| known.is_seen && known.id == run.id);
         runs.filter(move |run| !run.lacks_answers && !is_seen(run))
     }
 
-    /// The position at which the undo of a DDL has begun to write.
+    /// The position of the first write of a DDL undo.
     pub(crate) fn start_of_undo(&self, copy: usize) -> u64 {
         let id = format!("{DDL_UNDO_PREFIX}{}", self.facts.copies[copy].commit_ts);
         self.ddl_undos.get(&id).copied().unwrap_or(u64::MAX)

@@ -1,5 +1,5 @@
-//! Learns what DDLs have removed. The undo of a DDL copies these rows into a side table, and so
-//! puts them into the binlogs. They stay there for as long as the rest of the history.
+//! Collects the rows that DDLs removed. A DDL undo copies these rows into a side table, which puts
+//! them into the binlogs, where they are retained as long as the rest of the history.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,14 +18,14 @@ use super::spool::images;
 use crate::facts::Facts;
 use crate::target::OldRow;
 
-/// Who has changed a side table.
+/// The writer of a change to a side table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Writer {
     #[default]
     User,
     /// Reparo, while it fills the table.
     Copier,
-    /// Reparo, afterwards.
+    /// Reparo, after it has filled the table.
     Mover,
 }
 
@@ -35,34 +35,35 @@ enum Event {
     Copied,
     Tried,
     Moved,
-    /// Only the side table itself tells what the row is worth, or the user has dealt with it.
+    /// The row's state can only be determined from the side table itself, or the user has dealt
+    /// with it.
     Forgotten,
 }
 
-/// The last filling of a side table.
+/// The most recent load of a side table.
 #[derive(Debug)]
 pub(crate) struct Filling {
     /// Its columns at that time.
     pub(crate) table: TableRef,
     rows: u64,
-    /// The table is dropped, so the user has dealt with any rows that were still in it.
+    /// The table was dropped, which implies that the user has dealt with any remaining rows.
     is_given_up: bool,
-    /// A DROP DATABASE has taken it.
+    /// The table was removed by a DROP DATABASE.
     is_lost: bool,
 }
 
 #[derive(Debug)]
 pub(crate) struct OldRows {
-    /// By the position in [`Facts::copies`].
+    /// Keyed by the index into [`Facts::copies`].
     pub(crate) fillings: HashMap<usize, Filling>,
     copies: HashMap<TableId, Option<usize>>,
-    /// By the id of the side table, and the number of the row.
+    /// Keyed by side table ID and row number.
     events: Sorter,
     foreseen_rows: u64,
     facts: Arc<Facts>,
 }
 
-/// A row as a DDL has found it.
+/// A row as it was just before a DDL.
 pub(crate) struct CopiedRow {
     pub(crate) values: Row,
     pub(crate) place: OldRow,
@@ -84,7 +85,7 @@ impl OldRows {
         table.table.name.starts_with(SCRATCH_PREFIX)
     }
 
-    /// False if no pump captures the side table, or if 0.3.0 has filled it.
+    /// False if no pump captures the side table, or if release 0.3.0 filled it.
     pub(crate) fn has_all_of(&self, copy: usize) -> bool {
         self.fillings.get(&copy).map_or(0, |filling| filling.rows) == self.facts.copies[copy].rows
     }
@@ -130,7 +131,7 @@ impl OldRows {
         self.add_event(id, side.number, event, after)
     }
 
-    /// Adds a row of a foreseen copy, whose side table gets an id that TiDB never gives.
+    /// Adds a row of a foreseen copy. Its side table gets a negative ID, which TiDB never assigns.
     pub(super) fn foresee(
         &mut self,
         copy: usize,

@@ -1,8 +1,8 @@
-//! Recognizes kept transactions that *shift* primary keys, as `SET id = id + 1` does.
+//! Detects kept transactions that *shift* primary keys, as `SET id = id + 1` does.
 //!
-//! Capture has only the net change of each key, so it shows a key that one row has left and
-//! another has taken as a plain update. Such a transaction is known by values that move from one
-//! key to another. This sees every change, also those that the sieve drops.
+//! Capture mode sees only the net change of each key, so a key that one row vacates and another
+//! takes appears as a plain update. Such a transaction is recognized by values that move from one
+//! key to another. The detector sees every change, including those that the sieve drops.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
@@ -14,7 +14,7 @@ use crate::equality::other_values;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shifts {
-    /// The layout and the position of each.
+    /// The layout and position of each shift.
     pub(crate) found: HashSet<(usize, u64)>,
     position: u64,
     /// By layout.
@@ -34,8 +34,8 @@ struct Moves {
 }
 
 impl Moves {
-    /// A chain of keys ends in an insert or a delete. A cycle has neither, and if it changes only
-    /// one column, it is more likely a transfer or a new sort order.
+    /// A chain of shifted keys ends in an insert or a delete. A cycle has neither, and if it
+    /// changes only one column, it is more likely a transfer or a reordering.
     fn are_a_shift(mut self) -> bool {
         self.old.sort_unstable();
         self.new.sort_unstable();

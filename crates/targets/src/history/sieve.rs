@@ -1,4 +1,5 @@
-//! Leaves out the kept changes that cannot matter, so that a busy table does not fill the disk.
+//! Filters out the kept changes that cannot affect any target, so that a busy table does not fill
+//! the disk.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -14,12 +15,12 @@ use crate::equality::is_named;
 use crate::facts::Facts;
 use crate::plan::Reference;
 
-/// With a million followed rows, one in 64 others passes.
+/// With a million tracked rows, the false positive rate is 1 in 64.
 const FILTER_BITS: usize = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Sieve {
-    /// A bit for the hash of each row of which a change has passed.
+    /// A hash filter with a bit set for each row that has had a change pass the sieve.
     followed: FixedBitSet,
     hasher: RandomState,
     /// By layout.
@@ -29,15 +30,15 @@ pub(super) struct Sieve {
 #[derive(Debug)]
 struct SievedTable {
     identity: Identity,
-    /// The columns by which a row may stand in the way of another one.
+    /// The columns through which a row can conflict with another row.
     constrained: Vec<usize>,
     is_parent: bool,
 }
 
 impl Sieve {
-    /// Whether a change may matter. This holds only for a table's first layout in the history,
-    /// because a DDL may label any row, or give it another key. `may_shift`: an update may have given
-    /// the key to another row.
+    /// Whether a change may affect a target. The result is valid only for a table's first layout in
+    /// the history, because a DDL may label any row or change its key. `may_shift` means that an
+    /// update may have reassigned the key to another row.
     pub(super) fn passes(
         &mut self,
         layout: usize,
@@ -58,7 +59,7 @@ impl Sieve {
         let [before, after] = images(&change.kind);
         let mut passes = match before.zip(after) {
             Some((old, new)) => table.constrained.iter().any(|at| old.get(*at) != new.get(*at)),
-            // It may be the other half of the update of a key.
+            // An insert or delete may be one half of a key update.
             None => true,
         };
         let keys = [before, after].map(|image| image.map(|row| table.identity.key(row)));

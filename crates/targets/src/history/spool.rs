@@ -1,4 +1,4 @@
-//! Keeps row changes in their order, on disk if they are many.
+//! Buffers row changes in order, spilling to disk if necessary.
 
 use binlog_catalog::{ChangeKind, Row};
 use binlog_changes::codec::{put_optional_row, put_u64, take_optional_row, take_u64};
@@ -8,31 +8,31 @@ use binlog_types::{CommitTs, RecordId, StartTs};
 use binlog_undo::building_blocks::damaged;
 use bytes::Bytes;
 
-/// Who has sent a transaction, by its mark.
+/// The author of a transaction, according to its marker row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Author {
     #[default]
     Application,
     Undo,
     DdlUndo,
-    /// The position in [`History::runs`](super::History::runs).
+    /// The index into [`History::runs`](super::History::runs).
     Run(usize),
 }
 
 /// The transaction of a change.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Origin {
-    /// Counts the transactions and DDLs of the history.
+    /// A sequence number over the transactions and DDLs of the history.
     pub(crate) position: u64,
     pub(crate) record: RecordId,
     pub(crate) author: Author,
 }
 
 pub(crate) struct SpooledChange {
-    /// Counts the changes of the spool.
+    /// The sequence number of the change in the spool.
     pub(crate) number: usize,
     pub(crate) origin: Origin,
-    /// The position in [`History::layouts`](super::History::layouts).
+    /// The index into [`History::layouts`](super::History::layouts).
     pub(crate) layout: usize,
     pub(crate) kind: ChangeKind,
 }

@@ -21,22 +21,23 @@ pub(crate) enum Role {
     /// Kept, and made by a plain undo.
     Repair,
     Mistake,
-    /// A mistake that fills a table in the place of its dropped rows.
+    /// A mistake that loads rows into a table in place of its dropped rows.
     Load,
-    /// What a mistaken DDL has done to the row.
+    /// The effect of a mistaken DDL on the row.
     Loss,
-    /// A rescue has written it.
+    /// Written by a rescue.
     Rescue,
-    /// The same, but a part of the reasons is no longer known.
+    /// Written by a rescue whose inputs are no longer fully known.
     SettledRescue,
-    /// The undo of a DDL has moved it out of a side table.
+    /// Moved out of a side table by a DDL undo.
     Return,
     /// A kept DROP or TRUNCATE. It has no images.
     Removal,
-    /// A labelled DDL has harmed the columns that have a value in `before`, or else the whole row.
-    /// This only passes the labels on, also to a row that was away.
+    /// A labeled DDL damaged the columns that have a value in `before`, or the whole row if there
+    /// is no `before`. This only propagates the labels, including to a row that was deleted at the
+    /// time.
     Harm,
-    /// A mistake that cannot be followed to the present table.
+    /// A mistake that cannot be traced to the current table.
     Untraceable,
 }
 
@@ -60,11 +61,12 @@ pub(crate) struct Change {
     pub(crate) position: u64,
     pub(crate) record: RecordId,
     pub(crate) role: Role,
-    /// The plans that label it, also reverted ones. For a settled rescue: the plans that it knew.
+    /// The plans that label it, including reverted ones. For a settled rescue, the plans that the
+    /// rescue knew about.
     pub(crate) plans: PlanSet,
-    /// See [`Halves`](super::halves::Halves). For an untraceable change: the number of the reason.
+    /// See [`Halves`](super::halves::Halves). For an untraceable change, the index of the reason.
     pub(crate) link: Link,
-    /// Whether a side table has had the row. `waiting` says where it still is.
+    /// Whether the row was copied to a side table. `waiting` is its location, if it is still there.
     pub(crate) is_copied: bool,
     pub(crate) waiting: Option<OldRow>,
     pub(crate) before: Option<Row>,
@@ -88,7 +90,7 @@ impl SortedChanges {
         SortedChanges { entries: Sorter::new(memory), buffer: Vec::new() }
     }
 
-    /// Adds `change` with these images in the place of its own.
+    /// Adds `change`, with `images` instead of its own images.
     pub(super) fn add(
         &mut self,
         key: &[u8],
@@ -119,7 +121,7 @@ impl SortedChanges {
         Ok(self.entries.add(key, value)?)
     }
 
-    /// `each` also learns whether the change is the first of its row.
+    /// `each` is also told whether the change is the first of its row.
     pub(crate) fn for_each(
         &mut self,
         mut each: impl FnMut(Change, bool) -> Result<(), Error>,

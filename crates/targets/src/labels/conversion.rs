@@ -1,5 +1,5 @@
-//! Gives an old image the present columns of its table. Its values pass through the kept DDLs, and
-//! skip the mistaken ones.
+//! Converts an old row image to the current columns of its table, by applying the kept DDLs and
+//! skipping the mistaken ones.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,11 @@ use binlog_undo::building_blocks::TypeChange;
 
 use crate::history::lineage::{ColumnNumber, Lineage, Version};
 
-/// Where the value of a present column comes from.
+/// Where the value of a current column comes from.
 #[derive(Debug)]
 enum Source {
     Image(usize),
-    /// What ADD COLUMN has given to all rows. `None`: that is not known.
+    /// The value that ADD COLUMN assigned to all rows, or `None` if it is unknown.
     Added(Option<Value>),
     Missing,
 }
@@ -25,21 +25,21 @@ pub(super) struct Conversion {
     sources: Vec<Source>,
     type_changes: Vec<TypeChange>,
     is_identity: bool,
-    /// The present columns in which a converted value may not fit.
+    /// The current columns in which a converted value may not fit.
     pub(super) altered: BTreeSet<usize>,
-    /// A mistake has dropped or narrowed a column, and its definition is not back.
+    /// A mistake dropped or narrowed a column, and its definition has not been restored.
     pub(super) lacks_room: bool,
-    /// Two rows may be equal now that were not, or the image lacks a part of the key.
+    /// Two previously distinct rows may now be equal, or the image is missing part of the key.
     pub(super) has_other_key: bool,
-    /// What the kept DDLs do to the values.
+    /// Descriptions of how the kept DDLs affect the values.
     pub(super) notes: BTreeSet<String>,
     pub(super) replacements: Vec<Replacement>,
 }
 
-/// A dropped column, and an added one that may have got its values first.
+/// A dropped column, and an added column that may have been filled from it before the drop.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Replacement {
-    /// The position of the dropped column in the images.
+    /// The offset of the dropped column in the images.
     pub(super) offset: usize,
     pub(super) dropped: String,
     pub(super) added: String,
@@ -48,21 +48,21 @@ pub(super) struct Replacement {
     pub(super) position: u64,
 }
 
-/// The versions through which images go.
+/// The sequence of table versions through which images are converted.
 pub(super) struct Route<'a> {
     pub(super) lineage: &'a Lineage,
     pub(super) start: usize,
-    /// For each version, whether the values skip the DDL that has made it.
+    /// For each version, whether the conversion skips the DDL that produced it.
     pub(super) skipped: Vec<bool>,
 }
 
-/// One value on its way.
+/// The state of one value during conversion.
 struct Passage<'a> {
     source: Source,
     /// The column whose type the value has.
     column: &'a Column,
     changes: Vec<TypeChange>,
-    /// It has skipped a DDL, and the table has no room for it yet.
+    /// The value skipped a DDL, and the table does not yet have a column that can hold it.
     is_set_aside: bool,
     may_round: bool,
 }
@@ -82,7 +82,7 @@ impl<'a> Passage<'a> {
 }
 
 impl Conversion {
-    /// `find` gives the column of the images for one of the route's first version.
+    /// `find` maps a column of the route's first version to the corresponding column of the images.
     pub(super) fn new<'a>(route: &Route<'a>, find: impl Fn(&Column) -> Option<&'a Column>) -> Self {
         let first = &route.lineage.versions[route.start];
         let present = route.lineage.present();
@@ -163,7 +163,8 @@ impl Conversion {
         }
     }
 
-    /// An ALTER may cut the values of a row that `was_there`. Other values stay too large.
+    /// Converts an image. An ALTER may truncate the values of a row that was in the table at the
+    /// time (`was_there`). The values of other rows remain oversized.
     pub(super) fn apply(&self, image: &Row, was_there: bool) -> Row {
         if self.is_identity && image.len() == self.sources.len() {
             return image.clone();
@@ -178,7 +179,8 @@ impl Conversion {
         row
     }
 
-    /// Converts the image before a mistaken update. No later ALTER has seen the overwritten values.
+    /// Converts the before image of a mistaken update. Later ALTERs never saw the overwritten
+    /// values, so these are not truncated.
     pub(super) fn apply_to_overwritten(&self, before: &Row, after: &Row) -> Row {
         let mut row = self.apply(before, false);
         if !self.type_changes.is_empty() {
@@ -195,8 +197,8 @@ impl Conversion {
 }
 
 impl<'a> Route<'a> {
-    /// A migration replaces a column in steps: it adds the new one, fills it in the rows that
-    /// exist, and drops the old one.
+    /// Finds possible column replacements, in which a migration adds the new column, backfills it
+    /// in the existing rows, and drops the old one.
     fn replacements(&self, find: impl Fn(&Column) -> Option<&'a Column>) -> Vec<Replacement> {
         let versions = &self.lineage.versions;
         let first = &versions[self.start];
@@ -221,7 +223,7 @@ impl<'a> Route<'a> {
         replacements
     }
 
-    /// Takes the value of a column through all later versions. `None`: it ends without one.
+    /// Traces the value of a column through all later versions. Returns `None` if no value remains.
     fn follow(
         &self,
         number: ColumnNumber,
@@ -251,7 +253,7 @@ impl<'a> Route<'a> {
     }
 }
 
-/// The value that a row gets in a column which it lacked.
+/// The initial value of a newly added column in an existing row.
 fn first_value(column: &Column, is_new_table: bool) -> Option<Value> {
     if !column.is_writable() || is_new_table && column.default_is_expr {
         return None;

@@ -1,7 +1,8 @@
-//! Finds the columns that a migration may have filled from damaged rows, or while rows were missing.
+//! Finds the columns that a migration may have filled from damaged rows, or while rows were
+//! missing.
 //!
-//! The binlogs have the values of such a migration, but not its expression. So a rescue cannot
-//! repeat it, and reports each row until somebody writes that column again.
+//! The binlogs contain the values that such a migration wrote, but not its expression. A rescue
+//! therefore cannot repeat it, and reports each affected row until that column is written again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,15 +15,15 @@ use crate::history::Layout;
 use crate::history::backfills::Backfills;
 use crate::history::lineage::Lineage;
 
-/// A present column whose values may depend on other columns.
+/// A current column whose values may depend on other columns.
 #[derive(Debug)]
 pub(crate) struct DerivedColumn {
     offset: usize,
-    /// The present column from which it was copied. `None`: any column may be the source.
+    /// The current column from which it was copied, or `None` if any column may be the source.
     source: Option<usize>,
-    /// The source is dropped, so no rescue has to come before the user's repair.
+    /// The source column was dropped, so the user's repair does not have to follow a rescue.
     is_source_dropped: bool,
-    /// The transactions of the migration, or its DROP COLUMN. Sorted.
+    /// The sorted positions of the migration's transactions, or of its DROP COLUMN.
     positions: Vec<u64>,
     /// Whether the migration would have changed a deleted row.
     misses_rows: bool,
@@ -33,21 +34,21 @@ pub(crate) struct DerivedColumn {
 /// What a row's changes so far mean for one [`DerivedColumn`].
 #[derive(Clone, Default)]
 pub(crate) struct Staleness {
-    /// Since when the row is wrong or missing.
+    /// The position since which the row has been wrong or missing.
     wrong_since: Option<u64>,
-    /// A column with its wrong value, by which a revert is known.
+    /// A column and its wrong value, used to recognize a revert.
     damage: Option<(usize, Option<Value>)>,
     is_stale: bool,
 }
 
 impl DerivedColumn {
-    /// Whether the migration has met the row while it was wrong, at some time before `end`.
+    /// Whether the migration ran while the row was wrong, at any position before `end`.
     pub(crate) fn is_stale(&self, state: &Staleness, end: u64) -> bool {
         let next = |since| self.positions.get(self.positions.partition_point(|at| *at <= since));
         state.is_stale || state.wrong_since.and_then(next).is_some_and(|at| *at < end)
     }
 
-    /// `is_own`: an own plan labels the change.
+    /// `is_own` means that an own plan labels the change.
     pub(crate) fn add(&self, state: &mut Staleness, change: &Change, is_own: bool) {
         let Change { before, after, position, .. } = change;
         state.is_stale = self.is_stale(state, *position);
@@ -73,7 +74,7 @@ impl DerivedColumn {
                 state.wrong_since = is_wrong.then_some(*position);
             }
             (Role::Kept | Role::Repair, ..) => {
-                // Somebody has repaired the row by hand, or the application has replaced the value.
+                // The row was repaired manually, or the application has replaced the value.
                 let is_last = self.is_source_dropped && self.positions.last() < Some(position);
                 state.wrong_since.take_if(|_| before.is_none() || changes_source || is_last);
                 state.is_stale &= state.wrong_since.is_some() || !changes(&self.offset);
@@ -83,8 +84,8 @@ impl DerivedColumn {
     }
 }
 
-/// Returns the derived columns of each lineage. `replaced` has the dropped columns in which own
-/// mistakes have removed a value, and `own_layouts` the layouts with own mistakes.
+/// Returns the derived columns of each lineage. `replaced` holds the dropped columns in which
+/// mistakes of own plans removed a value, and `own_layouts` the layouts with such mistakes.
 pub(super) fn find(
     lineages: &[Lineage],
     layouts: &[Layout],
@@ -107,7 +108,7 @@ pub(super) fn find(
         let mut column = DerivedColumn { finding, ..column };
         let key = (column.offset, column.source);
         let earlier: Option<DerivedColumn> = found[lineage].remove(&key);
-        // The user's own refill must not count against a row that needs no rescue.
+        // The user's own backfill must not flag a row that needs no rescue.
         if let Some(earlier) = earlier.filter(|_| !column.is_source_dropped) {
             column.positions.extend(earlier.positions);
             column.positions.sort_unstable();

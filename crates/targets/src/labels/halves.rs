@@ -1,4 +1,5 @@
-//! Tells which deletes and inserts may be the halves of an update, by the rules of the undo.
+//! Determines which deletes and inserts may be the two halves of an update, using the same rules as
+//! the undo.
 
 use binlog_catalog::Table;
 use binlog_changes::KeyedChange;
@@ -21,7 +22,8 @@ impl Halves {
         halves
     }
 
-    /// Returns the link to store. `is_left_out`: a plan labels only other changes of the transaction.
+    /// Returns the link to store. `is_left_out` means that a plan labels other changes of the
+    /// transaction, but not this one.
     pub(super) fn add(
         &mut self,
         change: &Change,

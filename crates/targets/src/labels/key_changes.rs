@@ -1,9 +1,9 @@
-//! Records how the referenced keys of parents have changed, for `ON DELETE SET NULL`,
-//! `ON UPDATE CASCADE` and `ON UPDATE SET NULL`.
+//! Records how the referenced keys of parents have changed, for `ON DELETE SET NULL`, `ON UPDATE
+//! CASCADE` and `ON UPDATE SET NULL`.
 //!
-//! A referential action is a write with a predicate: `UPDATE child SET fk = new WHERE fk = old`.
-//! The binlogs have only the rows that it matched, and a mistake changes which rows those are. So
-//! the replay of each child applies the action itself, and looks it up here.
+//! A referential action is a predicate write: `UPDATE child SET fk = new WHERE fk = old`. The
+//! binlogs contain only the rows that it matched, and a mistake changes which rows match. The
+//! replay of each child therefore looks the action up here and reevaluates it.
 
 use std::collections::HashMap;
 
@@ -18,13 +18,14 @@ use crate::facts::{Facts, PlanSet};
 use crate::history::lineage::Lineage;
 use crate::plan::Reference;
 
-/// Limits the memory for each foreign key. The children of further parents are left, and named.
+/// Bounds the memory per foreign key. The children of any further parents are left unchanged and
+/// reported.
 const MAX_KEYS: usize = 200_000;
 
 /// The values of the columns of a key.
 pub(crate) type KeyValues = Vec<Option<Value>>;
 
-/// Something that has happened to one value of a referenced key.
+/// An event that affects one value of a referenced key.
 #[derive(Debug)]
 pub(crate) struct KeyEvent {
     pub(crate) position: u64,
@@ -34,11 +35,11 @@ pub(crate) struct KeyEvent {
 
 #[derive(Clone, Debug)]
 pub(crate) enum KeyEventKind {
-    /// A kept change has given these values to all children.
+    /// A kept change assigned these values to all children.
     Replaced(KeyValues),
-    /// A mistake of these plans has moved a parent here from the `old` key, with its children.
+    /// A mistake of these plans moved a parent and its children from the `old` key to this one.
     Misnamed { old: KeyValues, old_key: Vec<u8>, plans: PlanSet },
-    /// No parent has the value any more, and no action follows.
+    /// No parent has the value anymore, and no referential action follows.
     Released,
 }
 
@@ -53,9 +54,9 @@ struct Key {
 /// that way.
 #[derive(Debug, Default)]
 struct OpenTransaction {
-    /// Without its images.
+    /// The current change, without its images.
     change: Change,
-    /// By the other values of the row: the deleted keys, and the inserted ones.
+    /// The deleted keys and the inserted keys, grouped by the other values of the row.
     halves: HashMap<Vec<u8>, [Vec<Key>; 2]>,
     /// The numbers of deletes and of inserts.
     counts: [usize; 2],
@@ -64,9 +65,9 @@ struct OpenTransaction {
 /// A foreign key with an action that changes the child.
 #[derive(Debug)]
 pub(crate) struct ActiveReference {
-    /// The position in [`Facts::foreign_keys`].
+    /// The index into [`Facts::foreign_keys`].
     pub(crate) key: usize,
-    /// Positions among the lineages.
+    /// Indexes into the lineages.
     parent: usize,
     pub(crate) child: usize,
     columns: Reference,
@@ -79,8 +80,8 @@ pub(crate) struct ActiveReference {
 }
 
 impl ActiveReference {
-    /// Leaves out a child whose own key has one of the columns, or that has no key: there an action
-    /// makes another row.
+    /// Excludes a child table that is keyless or whose own key contains a referencing column,
+    /// because there an action changes the row's identity.
     pub(super) fn all(facts: &Facts, lineages: &[Lineage]) -> Vec<Self> {
         let find = |name| lineages.iter().rposition(|one| is_named(&one.present().table, name));
         let references = facts.foreign_keys.iter().enumerate().filter_map(|(key, actions)| {
@@ -118,7 +119,7 @@ impl ActiveReference {
         key.and_then(|key| self.events.get(key)).map_or(&[], Vec::as_slice)
     }
 
-    /// The mistakes that have led a parent to the key of these `events`, newest first.
+    /// The mistakes that moved a parent to the key of these `events`, newest first.
     pub(crate) fn misnamings<'a>(
         &'a self,
         events: &'a [KeyEvent],
@@ -133,8 +134,9 @@ impl ActiveReference {
         })
     }
 
-    /// Takes every change, in the order of the history, with the present columns. If its
-    /// transaction `is_shift`, the images of an update may be those of two rows.
+    /// Must receive every change in history order, converted to the current columns. If its
+    /// transaction shifts keys (`is_shift`), the two images of an update may belong to different
+    /// rows.
     pub(super) fn add(
         &mut self,
         change: &Change,
@@ -185,8 +187,9 @@ impl ActiveReference {
         }
     }
 
-    /// A delete and an insert are an update if they alone have their other values, and have any. Other deletes
-    /// count only in a transaction without further inserts, because they may be updates, too.
+    /// Pairs a delete and an insert as an update if their other values are not empty and are shared
+    /// by no other row. The remaining deletes trigger an action only if the transaction has no
+    /// unpaired inserts, because otherwise they may be updates too.
     pub(super) fn end_transaction(&mut self, facts: &Facts) {
         let is_whole = std::mem::take(&mut self.open.counts).iter().all(|count| *count <= MAX_KEYS);
         let mut deletes = Vec::new();
@@ -224,7 +227,8 @@ impl ActiveReference {
         }
     }
 
-    /// The action also reaches the children that would still have an earlier key of this parent.
+    /// The action also applies to the children whose targets still have an earlier key of this
+    /// parent.
     fn replace(&mut self, old: &Key, values: KeyValues, facts: &Facts) {
         let events = self.events_at(Some(&old.comparable));
         let earlier = self.misnamings(events, self.open.change.position);
@@ -249,7 +253,7 @@ impl ActiveReference {
         let Change { position, record, .. } = self.open.change;
         let events = self.events.entry(key).or_default();
         events.push(KeyEvent { position, record, kind });
-        // Where keys shift, one parent leaves a value before the next one arrives.
+        // In a key shift, one parent vacates a value before the next one takes it.
         if let [.., arrival, last] = &mut events[..]
             && arrival.position == position
             && matches!(arrival.kind, KeyEventKind::Misnamed { .. })

@@ -1,4 +1,4 @@
-//! Guesses references from the names of columns. TiDB has had foreign keys only since 6.6, so many
+//! Infers references from column names. TiDB has enforced foreign keys only since 6.6, so many
 //! schemas have none.
 
 use binlog_catalog::TableRef;

@@ -1,9 +1,10 @@
-//! Gives each change of a history its role, and sorts the changes by row.
+//! Assigns a role to each change of a history, and sorts the changes by row.
 //!
-//! `parts` chooses the changes of `-table` and `-where`, also by `likely_keys`. `conversion` gives
-//! the images their present columns. `sorting` files each `change` under its key, and `halves`
-//! notes which of them may be one update. `key_changes` records the referential actions, and
-//! `derived` finds the columns that migrations have filled.
+//! `parts` selects the changes that match `-table` and `-where`, following declared foreign keys
+//! and those inferred by `likely_keys`. `conversion` converts the images to the current columns.
+//! `sorting` stores each `change` under its key, and `halves` records which changes may form one
+//! update. `key_changes` records the referential actions, and `derived` finds the columns that
+//! migrations have filled.
 
 pub(crate) mod change;
 mod conversion;
@@ -37,18 +38,19 @@ use crate::history::spool::{Author, SpooledChange, images};
 use crate::history::{History, KnownRun, Layout};
 use crate::target::OldRow;
 
-/// What the user must know about whole tables.
+/// Table-level findings to report to the user.
 #[derive(Debug, Default)]
 pub struct Remarks {
-    /// What a part leaves out, and what kept DDLs do to the rows.
+    /// What a partial rescue excludes, and how kept DDLs affect the rows.
     pub notes: BTreeSet<String>,
-    /// Why rows may differ from what they should be, although they reach their targets.
+    /// Reasons why rows may be incorrect even though they reach their targets.
     pub doubts: BTreeSet<String>,
-    /// The tables whose old rows the binlogs lack. Only the undo of their DDL can judge these.
+    /// The tables whose old rows are missing from the binlogs. Only the undo of their DDL can
+    /// decide what happens to these rows.
     pub unjudged: BTreeSet<QualifiedName>,
-    /// For each of them, the transactions in which that undo has written the table.
+    /// For each of these tables, the transactions in which that undo wrote to it.
     pub returns: BTreeMap<QualifiedName, BTreeSet<CommitTs>>,
-    /// The tables in whose foreign keys the targets may miss an orphan, because of a kept DDL.
+    /// The tables in which a kept DDL may hide an orphaned row from the foreign key check.
     pub unchecked: BTreeSet<QualifiedName>,
     /// `-table` and `-where` select no change of an own plan.
     pub has_empty_part: bool,
@@ -64,21 +66,21 @@ pub(crate) struct LabelledChanges {
     pub(crate) changes: SortedChanges,
     pub(crate) halves: Halves,
     pub(crate) references: Vec<ActiveReference>,
-    /// For each lineage.
+    /// One entry per lineage.
     pub(crate) derived: Vec<Vec<DerivedColumn>>,
-    /// The kept transactions that have shifted the keys of a lineage, by their positions.
+    /// The kept transactions that shifted keys, as pairs of lineage and position.
     pub(crate) shifts: HashSet<(usize, u64)>,
     /// Why changes are untraceable.
     pub(crate) reasons: Vec<String>,
 }
 
-/// Makes changes of the rows of one side table.
+/// Converts the rows of one side table into changes.
 struct LossReader {
     lineage: usize,
-    /// The version that the DDL has made.
+    /// The version that the DDL produced.
     version: usize,
     before: Conversion,
-    /// `None`: the DDL has removed whole rows.
+    /// `None` if the DDL removed whole rows.
     after: Option<Conversion>,
 }
 
@@ -86,19 +88,20 @@ struct Labeller<'a> {
     sorting: Sorting<'a>,
     layouts: &'a [Layout],
     runs: &'a [KnownRun],
-    /// For each layout.
+    /// One entry per layout.
     conversions: Vec<Conversion>,
     /// By plan.
     choices: BTreeMap<usize, Choice>,
-    /// The last transaction, and the plans that have it.
+    /// The most recent transaction, and the plans that contain it.
     members: (RecordId, PlanSet),
-    /// The layouts with own mistakes, and the position of the first mistaken delete in each.
+    /// The layouts with mistakes of own plans, and the position of the first mistaken delete in
+    /// each.
     own_layouts: BTreeMap<usize, Option<u64>>,
-    /// The replaced columns in which own mistakes have removed a value, each with its lineage.
+    /// The replaced columns in which mistakes of own plans removed a value, each with its lineage.
     harmed_replacements: BTreeSet<(usize, Replacement)>,
     references: Vec<ActiveReference>,
     shifts: HashSet<(usize, u64)>,
-    /// The lineages that have got rows since a FLASHBACK recovered their predecessors.
+    /// The lineages that have received rows since a FLASHBACK recovered their predecessors.
     refilled: BTreeSet<usize>,
 }
 
@@ -145,7 +148,7 @@ pub(crate) fn label(mut history: History) -> Result<(LabelledChanges, Remarks), 
         shifts,
         refilled: BTreeSet::new(),
     };
-    // First, so that each comes before all else at the position of its DDL.
+    // Add the old rows first, so that each precedes all other changes at the position of its DDL.
     old_rows.for_each(|row| match readers.get(&row.place.copy) {
         Some(reader) => labeller.add_loss(reader, &row),
         None => Ok(()),
@@ -209,8 +212,8 @@ fn choose_parts(
     Ok(choices)
 }
 
-/// Rows skip the mistaken DDLs. The rows of a dropped table also skip what builds its successor,
-/// such as replayed migrations, until the rescue begins.
+/// Rows skip the mistaken DDLs. The rows of a dropped table also skip the DDLs that build its
+/// successor, such as replayed migrations, until the rescue begins.
 fn route(history: &History, lineage: usize, start: usize) -> Route<'_> {
     let lineage = &history.lineages.all[lineage];
     let mut away_until = 0;
@@ -232,7 +235,8 @@ fn conversion_of(history: &History, layout: &Layout) -> Conversion {
     Conversion::new(&route(history, layout.lineage, layout.version), find)
 }
 
-/// Returns the readers by their copies, and the lineages that have none because one is missing.
+/// Returns the readers, keyed by copy, and the lineages that get no readers because one of their
+/// copies is incomplete or unusable.
 fn loss_readers(history: &History) -> (BTreeMap<usize, LossReader>, BTreeSet<usize>) {
     let mut readers = BTreeMap::new();
     let mut unjudged = BTreeSet::new();
@@ -275,7 +279,7 @@ impl LossReader {
 
     fn is_usable(&self, history: &History, copy: usize) -> bool {
         let lineage = &history.lineages.all[self.lineage];
-        // A binlog does not tell whether a commit during the DDL went into a lost partition.
+        // The binlogs do not show whether a commit during the DDL went into a removed partition.
         let may_be_copied = |layout: &Layout| {
             matches!(lineage.versions[self.version].step.effect, Effect::RemovesPartitions(_))
                 && (layout.lineage, layout.version) == (self.lineage, self.version)
@@ -369,7 +373,7 @@ impl Labeller<'_> {
             drop.filter(|_| matches!(change.kind, ChangeKind::Insert(_)))
         };
         let is_load = |plan: &usize| drop_before_load(plan).is_some();
-        // Loaded rows are better than none, so they stay until the old ones can return.
+        // Loaded rows are better than none, so they are kept until the old rows can be restored.
         plans.retain(|plan| drop_before_load(plan).is_none_or(|drop| drop.step.copy.is_some()));
         let role = match change.origin.author {
             _ if facts.any_counts(&plans) && plans.iter().all(is_load) => Role::Load,

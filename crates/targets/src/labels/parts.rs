@@ -1,5 +1,5 @@
-//! Chooses the changes of a part: the rows of `-table` and `-where`, and their children. Memory has
-//! one bit for each change. The keys wait in temporary files.
+//! Selects the changes of a partial rescue: the rows that match `-table` and `-where`, and their
+//! children. This needs one bit of memory per change, while the keys spill to temporary files.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,9 +20,9 @@ use crate::plan::{Part, Plan, Reference};
 
 #[derive(Default)]
 pub(super) struct Choice {
-    /// By the numbers of the spool.
+    /// Indexed by the sequence number in the spool.
     pub(super) changes: FixedBitSet,
-    /// What was guessed, and what is left out.
+    /// Notes on the inferred references and the excluded changes.
     pub(super) notes: Vec<String>,
 }
 
@@ -37,17 +37,17 @@ struct End {
 
 struct Chooser<'a> {
     part: &'a Part,
-    /// The declared references, and then the guessed ones.
+    /// The declared references, followed by the inferred ones.
     references: Vec<Reference>,
     ends: Sorter,
-    /// The number of changes that are not chosen, by layout.
+    /// The number of unselected changes per layout.
     left_out: BTreeMap<usize, u64>,
     choice: Choice,
 }
 
 pub(super) fn choose(history: &mut History, plan: &Plan, part: &Part) -> Result<Choice, Error> {
     let harmed = history.layouts.iter().map(|one| (QualifiedName::of(&one.table), &one.table));
-    // A plan of 0.3.0 names no tables.
+    // A plan from release 0.3.0 lists no tables.
     let harmed = harmed.filter(|(name, _)| plan.tables.is_empty() || plan.tables.contains(name));
     let harmed = BTreeMap::from_iter(harmed.rev());
     let guessed = likely_keys(&Vec::from_iter(harmed.into_values()), &part.references);
@@ -104,7 +104,7 @@ impl Chooser<'_> {
         numbers: [usize; 2],
     ) -> Result<(), Error> {
         let Some(row) = images(kind).into_iter().flatten().next() else { return Ok(()) };
-        // A guess only ties rows that were deleted together.
+        // An inferred reference only links rows that were deleted together.
         let is_delete = matches!(kind, ChangeKind::Delete(_));
         let count = if is_delete { self.references.len() } else { self.part.references.len() };
         for (number, one) in self.references[..count].iter().enumerate() {
@@ -121,7 +121,7 @@ impl Chooser<'_> {
         Ok(())
     }
 
-    /// Returns whether it has found any, because these may have children, too.
+    /// Returns whether it selected any new children, which may have children of their own.
     fn choose_children(&mut self) -> Result<bool, Error> {
         let chosen = &mut self.choice.changes;
         let mut has_found = false;

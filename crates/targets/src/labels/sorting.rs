@@ -1,4 +1,5 @@
-//! Files a change under the present keys of its rows, together with what later DDLs do to them.
+//! Stores a change under the current keys of its rows, together with the effects of later DDLs on
+//! these rows.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{Row, Value, flag};
@@ -17,7 +18,7 @@ use crate::history::lineage::{Effect, Lineage, Step};
 pub(super) struct Sorting<'a> {
     pub(super) facts: &'a Facts,
     pub(super) lineages: &'a [Lineage],
-    /// For each lineage.
+    /// One entry per lineage.
     pub(super) identities: Vec<Identity>,
     pub(super) changes: SortedChanges,
     pub(super) halves: Halves,
@@ -25,7 +26,7 @@ pub(super) struct Sorting<'a> {
     pub(super) reasons: Vec<String>,
 }
 
-/// Where in its lineage a change lies.
+/// The location of a change within its lineage.
 #[derive(Clone, Copy)]
 pub(super) struct Place<'a> {
     /// The version of the table just before it.
@@ -33,12 +34,12 @@ pub(super) struct Place<'a> {
     pub(super) conversion: &'a Conversion,
     /// See [`Halves::add`].
     pub(super) is_left_out: bool,
-    /// Its old image, unconverted.
+    /// Its before image, unconverted.
     pub(super) before: Option<&'a Row>,
 }
 
 impl Sorting<'_> {
-    /// `change` must have the present columns.
+    /// `change` must already be converted to the current columns.
     pub(super) fn add(&mut self, mut change: Change, place: Place<'_>) -> Result<(), Error> {
         let lineage = &self.lineages[change.lineage];
         let mut images = [change.before.take(), change.after.take()];
@@ -48,7 +49,7 @@ impl Sorting<'_> {
             return self.add_untraceable(change, [before, after], reason);
         }
         let identity = &mut self.identities[change.lineage];
-        // Without a key, a row is known by the values that the ALTERs have given its copies.
+        // A keyless row is identified by the values that its copies have after the ALTERs.
         let is_cut = key_index(&lineage.present().table.table).is_none()
             && !place.conversion.altered.is_empty();
         let cut = place.before.filter(|_| is_cut).map(|row| place.conversion.apply(row, true));
@@ -124,7 +125,7 @@ impl Sorting<'_> {
         Ok(())
     }
 
-    /// With `-new-ids`, a row has had its new id all along.
+    /// With `-new-ids`, a row is treated as if it had always had its new ID.
     fn give_new_id(&self, lineage: &Lineage, version: usize, row: &mut Row) {
         let removal = (version + 1..lineage.versions.len()).find(|at| removes(lineage, *at, row));
         let Some(copy) = removal.and_then(|at| lineage.versions[at].step.copy) else { return };
@@ -141,7 +142,7 @@ impl Sorting<'_> {
     }
 }
 
-/// Whether the DDL that has made the version `at` removes a row with these present values.
+/// Whether the DDL that produced version `at` removes `row`, which has the current columns.
 fn removes(lineage: &Lineage, at: usize, row: &Row) -> bool {
     match &lineage.versions[at].step.effect {
         Effect::RemovesAll => true,
@@ -154,7 +155,7 @@ fn removes(lineage: &Lineage, at: usize, row: &Row) -> bool {
     }
 }
 
-/// A row with a value in each present column that the DDL of the version `at` has harmed.
+/// A mask: a row with a value in each current column that the DDL of version `at` damaged.
 fn harmed_columns(lineage: &Lineage, at: usize) -> Option<Row> {
     let harmed = lineage.harmed_columns(at);
     let marks =

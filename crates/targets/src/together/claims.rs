@@ -1,5 +1,5 @@
-//! What each row has, wants or gives up, of the values that other rows may care about. Sorting
-//! brings the claims on one value together.
+//! A *claim* states that a row holds, needs or releases a value on which other rows may depend,
+//! such as a unique value or a referenced key. Sorting groups all claims on one value.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -16,30 +16,31 @@ use crate::facts::Facts;
 use crate::plan::Reference;
 use crate::target::{Deletion, Fate, Target};
 
-/// What ties rows together.
+/// The constraint that connects rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tie {
     Halves,
-    /// The position among the indexes of the table.
+    /// The ordinal of the index within its table.
     Unique(u32),
-    /// The position in [`Facts::foreign_keys`].
+    /// The index into [`Facts::foreign_keys`].
     ForeignKey(u32),
     /// The value of an [`unenforced_id`].
     GeneratedId,
 }
 
-/// How a row stands to a value. The claims are sorted in this order.
+/// A row's relationship to a value. The claims on a value are sorted in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stance {
-    /// A parent that another row keeps from its key, or a half that is torn from the other one.
+    /// A parent whose key is held by another row, or an update half that is separated from its
+    /// counterpart.
     Lost,
-    /// A deleted parent whose key a newer row has got.
+    /// A deleted parent whose key was reused by a newer row.
     Replaced,
     Keeps,
     GivesUp,
     Had,
     Wants,
-    /// This stance and the next two belong to children.
+    /// This stance and the next two apply to child rows.
     Refers,
     WillRefer,
     StopsReferring,
@@ -64,9 +65,9 @@ pub(super) struct Claim {
     pub(super) row: u32,
     /// When a kept change has deleted or displaced a parent, or when a child was wrong.
     pub(super) time: Option<RangeInclusive<u64>>,
-    /// A cascade can start at this parent, or take this child.
+    /// A cascade can start at this parent, or delete this child.
     pub(super) may_cascade: bool,
-    /// The last kept change of the row.
+    /// The commit_ts of the row's last kept change.
     pub(super) written_at: u64,
 }
 
@@ -195,7 +196,7 @@ impl<'a> Claims<'a> {
         Ok(self.sorted.add(&key.concat(), &rest)?)
     }
 
-    /// `each` also learns whether the claim is the first on its value.
+    /// `each` is also told whether the claim is the first on its value.
     pub(super) fn for_each(&mut self, mut each: impl FnMut(Claim, bool)) -> Result<(), Error> {
         let mut last_value = Vec::new();
         self.sorted.for_each(|key, rest| {
@@ -207,7 +208,7 @@ impl<'a> Claims<'a> {
     }
 }
 
-/// The AUTO_INCREMENT column, if no unique index keeps its values from occurring twice.
+/// The AUTO_INCREMENT column, unless a unique index prevents duplicates in it.
 pub(super) fn unenforced_id(table: &Table) -> Option<&Column> {
     let id = table.columns.iter().find(|column| column.ty.flag & flag::AUTO_INCREMENT != 0)?;
     let mut unique = table.indexes.iter().filter(|index| index.unique);
@@ -216,7 +217,8 @@ pub(super) fn unenforced_id(table: &Table) -> Option<&Column> {
     (!is_enforced).then_some(id)
 }
 
-/// A TRUNCATE resets the counter, so a row of the application may have the id of an old one.
+/// TRUNCATE resets the counter, so a row that the application inserted may reuse the ID of an old
+/// row.
 fn id_claim(target: &Target) -> Option<(u64, Stance)> {
     let table = &target.table.table;
     let stance = match target.now {

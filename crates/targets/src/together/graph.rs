@@ -1,5 +1,6 @@
-//! Finds from the claims which rows depend on which, and passes each decision on along these edges.
-//! Memory has a few bits for each row, and up to 24 bytes for each edge between rows that change.
+//! Builds a dependency graph between rows from their claims, and propagates each decision along its
+//! edges. This needs a few bits of memory per row, and up to 24 bytes per edge between changing
+//! rows.
 
 use std::collections::HashMap;
 
@@ -7,17 +8,17 @@ use fixedbitset::FixedBitSet;
 
 use super::claims::{Claim, Stance, Tie};
 
-/// The row that keeps another one from changing.
+/// The row that prevents another row from changing.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Blocker {
     pub(super) row: u32,
     pub(super) tie: Tie,
 }
 
-/// All sets and maps go by the numbers of the targets.
+/// All sets and maps are indexed by the sequence number of the target.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
-    /// The rows that an own plan labels, and then also the rows that have waited for them.
+    /// The rows that an own plan labels. `decide` adds the rows that were blocked by them.
     pub(super) own: FixedBitSet,
     /// The rows that differ from their targets.
     pub(super) changing: FixedBitSet,
@@ -26,25 +27,25 @@ pub(super) struct Graph {
     pub(super) blockers: HashMap<u32, Blocker>,
     /// The parents whose blockers are children.
     pub(super) needed: FixedBitSet,
-    /// The rows that a kept delete would have taken along.
+    /// The rows that a kept delete would have removed by cascading.
     pub(super) cascaded: FixedBitSet,
     /// The foreign keys with ON DELETE SET NULL, and their children whose parents are `cascaded`.
     pub(super) nulling_keys: FixedBitSet,
     pub(super) nulled: HashMap<u32, Vec<u32>>,
-    /// If the first row is left, so is the second.
+    /// If the first row is left unchanged, so is the second.
     needs: Vec<(u32, (u32, Tie))>,
     /// If the first row is written, so is the second.
     shares: Vec<(u32, u32)>,
-    /// If the first row goes by a cascade, so does the second.
+    /// If a cascade deletes the first row, it also deletes the second.
     cascades: Vec<(u32, u32)>,
-    /// The rows that want the same unique value.
+    /// The rows that compete for the same unique value.
     rivals: Vec<(Tie, Vec<u32>)>,
-    /// The first claim with each stance on the present value.
+    /// The first claim with each stance on the value being processed.
     earlier: Vec<Claim>,
 }
 
 impl Graph {
-    /// Takes the claims in their order.
+    /// Adds a claim. Claims must arrive in sorted order.
     pub(super) fn add(&mut self, claim: Claim, is_first: bool) {
         if is_first {
             self.earlier.clear();
@@ -232,7 +233,8 @@ fn distinct(sorted: impl Iterator<Item = u32>) -> Vec<u32> {
     rows
 }
 
-/// Follows sorted edges from the rows in `open`. `visit` returns the row that an edge newly reaches.
+/// Traverses the sorted edges, starting from the rows in `open`. `visit` returns the row that an
+/// edge reaches, unless it was already visited.
 fn spread<T>(
     edges: &[(u32, T)],
     mut open: Vec<u32>,

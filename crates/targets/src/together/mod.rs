@@ -1,7 +1,8 @@
-//! Checks the targets against each other: unique values, foreign keys, and the halves of updates.
+//! Checks the targets against cross-row constraints: unique keys, foreign keys, and the halves of
+//! split updates.
 //!
-//! A row that is in the way has got there since the mistake, so the history has it. Each row states
-//! its `claims`, and the `graph` decides.
+//! A blocking row must have changed since the mistake, so it is in the history, and the check needs
+//! no database access. Each row emits its `claims`, and the `graph` decides which rows can change.
 
 mod claims;
 mod graph;
@@ -26,15 +27,15 @@ use crate::history::lineage::Lineage;
 use crate::labels::LabelledChanges;
 use crate::target::{Fate, Obstacle, Removal, Target, is_as_wanted};
 
-/// So many rows that are in the way are named with their keys.
+/// At most this many blocking rows are reported with their keys.
 const MAX_NAMES: usize = 100_000;
 
-/// What the other rows mean for each row.
+/// The outcome of the cross-row check for each row.
 #[derive(Debug, Default)]
 pub(crate) struct Decisions {
     graph: Graph,
     names: HashMap<u32, String>,
-    /// The columns of the child, by the position of the foreign key.
+    /// The child's column offsets, keyed by the index of the foreign key.
     child_offsets: HashMap<usize, Vec<usize>>,
 }
 
@@ -62,7 +63,7 @@ pub(crate) fn decide(labelled: &mut LabelledChanges, masks: &Masks) -> Result<De
     }
     let mut graph = graph_of(labelled, FixedBitSet::new())?;
     if !graph.cascaded.is_clear() {
-        // These rows no longer want what they have claimed.
+        // Rebuild the graph, because the claims of rows removed by a cascade are now obsolete.
         graph = graph_of(labelled, graph.cascaded)?;
     }
     let blockers = graph.left.ones().filter_map(|row| graph.blockers.get(&(row as u32)));
@@ -131,7 +132,8 @@ fn set_null(target: &mut Target, offsets: &[usize]) {
 }
 
 impl Decisions {
-    /// Corrects the target with this number. `None`: this rescue has nothing to do with the row.
+    /// Adjusts the target with sequence number `row`. Returns `None` if the row is not part of this
+    /// rescue.
     pub(crate) fn apply(&self, row: usize, mut target: Target, facts: &Facts) -> Option<Target> {
         if self.graph.cascaded.contains(row) {
             remove_by_cascade(&mut target);
