@@ -1,4 +1,4 @@
-//! A group in a plan, with its label and the reason for it.
+//! A group of transactions in a plan, with its label and the evidence for it.
 
 use std::fmt;
 
@@ -9,23 +9,24 @@ use sha2::{Digest as _, Sha256};
 /// Transactions of one shape, with the same evidence.
 #[derive(Clone, Debug)]
 pub struct Group {
-    /// What `-also` and `-except` take. It is a digest of the transactions.
+    /// The ID that `-also` and `-except` accept: a digest of the transactions.
     pub id: String,
     /// Its transactions and rows. The caller adds the samples.
     pub run: Run,
     /// The evidence.
     pub reason: Reason,
-    /// How many of its transactions the application would have had anyway.
+    /// How many of its transactions the application's normal workload is expected to account for.
     pub usual: u64,
-    /// Whether the survey has counted it as a part of the mistake. That alone is no proposal.
+    /// The tentative answer: whether the survey counted it as part of the mistake. This alone does
+    /// not amount to a proposal.
     pub is_likely: bool,
-    /// Whether to revert it. `None`: there is not enough evidence for either answer.
+    /// Whether reverting it is proposed, or `None` if there is not enough evidence either way.
     pub proposal: Option<bool>,
     /// For a [`Reason::Reference`], how the reference is known.
     pub reference: Option<ReferenceSource>,
     /// Why it counts as a mistake, if it does.
     pub basis: Basis,
-    /// The user's answer, or else what follows from the evidence.
+    /// The user's answer if there is one, and otherwise the label that the evidence implies.
     pub label: Label,
 }
 
@@ -36,7 +37,7 @@ pub enum Basis {
     Selected,
     /// It deletes the children of selected deletes, by a foreign key.
     Declared,
-    /// It is a guess.
+    /// It was inferred by heuristics.
     Inferred,
 }
 
@@ -49,29 +50,29 @@ pub enum ReferenceSource {
     ColumnName,
     /// The values match more closely than chance explains.
     Values,
-    /// The values match, but small or consecutive ids often do.
+    /// The values match, but small or consecutive IDs often match by chance.
     ChanceValues,
 }
 
 /// What a rescue does with a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Label {
-    /// It takes the group back.
+    /// The rescue reverts the group.
     Mistake,
-    /// It leaves the group, and reports no success.
+    /// The rescue leaves the group in place, and does not report success.
     Question,
-    /// It leaves the group.
+    /// The rescue leaves the group in place.
     Kept,
 }
 
 /// Why a group has its label.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// The user has named it.
+    /// The user selected it.
     Named,
-    /// It has other values than the rest of its shape in the mistake.
+    /// It writes different values than the other transactions of its shape in the mistake.
     OtherValues,
-    /// It has run during a transaction of the mistake, or follows from other work.
+    /// It ran concurrently with a transaction of the mistake, or was caused by unrelated work.
     OtherClient,
     /// One of these columns belongs to the group, and the other to the mistake.
     Reference {
@@ -82,45 +83,46 @@ pub enum Reason {
     },
     /// The mistake has changed the same rows.
     SameRows,
-    /// It only updates rows that the mistake has inserted, and so keeps these from being deleted.
+    /// It only updates rows that the mistake inserted, which prevents them from being deleted.
     UsesInserts,
     /// It inserts into a table that the mistake has emptied.
     Refill,
     /// Its rate rises and falls with the mistake.
     InStep,
-    /// It begins earlier than the mistake, or ends later.
+    /// It is a burst that begins before the mistake, or ends after it.
     GoesOn,
     /// Its shape is rare outside of the period.
     Rare,
-    /// It has the shape and the rhythm of a selected loop, and occurs at no other time.
+    /// It has the shape and cadence of a selected loop, and occurs at no other time.
     LoopBatch,
     /// It may be the last batch of a loop, or a single row of a dump.
     PossibleEnd,
-    /// The timeline had no room for its keys.
+    /// The timeline had reached its limit, so its keys were not recorded.
     Unchecked,
-    /// The rescue of another incident has it. Only the caller knows that.
+    /// The rescue of another incident includes it. Only the caller can set this reason.
     Rescued,
-    /// It has no tie, and the list has it as an incident of its own. Only the caller knows that.
+    /// It has no link to the mistake, and is listed as a separate incident. Only the caller can set
+    /// this reason.
     OtherIncident,
-    /// The user has kept it by its commit_ts.
+    /// The user chose to keep it, by its commit_ts.
     Excepted,
-    /// No tie stands out, and it is as frequent before and after.
+    /// It has no significant link, and is equally frequent before and after the mistake.
     Usual,
 }
 
-/// The open groups of one topic form one question.
+/// The unanswered groups of one topic are presented as a single question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// Their rows tie them to the mistake.
+    /// Their rows link them to the mistake.
     Ties,
-    /// Only their time does.
+    /// Only their timing links them to the mistake.
     Timing,
     /// They have no proposal.
     Undecided,
 }
 
 impl Group {
-    /// `None`: it is no open question.
+    /// The topic of its question, or `None` if it is not an open question.
     pub fn topic(&self) -> Option<Topic> {
         (self.label == Label::Question).then_some(match self.reason {
             _ if self.proposal.is_none() => Topic::Undecided,
@@ -164,7 +166,7 @@ impl Group {
     }
 }
 
-/// Printed commands and stored plans have such digests, so this must not change.
+/// Printed commands and stored plans contain these digests, so the computation must not change.
 pub(crate) fn digest(records: &[RecordId]) -> String {
     let mut hasher = Sha256::new();
     for record in records {

@@ -1,11 +1,17 @@
-//! Puts every transaction into a *group*, and proposes which groups belong to a mistake. It needs
-//! no server. `docs/design/groups.md` has the rules.
+//! Assigns every transaction to a *group*, and proposes which groups belong to a mistake.
+//!
+//! An application can turn one click into hundreds of small transactions, across many tables and
+//! without foreign keys, and most of them look like its normal workload. This crate groups
+//! transactions by *shape* (the operations that they perform on each table, including the changed
+//! columns), and weighs each group by its timing and by its links to the rows of the mistake. The
+//! user makes the final decision. The analysis needs no server, and its rules are documented in
+//! `docs/design/groups.md`.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! 1. A [`Timeline`] keeps a few bytes of each transaction: its time, its shape and its keys.
-//! 2. `listing` cuts a timeline into the groups of a list.
-//! 3. [`survey()`] begins with what the user has named, and labels the groups around it.
+//! 1. A [`Timeline`] stores a compact summary of each transaction: its time, shape and keys.
+//! 2. `listing` splits a timeline into the groups of a list.
+//! 3. [`survey()`] starts from the user's selection, and labels the groups around it.
 
 mod group;
 mod listing;

@@ -1,7 +1,8 @@
-//! Cuts a timeline into the groups of a list. Each transaction is in exactly one.
+//! Splits a timeline into the groups of a list. Each transaction belongs to exactly one group.
 //!
-//! A group has transactions that follow each other among the transactions of their shape. So its
-//! first one and its length are enough to find it again, whatever range the list had.
+//! A group's transactions are consecutive among the transactions of their shape. Its first
+//! transaction and its length are therefore enough to find it again, regardless of the range that
+//! the list covered.
 
 use std::cmp::Reverse;
 
@@ -12,17 +13,17 @@ use crate::group::digest;
 use crate::timeline::{EntryId, Timeline, millis};
 
 const ID_INFIX: &str = "-group-";
-/// A burst is so many times as fast as its shape usually is, and has at least so many transactions.
-/// Among random arrivals, one in 100 000 begins such a burst.
+/// A burst has at least this many times the usual rate of its shape, and at least this many
+/// transactions. With random arrivals, one transaction in 100,000 starts such a burst.
 const BURST_FACTOR: usize = 8;
-/// Fewer transactions are no loop, so each is a group of its own.
+/// Fewer transactions than this are not a loop, so each forms its own group.
 const MIN_LOOP: usize = 5;
 
-/// A group before it is described.
+/// A group of a list, before its description is computed.
 #[derive(Debug)]
 pub struct ListedGroup {
     entries: Vec<EntryId>,
-    /// The higher, the likelier it is a mistake.
+    /// A higher score means that it is more likely a mistake.
     score: f32,
 }
 
@@ -38,7 +39,7 @@ impl ListedGroup {
     }
 }
 
-/// What `-incident` takes for a group of a list.
+/// The ID that `-incident` accepts for a group of a list.
 #[derive(Clone, Debug)]
 pub struct GroupId {
     /// The commit_ts of its first transaction.
@@ -48,7 +49,7 @@ pub struct GroupId {
 }
 
 impl GroupId {
-    /// `None`: this is the id of another kind of incident.
+    /// Returns `None` if `id` identifies another kind of incident.
     pub fn parse(id: &str) -> Option<Self> {
         let (count, digest) = id.split_once('x')?.1.split_once(ID_INFIX)?;
         let transactions = count.parse().ok().filter(|count| *count > 0)?;
@@ -57,7 +58,7 @@ impl GroupId {
 }
 
 impl Timeline {
-    /// All groups, newest first. `range` is what was read.
+    /// All groups, newest first. `range` is the range that was read.
     pub fn groups(&self, range: Range) -> Vec<ListedGroup> {
         let mut groups = Vec::new();
         for entries in self.by_shape().iter().filter(|entries| !entries.is_empty()) {
@@ -83,8 +84,8 @@ impl Timeline {
         group.entries.iter().map(|id| self.entry(*id).record)
     }
 
-    /// Makes a timeline that begins with a group ignore all other shapes from now on. Returns
-    /// whether it needs more transactions for [`Timeline::find_group`].
+    /// Restricts a timeline that begins with the group `id` to that group's shape from now on.
+    /// Returns whether [`Timeline::find_group`] needs more transactions.
     pub fn narrow_to(&mut self, id: &GroupId) -> bool {
         let firsts = self.entries.partition_point(|entry| entry.record.commit_ts == id.first);
         if firsts == self.entries.len() {
@@ -95,7 +96,8 @@ impl Timeline {
         firsts > 0 && !(may_have_all && self.find_group(id).is_some())
     }
 
-    /// Finds a group in a timeline that begins with it. `None`: it lacks some of the transactions.
+    /// Finds a group in a timeline that begins with it. Returns `None` if some of its transactions
+    /// are missing.
     pub fn find_group(&self, id: &GroupId) -> Option<Run> {
         // Several transactions may have the same commit_ts.
         let firsts = self.entries.iter().take_while(|entry| entry.record.commit_ts == id.first);
@@ -118,7 +120,8 @@ impl Timeline {
         *sizes.select_nth_unstable((entries.len() - 1) / 2).1
     }
 
-    /// Half of the time in which a shape is in use lies in pauses of at most this length.
+    /// The time-weighted median pause: half of the time during which the shape is in use is spent
+    /// in pauses of at most this length.
     fn usual_pause(&self, entries: &[EntryId], range: Range) -> i64 {
         let inner = entries.iter().map(|id| self.time(*id));
         let times = [millis(range.after)].into_iter().chain(inner).chain([millis(range.through)]);
@@ -133,7 +136,7 @@ impl Timeline {
         middle.unwrap_or_default()
     }
 
-    /// Cuts at long pauses, around bursts, and around unusually large transactions.
+    /// Splits at long pauses, around bursts, and around unusually large transactions.
     fn cut<'a>(&self, entries: &'a [EntryId], usual_pause: i64) -> Vec<&'a [EntryId]> {
         let pause = |one: &EntryId, next: &EntryId| self.time(*next) - self.time(*one);
         let large = self.median_rows(entries) * BURST_FACTOR as u64;
@@ -143,7 +146,7 @@ impl Timeline {
         });
         let mut parts = Vec::new();
         for period in periods {
-            // A TSO moves in steps of 50 ms, so a busy shape seems to have only bursts.
+            // A TSO's physical time advances in 50 ms steps, which makes a busy shape look bursty.
             let max_pause = Some(usual_pause / BURST_FACTOR as i64).filter(|pause| *pause >= 50);
             let mut calm = 0..0;
             for dense in period.chunk_by(|one, next| Some(pause(one, next)) <= max_pause) {
@@ -160,7 +163,7 @@ impl Timeline {
         parts.into_iter().flat_map(|part| part.chunks(size(part))).collect()
     }
 
-    /// A mistake has much of its shape's work in little of the time, and often deletes.
+    /// A mistake concentrates much of its shape's work in a short time, and often deletes rows.
     fn score(&self, entries: &[EntryId], rows_of_shape: u64, range: Range) -> f32 {
         let rows = self.sum_of_rows(entries) as f32;
         let duration = self.time(entries[entries.len() - 1]) - self.time(entries[0]);

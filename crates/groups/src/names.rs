@@ -1,6 +1,6 @@
-//! Tells from its name whether a column refers to a table.
+//! Infers from a column's name whether it refers to a table.
 
-/// An abbreviation, such as `repo` for `repository`, has at least so many letters.
+/// The minimum length of an abbreviation, such as `repo` for `repository`.
 const MIN_ABBREVIATION: usize = 4;
 
 /// Splits `comment_post_ID` and `commentPostId` into the same words.
@@ -15,8 +15,8 @@ pub(crate) fn words(name: &str) -> Vec<String> {
     text.split('_').filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
-/// Whether `column` is named after `table` or its `key`. All three are [`words`]. Tables often have
-/// a prefix, and columns a role, so only the last words count.
+/// Whether `column` is named after `table` or its `key`. All three are split into [`words`]. Table
+/// names often have a prefix, and column names a role, so only the last words are compared.
 pub(crate) fn names_table(column: &[String], table: &[String], key: &[String]) -> bool {
     let stem = column.strip_suffix(key.last().map(std::slice::from_ref).unwrap_or_default());
     let has_prefix = table.len() > column.len();
@@ -38,7 +38,7 @@ fn is_singular_of(word: &str, table: &str) -> bool {
         || word.strip_suffix('y').is_some_and(|stem| table.strip_suffix("ies") == Some(stem))
 }
 
-/// A short rest makes another word, as in `postmeta`.
+/// If the remainder is short, the table name is a different word, as in `postmeta`.
 fn is_abbreviation_of(word: &str, table: &str) -> bool {
     table.starts_with(word) && table.len() > 2 * word.len()
 }

@@ -1,5 +1,6 @@
-//! Finds the application's own transactions in a named group. A list cuts its groups by time, so a
-//! loop has all the daily work of its shape that ran meanwhile.
+//! Finds concurrent application transactions (*bystanders*) in a selected group. A list splits its
+//! groups by time, so the group of a loop also contains all normal workload of the same shape that
+//! ran during the loop.
 
 use std::collections::BTreeSet;
 
@@ -12,13 +13,13 @@ use crate::group::Reason;
 use crate::timeline::fields::Trace;
 use crate::timeline::{EntryId, Timeline};
 
-/// The values of so many transactions are tried as the mark of the loop.
+/// The number of transactions whose values are tried as the loop's signature.
 const TRIED_ENTRIES: usize = 3;
 const TRIED_VALUES: usize = 32;
 
-/// Takes out of `named` the transactions that lack the *mark* of the loop: a value, such as an
-/// author, that most of it has, and most other work lacks. Estimates how many others remain.
-/// After a search by text, only the `found` transactions can have got into the group.
+/// Removes from `named` the transactions without the loop's signature (its *mark*): a value, such
+/// as an author, that most of the loop has and most other transactions do not. Also estimates how
+/// many bystanders remain. After a text search, only the `found` transactions can be in the group.
 pub(super) fn split_off(
     shapes: &Shapes<'_>,
     open: &[Vec<EntryId>],
@@ -55,7 +56,7 @@ pub(super) fn split_off(
     Some(Finding { entries, weight: Weight::Doubtful, reason: Reason::OtherValues, usual: 0.0 })
 }
 
-/// Returns the mark of `entries`, and the share of the `others` that have it, too.
+/// Returns the signature of `entries`, and the fraction of `others` that also have it.
 pub(super) fn mark_of(
     timeline: &Timeline,
     entries: &[EntryId],

@@ -1,4 +1,4 @@
-//! Sorts the open transactions into classes, and has each one weighed.
+//! Partitions the open (not yet grouped) transactions into classes, and evaluates each class.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,16 +16,17 @@ use crate::group::Reason;
 use crate::timeline::fields::{FieldId, Trace};
 use crate::timeline::{EntryId, Timeline, millis};
 
-/// What all rounds know about the shapes.
+/// Information about the shapes that all rounds share.
 pub(super) struct Shapes<'a> {
     pub(super) timeline: &'a Timeline,
     known: Range,
-    /// For each shape, since when it can have been usual, and the most rows of a small transaction.
+    /// For each shape, the earliest time at which it can have been normal workload, and the maximum
+    /// number of rows in a small transaction.
     starts: Vec<CommitTs>,
     small_rows: Vec<u64>,
-    /// With the values that all named transactions of the shape have.
+    /// The selected shapes, each with the values that all of its selected transactions share.
     pub(super) named: BTreeMap<u32, Vec<Trace>>,
-    /// When the incident has first emptied each table.
+    /// When the incident first emptied each table.
     emptied: BTreeMap<QualifiedName, CommitTs>,
 }
 
@@ -90,7 +91,7 @@ impl<'a> Shapes<'a> {
                 );
             }
         }
-        // An insert before the DDL has not filled the emptied table.
+        // An insert before the DDL cannot have refilled the emptied table.
         for finding in findings.iter_mut().filter(|one| one.reason == Reason::Refill) {
             finding.entries.retain(|id| {
                 let commit_ts = timeline.entry(*id).record.commit_ts;
@@ -115,8 +116,8 @@ impl<'a> Shapes<'a> {
         }
     }
 
-    /// The keys of updated rows to which the application's work is tied all the time, such as the
-    /// keys of a project with its counters. That work may have many shapes, each of them rare.
+    /// The keys of updated rows to which the normal workload is constantly linked, such as the keys
+    /// of a project with counters. That workload may consist of many shapes, each of them rare.
     fn busy_keys(&self, open: &[&[EntryId]], ties: &Ties<'_>, period: Period) -> BTreeSet<FieldId> {
         let mut tied = BTreeMap::<FieldId, Vec<EntryId>>::new();
         for id in open.iter().flat_map(|all| self.timeline.within(all, &period.reach())) {
@@ -133,7 +134,8 @@ impl<'a> Shapes<'a> {
         tied.into_keys().collect()
     }
 
-    /// An application with many rare shapes always has some of them at work.
+    /// The number of rare shapes expected in the core by chance. In an application with many rare
+    /// shapes, some are always active.
     fn rare_by_chance(&self, open: &[&[EntryId]], period: Period) -> f64 {
         let near = open.iter().map(|all| self.timeline.within(all, &period.reach()));
         let mut rare = Vec::from_iter(near.filter(|near| near.len() <= 2).flatten().copied());
@@ -152,7 +154,7 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Splits `all` of one shape and size by their ties. Where a tie says nothing, time decides.
+    /// Splits a class of one shape and size by link. Where a link is inconclusive, timing decides.
     fn weigh(&self, all: Class<'_>, findings: &mut Vec<Finding>) {
         let mut untied = Vec::new();
         let mut tied = BTreeMap::<Tie, Vec<EntryId>>::new();
@@ -187,8 +189,8 @@ impl Round<'_> {
         }
     }
 
-    /// A value of the named transactions, such as their author, may tell the rest of their loop
-    /// from the application's work of the same shape.
+    /// A value shared by the selected transactions, such as their author, may distinguish the rest
+    /// of their loop from normal workload of the same shape.
     fn weigh_untied(&self, class: Class<'_>) -> Option<Finding> {
         let timeline = class.timeline;
         let all = class.weigh_timing();

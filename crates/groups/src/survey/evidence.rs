@@ -1,4 +1,5 @@
-//! Weighs the evidence of one *class*: the open transactions with the same shape, size and tie.
+//! Weighs the evidence for one *class*: the open transactions with the same shape, size and link
+//! (*tie*) to the mistake.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -14,16 +15,16 @@ use super::ties::{Basis, Relation, Standing, Tie};
 use crate::group::Reason;
 use crate::timeline::{EntryId, Timeline};
 
-/// If fewer would be usual, even one transaction is worth a question.
+/// If the expected number of transactions is below this, even one justifies a question.
 pub(super) const FEW: f64 = 0.2;
-/// So is any number with at most this chance.
+/// Any count with at most this probability also justifies a question.
 const SMALL_CHANCE: f64 = 0.02;
-/// So many members tell the pace of the mistake.
+/// The number of members needed to establish the cadence of the mistake.
 const MIN_BEATS: usize = 30;
-/// A tie is *thin* if it has less than one row for so many keys of the mistake.
+/// A link is *thin* if it has fewer than one row per this many keys of the mistake.
 const THIN: u64 = 8;
 
-/// How much speaks for a mistake.
+/// The strength of the evidence that a finding is part of the mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Weight {
     Likely(Standing),
@@ -38,7 +39,7 @@ pub(super) struct Finding {
     pub(super) entries: Vec<EntryId>,
     pub(super) weight: Weight,
     pub(super) reason: Reason,
-    /// How many the application would have had anyway.
+    /// How many of them the normal workload is expected to account for.
     pub(super) usual: f64,
 }
 
@@ -48,15 +49,15 @@ pub(super) struct Class<'a> {
     pub(super) period: Period,
     pub(super) entries: &'a [EntryId],
     pub(super) times: &'a Times,
-    /// Also has the open transactions of this shape and size with other ties.
+    /// Also includes the open transactions of this shape and size that have other links.
     pub(super) times_of_shape: &'a Times,
     pub(super) circumstances: Circumstances,
 }
 
-/// What else is known of a class.
+/// Additional context for a class.
 #[derive(Clone, Copy)]
 pub(super) struct Circumstances {
-    /// The user has named transactions of its shape.
+    /// The user has selected transactions of its shape.
     pub(super) is_named_shape: bool,
     /// It inserts into a table that the mistake has emptied.
     pub(super) is_refill: bool,
@@ -70,8 +71,8 @@ impl Class<'_> {
         (!entries.is_empty()).then_some(Finding { entries, weight, reason, usual: 0.0 })
     }
 
-    /// The positions of the transactions that have run during `span`. A large transaction commits
-    /// much later.
+    /// The positions of the transactions that were running during `span`, including large ones that
+    /// committed much later.
     fn running_in(&self, span: &Span) -> Range<usize> {
         let Range { start, end } = self.times.within(span);
         let has_begun = |id: &&EntryId| {
@@ -87,7 +88,7 @@ impl Class<'_> {
         chain.start..chain.end.max(self.running_in(&self.period.core()).end)
     }
 
-    /// The part of a burst that no break in its own pace separates from the mistake.
+    /// The part of a burst that is contiguous with the mistake, judged by the burst's own cadence.
     fn attached_part_of(&self, burst: &Span) -> Range<usize> {
         let all = self.times.within(burst);
         let limit =
@@ -97,12 +98,13 @@ impl Class<'_> {
         attached.start.max(all.start)..attached.end.min(all.end)
     }
 
-    /// Steady work is kept, unless it has hit a very short mistake, or has risen with it.
+    /// Steady workload is kept, unless it coincides with a very short mistake or has risen during
+    /// the mistake.
     fn beside_steady_work(&self, rate: Rate, reason: Reason) -> Option<Finding> {
         let between_members = (self.period.beats >= MIN_BURST).then(|| self.period.widened(0));
         [self.period.core()].iter().chain(&between_members).find_map(|span| {
             let positions = self.times.within(span);
-            // The times of a TSO are rough.
+            // Allow for the coarse resolution of a TSO.
             let span = &(span.start() - 50..=span.end() + 50);
             let usual = rate.expected_in(span);
             let has_risen = rate.log_chance(positions.len(), span) < SMALL_CHANCE.ln();
@@ -118,14 +120,14 @@ impl Class<'_> {
         self.timeline.sum_of_rows(&self.entries[positions.clone()])
     }
 
-    /// The application does not usually do this around `span`.
+    /// Whether the shape is absent from the normal workload around `span`.
     fn is_rare_shape(&self, span: &Span) -> bool {
         self.times_of_shape.calm_rate(span).count == 0
     }
 
-    /// Only the deletes of a deleted row's children need no question.
+    /// Only deletes of a deleted row's children are certain enough to need no question.
     fn is_certain(&self, tie: Tie, positions: &Range<usize>) -> bool {
-        // A part of a key may recur for each tenant, and a `parent_id` may mean any table.
+        // Part of a key may repeat for each tenant, and a `parent_id` may refer to any table.
         let [child, parent] = [tie.field, tie.other_field].map(|at| &self.timeline.fields.all[at]);
         tie.removes_children()
             && (tie.standing, tie.basis) == (Standing::Certain, Basis::Known)
@@ -137,8 +139,8 @@ impl Class<'_> {
             && *positions == self.attached(self.period.slack)
     }
 
-    /// The more rows a mistake has, the more of the application's work meets one of them. `breadth`
-    /// is the number of the mistake's keys that lead to the tie.
+    /// The more rows a mistake changes, the more of the normal workload touches one of them by
+    /// chance. `breadth` is the number of the mistake's keys that can produce the link.
     fn is_thin(&self, positions: &Range<usize>, breadth: usize) -> bool {
         THIN * self.rows(positions) < breadth as u64
     }
@@ -157,7 +159,7 @@ impl Class<'_> {
         self.finding(positions, weight, tie.reason(self.timeline))
     }
 
-    /// Whoever has made the rows that the mistake has deleted is no part of it.
+    /// A transaction that created the rows that the mistake deleted is not part of the mistake.
     fn may_have_made_the_rows(&self, tie: Tie) -> bool {
         tie.other_verb == Verb::Delete
             && self.timeline.shape(self.entries[0]).iter().any(|one| one.verb == Verb::Insert)
@@ -173,7 +175,8 @@ impl Class<'_> {
         {
             return None;
         }
-        // Visitors, too, stop using a row when it is gone. But they take their time before that.
+        // Other clients also stop using a row once it is gone, but their earlier accesses are
+        // slower.
         let is_slow = attached != self.attached(self.period.margin_millis())
             && slack_of(&self.times.all[attached.clone()]) > self.period.margin_millis();
         let is_likely =
@@ -185,8 +188,8 @@ impl Class<'_> {
         Some(Finding { usual: self.times.calm_rate(&burst).expected_in(&burst), ..finding })
     }
 
-    /// Others of its shape have become members by such a tie. One shape of a loop has longer
-    /// pauses than all of its shapes together.
+    /// Weighs a link through which other transactions of this shape have already become members. A
+    /// single shape of a loop has longer pauses than the loop as a whole.
     pub(super) fn weigh_confirmed_tie(&self, tie: Tie) -> Option<Finding> {
         let core = self.period.core();
         let positions = match self.is_rare_shape(&core) {
@@ -196,7 +199,7 @@ impl Class<'_> {
         self.tied(tie, 1, positions, true)
     }
 
-    /// Without a burst, such a tie counts only in the very time of the mistake.
+    /// Without a burst, a weak link counts only in the core zone.
     pub(super) fn weigh_weak_tie(&self, tie: Tie, breadth: usize) -> Option<Finding> {
         let attached = self.running_in(&self.period.core());
         let is_telling = self.episodes_by_chance() < FEW && !self.is_thin(&attached, breadth);
@@ -223,7 +226,7 @@ impl Class<'_> {
             period.reach()
         });
         if !attached.is_empty() && !is_chance(&attached) {
-            // Everybody may use a row that is only updated, or add to one until it is deleted.
+            // Any client may use a row that is only updated, or add to a row until it is deleted.
             let is_anybodys = tie.other_verb == Verb::Update || self.may_have_made_the_rows(tie);
             let alike = if is_anybodys { self.times_of_shape } else { times };
             let is_likely =
@@ -236,7 +239,8 @@ impl Class<'_> {
         {
             return None;
         }
-        // A slow action does the same to a row and its relatives, or prepares the row.
+        // A slow action applies the same operation to a row and its relatives, or prepares the row
+        // for deletion.
         let is_likely = match (tie.other_verb, tie.verb) {
             (Verb::Delete, Verb::Delete) => !is_usual_shape,
             (Verb::Delete, Verb::Update) => {
@@ -249,8 +253,8 @@ impl Class<'_> {
         self.tied(tie, breadth, near, is_likely)
     }
 
-    /// Much of a finding may lie well before the mistake, and begin with the known past. Then it may
-    /// be daily work that the mistake has stopped, so it is only doubtful.
+    /// Downgrades a finding to doubtful if much of it precedes the mistake and it dates from the
+    /// start of the known history, because it may then be normal workload that the mistake stopped.
     pub(super) fn doubt_without_a_past(&self, finding: Finding) -> Finding {
         let lead = self.timeline.time(finding.entries[0])..=self.period.first;
         let Circumstances { is_named_shape, is_refill, .. } = self.circumstances;
@@ -270,7 +274,7 @@ impl Class<'_> {
         self.times.episodes_by_chance(self.period)
     }
 
-    /// A visitor's request, too, may be a burst. It comes again, and does not span the mistake.
+    /// A normal request can also be a burst, but it recurs and does not span the whole mistake.
     fn is_one_of_many_requests(&self, positions: &Range<usize>) -> bool {
         let Period { first, last, .. } = self.period;
         let inside =
@@ -282,8 +286,8 @@ impl Class<'_> {
             && self.episodes_by_chance() >= FEW / 4.0
     }
 
-    /// The application does this now and then, and it is more than the update of one column, which
-    /// a click may well need for a total.
+    /// Whether the application does this occasionally. Updates of a single column are excluded,
+    /// because the mistaken click may well need one to maintain a total.
     fn is_a_known_request(&self) -> bool {
         self.other_episodes() >= USUAL_RANK && !self.updates_one_column()
     }
@@ -310,7 +314,7 @@ impl Class<'_> {
         }
         let reason = |other| if is_refill { Reason::Refill } else { other };
         let doubtful = |positions, why| self.finding(positions, Weight::Doubtful, reason(why));
-        // A long job that surrounds the mistake is not in step with it.
+        // A long job that merely encloses the mistake is not correlated with it.
         let burst = times
             .burst(period)
             .filter(|burst| may_go_on || length(burst) <= 2 * length(&core) + REACH_MILLIS);
@@ -322,7 +326,7 @@ impl Class<'_> {
         }
         if let Some(burst) = burst {
             let mut attached = self.attached_part_of(&burst);
-            // A counter that visitors use now and then may have one empty flank.
+            // A counter that the application updates occasionally may have one empty flank.
             let is_counter = !may_go_on && self.updates_one_column();
             let usual = times.calm_rate(&burst).expected_in(&burst).max(if is_counter {
                 self.other_episodes() as f64 * length(&core) as f64
@@ -340,7 +344,7 @@ impl Class<'_> {
                 _ if times.within(&core).is_empty() => return doubtful(attached, Reason::GoesOn),
                 _ => (Standing::Mixed, Reason::InStep),
             };
-            // What lies outside may be the same click on another customer.
+            // Transactions outside the core may be the same click on another customer.
             if standing == Standing::Mixed && 3 * times.within(&core).len() > attached.len() {
                 attached = times.within(&core);
             }
@@ -360,19 +364,19 @@ impl Class<'_> {
                 may_go_on || self.other_episodes() < USUAL_RANK && !self.is_a_request()
             });
         }
-        // The past is too short or too uneven to call it steady, but it is no more frequent now.
+        // The history is too short or too uneven to call it steady, but its rate has not risen.
         let is_as_usual = self.episodes_by_chance() >= (attached.len() as f64 / 4.0);
         if is_as_usual && self.is_a_request() && !may_go_on {
             return None;
         }
-        // A long mistake meets much by chance, but little at its very start or end.
+        // A long mistake overlaps many transactions by chance, but few at its very start or end.
         let is_at_an_end =
             |time: &i64| (time - period.first).min(period.last - time) <= MIN_SLACK_MILLIS;
         let share = match times.all[attached.clone()].iter().all(is_at_an_end) {
             true => (2.0 * period.slack as f64 / length(&core) as f64).min(1.0),
             false => 1.0,
         };
-        // A shape that comes now and then must follow the mistake at once, or lead to it.
+        // An occasional shape must immediately follow or precede the mistake.
         let is_adjacent = may_go_on
             || self.other_episodes() == 0
             || !self.running_in(&period.widened(period.slack / 4)).is_empty();

@@ -1,9 +1,10 @@
-//! Finds out which transaction has caused which, by the application's habits.
+//! Infers which transaction caused which, from the application's causal patterns.
 //!
-//! A *habit* is that one shape follows another on the same row or its children, as a revision
-//! follows the edit of a text. What follows a kept transaction by habit is that visitor's, although
-//! it has the shape, the time and the ties of the mistake. What follows a member is the mistake's,
-//! although visitors cause as much of it.
+//! A causal pattern (a *habit*) exists when one shape follows another on the same row or its
+//! children, as a revision follows the edit of a text. A follow-up to a kept transaction is
+//! attributed to that application client (a *visitor*), even if it has the shape, timing and links
+//! of the mistake. A follow-up to a member is attributed to the mistake, even if visitors cause
+//! just as many.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
@@ -14,16 +15,17 @@ use super::ties::Ties;
 use crate::timeline::fields::FieldId;
 use crate::timeline::{EntryId, Timeline};
 
-/// A habit was seen so often, and after half of the rows that its first shape writes.
+/// A pattern must occur at least this many times, and for half of the rows that its first shape
+/// writes.
 const MIN_OCCURRENCES: usize = 2;
-/// So many transactions before the period are searched, and twice as many from its start on.
+/// The search covers this many transactions before the period, and twice as many from its start.
 const MAX_NEIGHBOURS: usize = 20_000;
-/// So many values of a transaction count.
+/// The maximum number of values considered per transaction.
 const MAX_VALUES: usize = 200;
-/// A row with more uses by members, or by others within reach, is a hub, such as a project. It
-/// belongs to no single request.
+/// A row with more accesses than this, by members or by other transactions in the reach zone, is a
+/// hot row (a *hub*), such as a project's row. It is not attributed to any single request.
 const MAX_USES: usize = 16;
-/// So many writers of one row may wait for their next step.
+/// The maximum number of writers of one row that can be waiting for their follow-up.
 const MAX_WRITERS: usize = 4;
 
 type RowKey = (FieldId, u64);
@@ -39,11 +41,11 @@ struct Writers {
 /// The writers, and the shape that follows them.
 type Habit = (Writers, u32);
 
-/// A transaction that follows another one by habit.
+/// A transaction that follows another in a causal pattern.
 struct Step {
     first: EntryId,
     next: EntryId,
-    /// `first` has had a step of this shape already.
+    /// `first` has already had a follow-up of this shape.
     is_repetition: bool,
 }
 
@@ -56,7 +58,7 @@ pub(super) struct Habits<'a> {
 }
 
 impl Habits<'_> {
-    /// The members that follow a visitor's transaction, or another such member.
+    /// The members that follow an application transaction, or another such member.
     pub(super) fn steps_of_visitors(&self) -> BTreeSet<EntryId> {
         let habits = self.habits();
         let mut found = BTreeSet::new();
@@ -70,8 +72,8 @@ impl Habits<'_> {
         found
     }
 
-    /// The `open` transactions that follow a member, by shape. Such a shape hardly ever comes
-    /// without a first step, so it is not just busy with the same rows.
+    /// The `open` transactions that follow a member, by shape. The shape must hardly ever occur
+    /// without a predecessor, which rules out shapes that merely use the same rows.
     pub(super) fn steps_of_members(&self, open: &[Vec<EntryId>]) -> Vec<Vec<EntryId>> {
         let mut by_shape = BTreeMap::<u32, Vec<Step>>::new();
         for step in self.steps(&self.habits()).into_iter().filter(|step| !step.is_repetition) {
@@ -124,7 +126,7 @@ impl Habits<'_> {
                 *written.entry(self.writers_like(id, key)).or_default() += 1;
             }
         }
-        // An upsert has several shapes, so all shapes of the same tables count towards the half.
+        // An upsert has several shapes, so all shapes on the same tables count toward the half.
         let tables_of = |shape: u32| {
             BTreeSet::from_iter(self.timeline.shapes[shape as usize].iter().map(|one| &one.table))
         };
@@ -139,7 +141,8 @@ impl Habits<'_> {
         habits.map(|(habit, _)| *habit).collect()
     }
 
-    /// In order. If several writers of a row wait for the same step, the oldest gets it first.
+    /// Returns the steps in order. If several writers of a row are waiting for the same follow-up,
+    /// it is attributed to the oldest.
     fn steps(&self, habits: &HashSet<Habit>) -> Vec<Step> {
         let hubs = self.hubs();
         let mut served = HashSet::new();
@@ -195,8 +198,8 @@ impl Habits<'_> {
         start.saturating_sub(MAX_NEIGHBOURS) as EntryId..end as EntryId
     }
 
-    /// Calls `each` in order for every transaction that begins to use a row soon after others have
-    /// written it. It gets these writers, the oldest first.
+    /// Calls `each`, in order, for every transaction that accesses a row soon after other
+    /// transactions wrote it. `each` receives these writers, oldest first.
     fn for_each_use(&self, mut each: impl FnMut(&[EntryId], EntryId, RowKey)) {
         let timeline = self.timeline;
         let mut writers = HashMap::<RowKey, [Option<EntryId>; MAX_WRITERS]>::new();

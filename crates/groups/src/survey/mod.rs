@@ -1,10 +1,10 @@
-//! Grows a mistake from what the user has named, and labels all groups of its period.
+//! Expands a mistake outward from the user's selection, and labels all groups in its period.
 //!
-//! In each round, `ties` connects the open transactions with the newest members, and `evidence`
-//! weighs their `classes` by the `rates` around the `period`. The best findings become members.
-//! `odd_ones` and `bystanders` split the named groups, and `strangers` the others. `habits` tell
-//! whose next step a transaction is. `new_tables` says how much of the past is known.
-//! Finally, `proposals` decides which groups have enough evidence for a proposed answer.
+//! In each round, `ties` links the open (ungrouped) transactions to the mistake's newest members,
+//! and `evidence` weighs their `classes` by the `rates` around the `period`. The strongest findings
+//! become members. `odd_ones` and `bystanders` split outliers off the selected groups, and
+//! `strangers` off the others. `habits` infers causality, and `new_tables` bounds the usable
+//! history. Finally, `proposals` decides which groups have enough evidence for a proposed answer.
 
 mod bystanders;
 mod classes;
@@ -36,24 +36,24 @@ use self::ties::{Standing, Ties, common_values};
 use crate::group::{Basis, Group, Label, Reason, digest};
 use crate::timeline::{EntryId, Timeline, millis};
 
-/// A usual click takes fewer than twenty.
+/// A typical click needs fewer than twenty rounds.
 const MAX_ROUNDS: usize = 200;
 
-/// Up to so many doubtful transactions of a class are each a group of their own.
+/// If a class has at most this many doubtful transactions, each forms its own group.
 const MAX_SPLIT: usize = 3;
 
-/// Where a survey begins.
+/// The user's selection, from which a survey starts.
 #[derive(Clone, Copy, Debug)]
 pub struct Named<'a> {
-    /// What the user calls a mistake.
+    /// The incident that the user has declared a mistake.
     pub incident: &'a Incident,
-    /// The entries that the user has named. Each may set other values. Together they are `incident`.
+    /// The selected list entries, which together form `incident`. Each may set different values.
     pub entries: &'a [Incident],
     /// Whether other transactions may become mistakes without a question.
     pub may_grow: bool,
-    /// A list has chosen the transactions by their shape and time alone.
+    /// The transactions were grouped by shape and time alone, so some may be unrelated.
     pub may_have_bystanders: bool,
-    /// With `-find`, the transactions that have its text. The list has chosen among these.
+    /// With `-find`, the transactions that contain its text, from which the list was built.
     pub found: Option<&'a BTreeSet<RecordId>>,
     /// The transactions that other incidents of the same command account for.
     pub taken: &'a BTreeSet<RecordId>,
@@ -79,23 +79,23 @@ impl<'a> Named<'a> {
 /// The groups around a mistake.
 #[derive(Clone, Debug)]
 pub struct Survey {
-    /// The named ones first.
+    /// The selected groups come first.
     pub groups: Vec<Group>,
     /// From the first to the last of the likely transactions and DDLs.
     pub period: Range,
     /// All transactions within this time of `period` are in a group.
     pub margin_millis: u64,
-    /// The mistake still grew in the last round.
+    /// The mistake was still growing when the round limit was reached.
     pub is_unfinished: bool,
-    /// The mistake has several kinds of steps, which are further apart than any action that timing
-    /// can delimit. So some steps may be in no group.
+    /// The mistake has several kinds of steps, which are too far apart to be delimited by timing,
+    /// so some steps may not be in any group.
     pub is_slow: bool,
 }
 
-/// Labels the groups around `named`. `known` is the range of `timeline`. `answer` says whether the
-/// user calls a group a mistake.
+/// Labels the groups around `named`. `known` is the range of `timeline`. `answer` returns whether
+/// the user considers a group a mistake.
 ///
-/// A yes to an unlikely group may add further groups. No answer changes the groups that were shown.
+/// Answering yes for an unlikely group may add groups. No answer changes a group already shown.
 pub fn survey(
     timeline: &Timeline,
     known: Range,
@@ -117,7 +117,7 @@ pub fn survey(
         let mut accepted = Vec::new();
         for finding in merged(timeline, std::mem::take(&mut findings)) {
             let mut group = group_of(timeline, &finding, named.may_grow);
-            // A later stage may have the same transactions, and its answer must not count here.
+            // A later stage may have the same transactions, and its answer must not apply here.
             if group.label == Label::Kept {
                 group.id.replace_range(..2, &format!("k{stage}"));
             }
@@ -147,7 +147,7 @@ pub fn survey(
     }
 }
 
-/// Joins the findings with the same shape and evidence. Doubtful ones may need different answers.
+/// Merges findings with equal shape and evidence, except doubtful ones, whose answers may differ.
 fn merged(timeline: &Timeline, mut findings: Vec<Finding>) -> Vec<Finding> {
     findings.retain(|finding| !finding.entries.is_empty());
     let are_few =
@@ -197,8 +197,8 @@ fn group_of(timeline: &Timeline, finding: &Finding, may_grow: bool) -> Group {
     }
 }
 
-/// Moves the transactions that the user keeps into a group of their own. `group` keeps its id, so
-/// that earlier answers stay valid.
+/// Moves the transactions that the user keeps into a separate group. `group` keeps its ID, so that
+/// earlier answers stay valid.
 fn take_excepted(
     timeline: &Timeline,
     finding: &Finding,
@@ -232,7 +232,7 @@ struct Growth<'a> {
     period: Period,
     /// The entries that count as a part of the mistake, in order.
     members: Vec<EntryId>,
-    /// The times of the members that tell the pace.
+    /// The times of the members that determine the mistake's cadence.
     beats: Vec<i64>,
     rounds: usize,
 }
@@ -309,8 +309,8 @@ impl<'a> Growth<'a> {
             findings.extend(unmarked);
         }
 
-        // A dump drops, creates and fills one table after the other. With a single table, the
-        // application may have been faster.
+        // A dump drops, creates and fills one table after another. If only one table has a load,
+        // the application may have written it.
         let loads = self.entries_of(self.incident.ddls.iter().flat_map(|one| &one.load.records));
         let (standing, reason) = match loads.len() {
             1 => (Standing::Tied, Reason::Refill),
@@ -336,7 +336,7 @@ impl<'a> Growth<'a> {
         findings
     }
 
-    /// Takes sorted `entries` of one shape out of the open ones.
+    /// Removes `entries`, which are sorted and of one shape, from the open entries.
     fn close(&mut self, entries: &[EntryId]) {
         if let Some(first) = entries.first() {
             let open = &mut self.open[self.timeline.entry(*first).shape as usize];
@@ -344,12 +344,12 @@ impl<'a> Growth<'a> {
         }
     }
 
-    /// Lets the period and the ties go on from these findings.
+    /// Makes these findings members, and extends the period and the links from them.
     fn adopt(&mut self, findings: &[Finding], standing: Standing) {
         let timeline = self.timeline;
         let mut members = Vec::new();
         for Finding { entries, reason, .. } in findings {
-            // A few strangers must not slow the pace, or the period would grow faster and faster.
+            // Stray transactions must not slow the cadence, or the period would grow ever faster.
             if standing < Standing::Timed || entries.len() > 2 {
                 self.beats.extend(entries.iter().map(|id| timeline.time(*id)));
             }
@@ -376,13 +376,13 @@ impl<'a> Growth<'a> {
         self.ties.add_members(&members, standing, &self.open, &self.period.reach());
     }
 
-    /// Takes the best findings until there are no more. Only the likely ones let the mistake grow.
+    /// Takes the strongest findings until none remain. Only likely ones extend the mistake.
     fn grow(&mut self) -> Vec<Finding> {
         let mut all = Vec::new();
         loop {
             self.rounds += 1;
             let mut findings = self.shapes.weigh(&self.open, &self.ties, self.period);
-            // A tie may yet explain a rare shape, and tell its innocent transactions apart.
+            // A link may still explain a rare shape, and separate out its unrelated transactions.
             let rank = |finding: &Finding| (finding.weight, finding.reason == Reason::Rare);
             let best = findings.iter().map(rank).min();
             let standing = match best {
@@ -439,7 +439,7 @@ impl<'a> Growth<'a> {
         }))
     }
 
-    /// Closes what follows the members by habit.
+    /// Closes the transactions that follow members in a causal pattern.
     fn take_steps_of_members(&mut self) -> Vec<Finding> {
         let Growth { timeline, ref ties, period, ref open, ref members, .. } = *self;
         if members.len() < MIN_BURST {

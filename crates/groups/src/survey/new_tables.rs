@@ -1,5 +1,5 @@
-//! Finds out since when each shape can have been usual. A table that was created and filled just
-//! before the mistake has no earlier past, and its first rows are no part of the mistake.
+//! Determines how far back the baseline of each shape extends. A table that was created and filled
+//! just before the mistake has no earlier history, and its first rows are not part of the mistake.
 
 use std::collections::{HashMap, HashSet};
 
@@ -8,7 +8,8 @@ use binlog_types::CommitTs;
 
 use crate::timeline::Timeline;
 
-/// For each shape, when the last of its tables had its first rows. Zero: before the timeline.
+/// For each shape, when the last of its tables received its first rows, or zero if that was before
+/// the timeline began.
 pub(super) fn starts_of_shapes(timeline: &Timeline, mistake: CommitTs) -> Vec<CommitTs> {
     let creations = timeline.creations.iter().filter(|(_, at)| *at < mistake);
     let mut starts: HashMap<_, _> = creations.map(|(table, at)| (table, *at)).collect();

@@ -1,4 +1,4 @@
-//! Finds the transactions of a named group that set other values than the rest.
+//! Finds outliers in a selected group: transactions that set different values than the rest.
 
 use std::collections::HashMap;
 
@@ -10,10 +10,11 @@ use crate::group::Reason;
 use crate::timeline::assignment::Assignment;
 use crate::timeline::{EntryId, Timeline};
 
-/// If more than one in so many are strange in the same way, that is how the mistake works.
+/// If more than one in this many transactions deviate in the same way, the deviation is part of the
+/// mistake.
 pub(super) const RARITY: usize = 8;
 
-/// Splits named `entries` of one shape. Some of the findings may be empty.
+/// Splits selected `entries` of one shape. Some of the findings may be empty.
 pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> Vec<Finding> {
     let values = prevailing(timeline, entries, |one| one.values);
     let differences = prevailing(timeline, entries, |one| one.differences);
@@ -46,7 +47,7 @@ pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> Vec<Finding> {
             _ => Weight::Doubtful,
         }
     };
-    // Many other values are no stray write, but the way in which the mistake computes them.
+    // Many deviating values are not stray writes, but a result of how the mistake computes them.
     let odd = entries.iter().filter(|id| weight_alone(**id) == Weight::Doubtful).count();
     let worst = if odd > entries.len().div_ceil(RARITY) {
         Weight::Likely(Standing::Timed)
@@ -66,8 +67,8 @@ pub(super) fn split(timeline: &Timeline, entries: &[EntryId]) -> Vec<Finding> {
     .into()
 }
 
-/// A loop over a table of keys and values may set a few values in turn. Returns their hashes, if
-/// nearly all `entries` have one of them.
+/// A loop over a key-value table may alternate among a few values. Returns their hashes if nearly
+/// all `entries` have one of them.
 fn few_values(timeline: &Timeline, entries: &[EntryId]) -> Option<Vec<u32>> {
     let mut counts = HashMap::<u32, usize>::new();
     for id in entries {
@@ -79,7 +80,7 @@ fn few_values(timeline: &Timeline, entries: &[EntryId]) -> Option<Vec<u32>> {
     (counts.len() > 1 && others <= few).then(|| counts.into_keys().collect())
 }
 
-/// Any one of these may be the mistake.
+/// Whether these are a few edits of the same row, any one of which may be the mistake.
 fn are_edits_of_one_row(timeline: &Timeline, entries: &[EntryId]) -> bool {
     let keys = |id: EntryId| {
         timeline.traces(id).iter().filter(|one| timeline.fields.all[one.field()].is_key)

@@ -1,14 +1,14 @@
-//! The time of a mistake, and the zones around it. All times are in milliseconds.
+//! The time span of a mistake, and the zones around it. All times are in milliseconds.
 
 use std::ops::RangeInclusive;
 
 use binlog_accidents::incidents::MAX_PAUSE_MILLIS;
 
-/// How far from the mistake a tied transaction may be.
+/// The maximum distance between the mistake and a linked transaction.
 pub const REACH_MILLIS: i64 = MAX_PAUSE_MILLIS.cast_signed();
-/// How far any other one may be, unless the mistake is slow.
+/// The maximum distance for any other transaction, unless the mistake is slow.
 pub(super) const MIN_MARGIN_MILLIS: i64 = 2000;
-/// Five steps of a TSO.
+/// Five 50 ms steps of a TSO's physical time.
 pub(super) const MIN_SLACK_MILLIS: i64 = 250;
 
 pub(super) type Span = RangeInclusive<i64>;
@@ -17,9 +17,9 @@ pub(super) type Span = RangeInclusive<i64>;
 pub(super) struct Period {
     pub(super) first: i64,
     pub(super) last: i64,
-    /// The longest pause that fits the pace of the mistake.
+    /// The longest pause that is consistent with the cadence of the mistake.
     pub(super) slack: i64,
-    /// How many members have shown that pace.
+    /// The number of members from which that cadence was measured.
     pub(super) beats: usize,
 }
 
@@ -28,7 +28,7 @@ impl Period {
         self.first - millis..=self.last + millis
     }
 
-    /// Where the next transaction of the same action would be.
+    /// The zone in which the next transaction of the same action is expected.
     pub(super) fn core(self) -> Span {
         self.widened(self.slack)
     }
@@ -50,7 +50,7 @@ pub(super) fn length(span: &Span) -> i64 {
     (span.end() - span.start()).max(0)
 }
 
-/// Three times the pause that nine in ten of these sorted `times` keep.
+/// Three times the 90th percentile of the pauses between the sorted `times`.
 pub(super) fn slack_of(times: &[i64]) -> i64 {
     (3 * pause_at(times, 90)).clamp(MIN_SLACK_MILLIS, REACH_MILLIS)
 }

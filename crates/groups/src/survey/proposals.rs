@@ -1,11 +1,12 @@
 //! Decides which groups get a proposed answer.
 //!
-//! Most users accept whatever is proposed, so either answer needs evidence of its own. The weight
-//! of a finding is not enough: it compares with the application's usual work, and on a new pump or
-//! in a quiet database every transaction looks unusual. A group without evidence is *undecided*.
+//! Most users accept whatever is proposed, so either answer needs its own evidence. The weight of a
+//! finding is not enough, because it is relative to the application's normal workload, and on a new
+//! pump or in a quiet database every transaction looks unusual. A group without evidence is
+//! *undecided*.
 //!
-//! This step runs last, and moves no transaction between groups. So it changes no group id in the
-//! commands that earlier releases have printed.
+//! This step runs last and moves no transaction between groups, so the group IDs in commands
+//! printed by earlier releases remain valid.
 
 use std::collections::BTreeSet;
 
@@ -21,9 +22,9 @@ use crate::timeline::{EntryId, Timeline, millis};
 
 /// A baseline has at least this many transactions, and begins [`REACH_MILLIS`] before the incident.
 const MIN_BASELINE_TRANSACTIONS: usize = 10;
-/// A shape is the application's work if it has occurred on this many other occasions.
+/// A shape is normal workload if it has occurred on this many other occasions.
 const MIN_OTHER_OCCASIONS: usize = 2;
-/// Unrelated work is unlikely to touch one of this many rows.
+/// Unrelated transactions are unlikely to touch a set of at most this many rows.
 const FEW_ROWS: usize = 3;
 
 pub(super) struct Proposer<'a> {
@@ -91,7 +92,8 @@ impl<'a> Proposer<'a> {
             | Reason::Excepted
             | Reason::Usual => Some(group.is_likely),
             Reason::PossibleEnd | Reason::Unchecked => None,
-            // Nothing tells a reloaded dump from the rows that the application has inserted since.
+            // A reloaded dump is indistinguishable from rows that the application has inserted
+            // since.
             Reason::Refill if group.is_likely => None,
             _ if group.is_likely => self.has_baseline(group).then_some(true),
             _ => self.occurs_at_other_times(group).then_some(false),
@@ -111,7 +113,7 @@ impl<'a> Proposer<'a> {
         self.ties.of(self.first_entry(group)).filter(|_| is_tied)
     }
 
-    /// Whether enough of the application's work is known to call the group's timing unusual.
+    /// Whether enough of the normal workload is known to call the group's timing unusual.
     fn has_baseline(&self, group: &Group) -> bool {
         let since = millis(self.shapes.observed_since(self.shape_of(group)));
         let earlier = self.timeline.between(&(since..=*self.period.margin().start()));
@@ -130,7 +132,7 @@ impl<'a> Proposer<'a> {
             all: others.map(|id| self.timeline.time(*id)).collect(),
             known: margin.clone(),
         };
-        // Steady work is one long episode, and may be all that a short history has.
+        // Steady workload forms one long episode, which may be all that a short history contains.
         times.episodes(MIN_MARGIN_MILLIS).nth(MIN_OTHER_OCCASIONS - 1).is_some()
             || times.all.len() >= MIN_BASELINE_TRANSACTIONS
     }
@@ -156,7 +158,7 @@ impl<'a> Proposer<'a> {
     /// Whether the group's rows link it to the incident, whatever the application usually does.
     fn has_telling_tie(&self, group: &Group, reverted: &BTreeSet<QualifiedName>) -> bool {
         self.tie_of(group).is_some_and(|tie| {
-            // Anybody may use a row that the incident has only updated, or one of very many.
+            // Any client may use a row that the incident only updated, or one of very many rows.
             let is_specific = tie.other_verb != Verb::Update
                 && (tie.verb == tie.other_verb || self.ties.breadth(tie) <= FEW_ROWS);
             is_specific

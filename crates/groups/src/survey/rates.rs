@@ -1,27 +1,29 @@
-//! Compares how often something happens in a span with the *flanks* before and after it.
+//! Compares the transaction rate in a time span with the rates in its *flanks*: the windows just
+//! before and after it.
 
 use std::ops::Range;
 
 use super::period::{MIN_SLACK_MILLIS, Period, REACH_MILLIS, Span, length};
 
-/// A burst has at most this chance among random arrivals.
+/// The significance level of a burst: its maximum probability under random arrivals.
 pub(super) const BURST_CHANCE: f64 = 0.001;
 pub(super) const MIN_BURST: usize = 3;
-/// A flank has so many slots. Steady work is seen in at least as many.
+/// The number of slots per flank. Steady workload occupies at least this many slots of both flanks.
 const SLOTS: i64 = 3;
-/// A job recurs after so many equal pauses, which differ by at most so many milliseconds.
+/// A job is periodic if it has this many consecutive pauses that differ by at most
+/// `MAX_JITTER_MILLIS`.
 const MIN_RECURRENCES: usize = 3;
 const MAX_JITTER_MILLIS: i64 = 1500;
 
-/// When some transactions have committed.
+/// The commit times of a set of transactions.
 pub(super) struct Times {
     /// Sorted.
     pub(super) all: Vec<i64>,
-    /// Nothing is known outside of this.
+    /// The observed span, outside which nothing is known.
     pub(super) known: Span,
 }
 
-/// So many transactions in so much time.
+/// A number of transactions over a duration.
 #[derive(Clone, Copy)]
 pub(super) struct Rate {
     pub(super) count: usize,
@@ -33,8 +35,8 @@ impl Rate {
         self.count as f64 * length(span) as f64 / self.millis.max(1) as f64
     }
 
-    /// The logarithm of the chance of `count` or more in `span`, if that had the same rate. This is
-    /// Chernoff's bound for the binomial distribution.
+    /// The log probability of `count` or more transactions in `span`, assuming that it has the same
+    /// rate. This is the Chernoff bound for the binomial distribution.
     pub(super) fn log_chance(self, count: usize, span: &Span) -> f64 {
         let [inside, outside] = [count, self.count].map(|count| count as f64);
         let share = length(span).max(1) as f64 / (length(span).max(1) + self.millis) as f64;
@@ -63,7 +65,8 @@ impl Times {
         ]
     }
 
-    /// Each flank reaches to the next transaction beyond it, which tells more about a rare shape.
+    /// Extends each flank to the next transaction beyond it, which gives a better estimate for a
+    /// rare shape.
     fn flanks_with_silence(&self, span: &Span) -> [Span; 2] {
         let [before, after] = self.flanks(span);
         let earlier = self.all[..self.within(&before).start].last().map(|time| time + 1);
@@ -74,15 +77,15 @@ impl Times {
         ]
     }
 
-    /// The rate in the calmer flank, because the other one may have somebody else's burst.
+    /// The rate in the quieter flank, because the other one may contain an unrelated burst.
     pub(super) fn calm_rate(&self, span: &Span) -> Rate {
         let [before, after] = self.flanks(span).map(|flank| self.rate(&flank));
-        // A short flank says little, so each gets one more.
+        // A short flank is weak evidence, so apply add-one smoothing.
         let pause = |rate: Rate| rate.millis as f64 / (rate.count + 1) as f64;
         if pause(before) >= pause(after) { before } else { after }
     }
 
-    /// The usual rate of work that goes on around `span`. A mistake may have stopped it.
+    /// The usual rate of steady workload around `span`, which a mistake may have stopped.
     pub(super) fn steady_rate(&self, span: &Span) -> Option<Rate> {
         let flanks = self.flanks(span);
         let [before, after] = flanks.each_ref().map(|flank| {
@@ -91,7 +94,7 @@ impl Times {
             (0..SLOTS).filter(is_used).count() as i64
         });
         let [earlier, later] = flanks.each_ref().map(|flank| self.rate(flank));
-        // A short past leaves slots empty by chance.
+        // A short history leaves slots empty by chance.
         let fills_a_short_past =
             2 * earlier.millis < REACH_MILLIS && before >= 2 && earlier.count >= MIN_BURST;
         if before == 0 || before + after < SLOTS && !fills_a_short_past {
@@ -100,7 +103,7 @@ impl Times {
         let is_higher =
             |count, flank, other: Rate| other.log_chance(count, flank) < BURST_CHANCE.ln();
         if is_higher(earlier.count, &flanks[0], later) {
-            // That was somebody else's burst, or the mistake has stopped the work.
+            // That was an unrelated burst, or the mistake stopped the workload.
             return if after >= 2 { Some(later) } else { (before == SLOTS).then_some(earlier) };
         }
         let both =
@@ -125,21 +128,22 @@ impl Times {
         self.least_likely_span(period, |before, after| [before, after])
     }
 
-    /// Like [`Times::burst`], for one that is still running.
+    /// Like [`Times::burst`], but for a burst that is still in progress.
     pub(super) fn unfinished_burst(&self, period: Period) -> Option<Span> {
         self.least_likely_span(period, |before, _| [before; 2])
     }
 
-    /// `counted` gets the chances by the flank before, and by the one after. Each that it returns
-    /// must be small. Their product ranks the spans: by the weaker flank alone, a span would lose
-    /// nothing if it left a part of the burst in the other one.
+    /// `counted` receives the log probabilities relative to the flanks before and after the span,
+    /// and both values that it returns must be small. Spans are ranked by the product of the
+    /// probabilities, because with the weaker flank alone, a span would not be penalized for
+    /// leaving part of the burst in the other flank.
     fn least_likely_span(&self, period: Period, counted: fn(f64, f64) -> [f64; 2]) -> Option<Span> {
         let mut best = (0.0, None);
         let mut span = period.widened(0);
         let doubled = |pause: &i64| (*pause < REACH_MILLIS).then(|| REACH_MILLIS.min(2 * pause));
         for pause in [0].into_iter().chain(std::iter::successors(Some(period.slack), doubled)) {
             span = self.chain(&span, pause);
-            // A chain always ends in a pause, which is no evidence.
+            // A chain always ends in a pause, so that pause is not evidence.
             let pause = pause.max(period.slack) / 2;
             let padded = span.start() - pause..=span.end() + pause;
             let count = self.within(&span).len();
@@ -159,7 +163,8 @@ impl Times {
         self.all.chunk_by(move |one, next| next - one <= max_pause)
     }
 
-    /// How many episodes would fall into the core: by all others, or by the episodes within reach.
+    /// The number of episodes expected in the core by chance, estimated from all other episodes or
+    /// from those in the flanks, whichever is higher.
     pub(super) fn episodes_by_chance(&self, period: Period) -> f64 {
         let core = period.core();
         let others = self
@@ -172,7 +177,7 @@ impl Times {
         expected(*before.start()..=*after.end()).max(expected(self.known.clone()))
     }
 
-    /// Whether all that is near `period` belongs to a job that runs by the clock.
+    /// Whether all transactions near `period` belong to a scheduled job.
     pub(super) fn recurs(&self, period: Period, max_pause: i64) -> bool {
         let episodes = Vec::from_iter(self.episodes(max_pause));
         let pauses = Vec::from_iter(episodes.windows(2).map(|pair| pair[1][0] - pair[0][0]));

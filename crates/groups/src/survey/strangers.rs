@@ -1,5 +1,6 @@
-//! Finds the few transactions of visitors among the many of a likely group. Each becomes a question
-//! of its own.
+//! Finds the few concurrent application transactions (*strangers*) among the many transactions of a
+//! likely group. Each becomes a separate question. A *visitor* is an application client that is
+//! unrelated to the mistake.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +16,11 @@ use crate::group::Reason;
 use crate::timeline::fields::Trace;
 use crate::timeline::{EntryId, Timeline};
 
-/// More strangers of one kind form a single group.
+/// If there are more strangers of one kind than this, they form a single group.
 const MAX_SINGLE_GROUPS: usize = 5;
-/// A habit is good evidence, so up to one in so many may leave their group for it.
+/// A causal pattern is strong evidence, so it may split off up to one in this many transactions.
 const RARITY_OF_STEPS: usize = 2;
-/// If more than one in so many updates repeat a row, that is how the mistake works.
+/// If more than one in this many updates repeat a row, the repetition is part of the mistake.
 const RARITY_OF_REPETITIONS: usize = 3;
 
 pub(super) struct Strangers<'a> {
@@ -33,7 +34,7 @@ pub(super) struct Strangers<'a> {
 }
 
 impl Strangers<'_> {
-    /// Takes out of `finding` the transactions that differ from its rest, and returns them.
+    /// Removes the transactions that differ from the rest of `finding`, and returns them.
     pub(super) fn split_off(&self, finding: &mut Finding) -> Vec<Finding> {
         let all = &finding.entries;
         let mut kinds = vec![(Reason::OtherValues, self.with_the_values_of_others(all))];
@@ -46,8 +47,8 @@ impl Strangers<'_> {
         take_few(finding, kinds, RARITY)
     }
 
-    /// Takes the steps of visitors' requests out of the likely `findings`, and returns them. This
-    /// comes last, because only then is it known which transactions are no members.
+    /// Removes the steps of visitors' requests from the likely `findings`, and returns them. This
+    /// runs last, because only then is it known which transactions are not members.
     pub(super) fn split_off_requests(&self, findings: &mut [Finding]) -> Vec<Finding> {
         let Strangers { timeline, ties, period, members, .. } = *self;
         let likely = findings
@@ -89,7 +90,7 @@ impl Strangers<'_> {
             ];
             let expects_visitors = finding.usual.round() > 0.0;
             let found = take_few(finding, kinds, RARITY);
-            // A counter's updates all look alike, so those that were found need not be all.
+            // All updates of a counter look alike, so there may be more than were found.
             if is_counter && (expects_visitors || !found.is_empty()) {
                 finding.usual = finding.usual.max(1.0);
             }
@@ -110,8 +111,9 @@ impl Strangers<'_> {
         entries.iter().copied().filter(lacks_it).collect()
     }
 
-    /// If daily work updates most rows once and a few twice, one of the two may be a visitor's.
-    /// Nothing tells which, so they are only counted. Daily work has `min_others` further transactions.
+    /// If a routine shape updates most rows once and a few twice, one of the two updates may be a
+    /// visitor's. There is no way to tell which, so they are only counted. A shape is routine if it
+    /// has at least `min_others` other transactions.
     pub(super) fn repetitions(&self, entries: &[EntryId], min_others: usize) -> usize {
         let timeline = self.timeline;
         if !self.only_updates(entries[0]) || self.others_like(entries).len() < min_others {
@@ -122,14 +124,14 @@ impl Strangers<'_> {
         let repeats = |id: &&EntryId| {
             let keys = Vec::from_iter(timeline.traces(**id).iter().filter(is_key));
             let known = keys.iter().filter(|key| !seen.insert(**key)).count();
-            // Two updates of a set of rows need not have the very same ones.
+            // Two updates count as a repetition even if their row sets only overlap.
             2 * known > keys.len()
         };
         let repetitions = entries.iter().filter(repeats).count();
         if RARITY_OF_REPETITIONS * repetitions <= entries.len() { repetitions } else { 0 }
     }
 
-    /// Whether visitors may do the very same, as with a counter.
+    /// Whether visitors may run identical transactions, as with a counter.
     fn is_shared(&self, finding: &Finding) -> bool {
         let has_tie = matches!(finding.reason, Reason::Reference { .. } | Reason::SameRows);
         finding.weight == Weight::Likely(Standing::Mixed)
@@ -140,7 +142,8 @@ impl Strangers<'_> {
         self.timeline.shape(id).iter().all(|effect| effect.verb == Verb::Update)
     }
 
-    /// One connection runs one transaction at a time.
+    /// Whether `id` ran concurrently with a member. A connection runs one transaction at a time, so
+    /// it then came from another client.
     fn overlaps(&self, id: EntryId, members: &[EntryId]) -> bool {
         let own = self.timeline.entry(id).record;
         let next = members.partition_point(|member| *member < id);
@@ -150,7 +153,8 @@ impl Strangers<'_> {
         })
     }
 
-    /// The mistake may count down where the application counts up.
+    /// Finds the entries with a different delta: the mistake may decrement a counter that the
+    /// application increments.
     fn with_another_step(&self, entries: &[EntryId]) -> BTreeSet<EntryId> {
         let step = prevailing(self.timeline, entries, |one| one.differences);
         let differs = |id: &EntryId| {
@@ -159,7 +163,7 @@ impl Strangers<'_> {
         entries.iter().copied().filter(differs).collect()
     }
 
-    /// In a column with few values, such as a kind, they have one that is commoner at other times.
+    /// Finds the entries whose value in a categorical column is more common at other times.
     fn with_the_values_of_others(&self, entries: &[EntryId]) -> BTreeSet<EntryId> {
         let timeline = self.timeline;
         let others = timeline.within(self.others_like(entries), &self.period.reach());
@@ -190,8 +194,8 @@ impl Strangers<'_> {
         entries.iter().copied().filter(is_strange).collect()
     }
 
-    /// A visitor who adds a child then updates the counter of its parent. That update is one of the
-    /// `known` strangers, or else the next one of that row.
+    /// A visitor that adds a child row then updates the counter of its parent. That update is one
+    /// of the `known` strangers, or otherwise the next update of that row.
     fn following_other_work(
         &self,
         entries: &[EntryId],
@@ -225,7 +229,7 @@ impl Strangers<'_> {
     }
 }
 
-/// Takes each kind of stranger out of `finding`, unless more than one in `rarity` are of that kind.
+/// Removes each kind of stranger from `finding`, unless more than one in `rarity` are of that kind.
 fn take_few(
     finding: &mut Finding,
     kinds: Vec<(Reason, BTreeSet<EntryId>)>,

@@ -1,4 +1,5 @@
-//! Finds the transactions whose rows are tied to the rows of the mistake.
+//! Finds the transactions that are linked (*tied*) to the mistake, because they change one of its
+//! rows, or a child or parent of one.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -12,21 +13,22 @@ use crate::names::{names_parent, names_table, words};
 use crate::timeline::fields::{FieldId, Fields, Trace};
 use crate::timeline::{EntryId, Timeline};
 
-/// So many transactions confirm a tie. A learnt reference has one in so many keys of the mistake.
+/// This many transactions confirm a link. A learned reference must match at least one in this many
+/// keys of the mistake.
 const MIN_MATCHES: usize = 3;
 
-/// How a transaction has come to count as a part of the mistake. What is tied to it has no better
-/// standing, and forms other groups.
+/// The kind of evidence by which a transaction became part of the mistake, strongest first.
+/// Transactions linked to it get no better standing, and form separate groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Standing {
     Certain,
     Tied,
     Timed,
-    /// Its group also has work of the application, so nothing is tied to it.
+    /// Its group also contains application transactions, so no links are followed from it.
     Mixed,
 }
 
-/// What a row is to a row of the mistake.
+/// A row's relationship to a row of the mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Relation {
     Child,
@@ -39,7 +41,7 @@ pub(super) enum Relation {
 pub(super) enum Basis {
     /// By a foreign key, or by the name of the column.
     Known,
-    /// By equal values.
+    /// Learned from matching values.
     Learnt,
 }
 
@@ -48,13 +50,13 @@ pub(super) struct Tie {
     pub(super) relation: Relation,
     pub(super) basis: Basis,
     pub(super) standing: Standing,
-    /// The field of the tied row, and what happens to that row.
+    /// The field of the linked row, and the operation on that row.
     pub(super) field: FieldId,
     pub(super) verb: Verb,
     /// The same for the row of the mistake.
     pub(super) other_field: FieldId,
     pub(super) other_verb: Verb,
-    /// All rows that the transaction changes in this table are tied.
+    /// All rows that the transaction changes in this table are linked.
     pub(super) has_all_rows: bool,
 }
 
@@ -68,7 +70,8 @@ impl Tie {
         }
     }
 
-    /// Other people's rows have the same parents, and small numbers are often equal.
+    /// Whether the link may be chance: unrelated rows share parents, and small numbers are often
+    /// equal.
     pub(super) fn is_weak(&self) -> bool {
         self.basis == Basis::Learnt || self.is_shared_parent()
     }
@@ -101,13 +104,13 @@ impl Values<'_> {
     }
 }
 
-/// A way from a field to values of the mistake.
+/// A relationship between a field and values of the mistake.
 #[derive(Clone, Copy)]
 struct Link<'a> {
     relation: Relation,
     basis: Basis,
     values: &'a [Trace],
-    /// A learnt link whose matches chance does not explain.
+    /// The link is learned, and chance does not explain its matches.
     is_significant: bool,
 }
 
@@ -115,14 +118,14 @@ pub(super) struct Ties<'a> {
     timeline: &'a Timeline,
     /// For each field, the keys to which it is known to refer.
     parents: Vec<Vec<FieldId>>,
-    /// For each entry, a position in `kinds`.
+    /// For each entry, an index into `kinds`.
     of_entries: Vec<u32>,
     /// The first is `None`.
     kinds: Vec<Option<Tie>>,
     positions: HashMap<Tie, u32>,
-    /// About how many values the mistake has in a field.
+    /// The approximate number of values that the mistake has in a field.
     breadths: HashMap<(FieldId, Standing), usize>,
-    /// The shapes that have several members by a tie to a field.
+    /// The shapes that have gained several members through a link to a field.
     confirmed: BTreeSet<(u32, FieldId)>,
     /// The child and the parent of each significant link.
     significant: BTreeSet<(FieldId, FieldId)>,
@@ -146,7 +149,7 @@ impl<'a> Ties<'a> {
         self.kinds[self.of_entries[entry as usize] as usize]
     }
 
-    /// `None`: the tie is to the same rows.
+    /// Returns `None` if the link is to the same rows rather than through a reference.
     pub(super) fn source_of(&self, tie: Tie) -> Option<ReferenceSource> {
         let (child, parent) = match tie.relation {
             Relation::Same => return None,
@@ -187,13 +190,13 @@ impl<'a> Ties<'a> {
         }
     }
 
-    /// How many keys of the mistake may lead to such a tie.
+    /// The number of the mistake's keys that can produce such a link.
     pub(super) fn breadth(&self, tie: Tie) -> usize {
         self.breadths[&(tie.other_field, tie.standing)]
     }
 
-    /// Ties the `open` entries of each shape to new `members` of the mistake. It learns references
-    /// from the entries in `reach`.
+    /// Links the `open` entries of each shape to new `members` of the mistake. References are
+    /// learned from the entries in `reach`.
     pub(super) fn add_members(
         &mut self,
         members: &[EntryId],
@@ -261,7 +264,7 @@ impl<'a> Ties<'a> {
         let fields = &self.timeline.fields.all;
         let is_plain_key =
             |field: &FieldId| fields[*field].is_key && fields[*field].columns.len() == 1;
-        // A few updated rows are mostly counters, and their small keys equal many other numbers.
+        // A few updated rows are usually counters, and their small keys match many other numbers.
         let may_be_parents = |keys: &[Trace]| {
             is_certain || keys.len() >= MIN_MATCHES || keys[0].verb() != Verb::Update
         };
@@ -288,7 +291,7 @@ impl<'a> Ties<'a> {
         let mut links = BTreeMap::<FieldId, Vec<Link<'v>>>::new();
         for ((field, key), matched) in matches {
             let values = values.0[&key];
-            // A column that changes is mostly a counter.
+            // A column that changes is usually a counter.
             let is_changed = self.timeline.shape(entries[0]).iter().any(|effect| {
                 effect.table == fields[field].table
                     && effect.columns.contains(&fields[field].columns[0])
@@ -305,7 +308,8 @@ impl<'a> Ties<'a> {
         links
     }
 
-    /// The lowest is the best. Among updated rows, the few are often the parents of the many.
+    /// Lower is better. When the mistake updates rows, a small set is often the parents of a large
+    /// one.
     fn rank(&self, tie: Tie) -> impl Ord + use<> {
         let is_to_an_update = tie.other_verb == Verb::Update;
         let breadth = if is_to_an_update || tie.is_weak() { self.breadth(tie) } else { 0 };
@@ -347,7 +351,8 @@ impl<'a> Ties<'a> {
     }
 }
 
-/// Estimates the probability that an unrelated column has the `matched` ones of the sorted `keys`.
+/// Estimates the probability that an unrelated column contains the `matched` subset of the sorted
+/// `keys`.
 ///
 /// The model draws values between 1 and the largest key. Counters produce consecutive values, so a
 /// run of them is a single draw. To match all keys, the column must also hit the smallest one.
@@ -358,7 +363,7 @@ fn chance_of_match(matched: &BTreeSet<u64>, keys: &[Trace]) -> f64 {
     if matched.len() == keys.len() { chance.min(1.0 / smallest) } else { chance }
 }
 
-/// The values that all rows of these transactions have, besides their keys.
+/// The non-key values that all rows of these transactions share.
 pub(super) fn common_values(timeline: &Timeline, entries: &[EntryId]) -> Vec<Trace> {
     let uniform = by_field(timeline.traces(entries[0])).filter(|all| all.first() == all.last());
     let is_common = |trace: &Trace| {
@@ -372,7 +377,7 @@ fn by_field(traces: &[Trace]) -> impl Iterator<Item = &[Trace]> {
     traces.chunk_by(|one, next| one.field() == next.field())
 }
 
-/// A foreign key, or else the name of a column, tells to which keys a field refers.
+/// Determines which keys each field refers to, from a foreign key or else from the column name.
 fn known_parents(fields: &Fields) -> Vec<Vec<FieldId>> {
     let mut keys = HashMap::<&str, Vec<_>>::new();
     for (id, key) in
@@ -390,7 +395,8 @@ fn known_parents(fields: &Fields) -> Vec<Vec<FieldId>> {
         let mut named = Vec::from_iter(keys.get(&*field.table.database).into_iter().flatten());
         named.retain(|(id, table, key)| {
             let parent = &fields.all[*id];
-            // Two tables may each have a key of the same name, so then only its last word counts.
+            // Two tables may have keys of the same name, in which case only the last word is
+            // compared.
             let skipped =
                 if field.is_key || !parent.is_key { key.len().saturating_sub(1) } else { 0 };
             let is_named = match parent.table == field.table {

@@ -1,21 +1,24 @@
-//! What the updates of a transaction assign, as `SET v = 1` or `SET v = v + 1` do.
+//! Summarizes what a transaction's updates assign: a constant, as in `SET v = 1`, or a delta, as in
+//! `SET v = v + 1`.
 
 use binlog_catalog::{Column, Value};
 
 use super::fields::{mix, number_of};
 
-/// Two hashes. Each is [`Assignment::VARIOUS`] unless all updated rows agree in it.
+/// Hashes of the new values and of the deltas. Each is [`Assignment::VARIOUS`] unless it is the
+/// same for all updated rows.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Assignment {
     pub(crate) values: u32,
-    /// For columns other than numbers, this has the new values, too.
+    /// For non-numeric columns, this hashes the new values instead of a delta.
     pub(crate) differences: u32,
 }
 
 impl Assignment {
     pub(crate) const VARIOUS: u32 = 0;
 
-    /// Adds a changed column of one row. Times differ from one transaction to the next.
+    /// Adds a changed column of one row. Time values are ignored, because they differ between
+    /// transactions.
     pub(super) fn add_column(&mut self, column: &Column, old: &Value, new: &Value) {
         let value = number_of(new, column);
         let digits = |text: &str| text.replace('.', "").parse::<i128>().unwrap_or_default() as u64;

@@ -1,4 +1,4 @@
-//! The columns that may tie rows together, and their values.
+//! The columns that may link rows to each other, and their values.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -20,7 +20,7 @@ pub struct DeclaredKey {
     pub parent_columns: Vec<String>,
 }
 
-/// A position in [`Fields::all`].
+/// An index into [`Fields::all`].
 pub(crate) type FieldId = usize;
 
 /// One column, or the columns of a key.
@@ -30,11 +30,11 @@ pub(crate) struct Field {
     pub(crate) columns: Vec<String>,
     /// It identifies the row.
     pub(crate) is_key: bool,
-    /// It is unique, or the `id` in a longer key, so a column may be named after it.
+    /// It is unique, or the `id` in a composite key, so another column may be named after it.
     pub(crate) is_second_key: bool,
 }
 
-/// Says that a transaction has changed a row with this value in this field. Traces sort by field,
+/// Records that a transaction changed a row with this value in this field. Traces sort by field,
 /// and then by value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Trace(u64);
@@ -49,7 +49,7 @@ impl Trace {
         (self.0 >> (VALUE_BITS + VERB_BITS)) as FieldId
     }
 
-    /// A small number stands for itself, and any other value has its hash.
+    /// The value itself for a small number, and a hash for any other value.
     pub(crate) fn value(self) -> u64 {
         self.0 >> VERB_BITS & ((1 << VALUE_BITS) - 1)
     }
@@ -127,7 +127,8 @@ fn is_second_key(table: &Table, offset: usize) -> bool {
     unique.any(|index| index.columns.iter().any(|part| part.offset == offset))
 }
 
-/// A TINYINT is mostly a flag or a state, and a text without an index mostly content.
+/// Whether a column may be a reference. A TINYINT is usually a flag or a state, and an unindexed
+/// string is usually content.
 fn may_refer(table: &Table, column: &Column) -> bool {
     let mut indexed = table.indexes.iter().flat_map(|index| &index.columns);
     match column.ty.tp {
@@ -139,7 +140,8 @@ fn may_refer(table: &Table, column: &Column) -> bool {
     }
 }
 
-/// `None`: the row refers to nothing. Applications write NULL, 0 or an empty text for that.
+/// Returns `None` if the row refers to nothing, which applications express as NULL, 0 or an empty
+/// string.
 pub(super) fn value_of(table: &Table, row: &Row, offsets: &[usize]) -> Option<u64> {
     let number = |at: usize| match row.get(at)?.as_ref()? {
         Value::Null => None,

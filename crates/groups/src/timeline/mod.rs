@@ -1,7 +1,6 @@
-//! Keeps a few bytes of each transaction of a range. It leaves out the transactions of undos and
-//! rescues.
+//! Stores a compact summary of each transaction in a range, excluding those of undos and rescues.
 //!
-//! `fields` chooses the values that may tie rows together, and `assignment` sums the updates up.
+//! `fields` selects the values that may link rows, and `assignment` summarizes the updates.
 
 pub(crate) mod assignment;
 pub(crate) mod fields;
@@ -19,20 +18,20 @@ use self::assignment::Assignment;
 pub use self::fields::DeclaredKey;
 use self::fields::{FieldId, Fields, Trace, value_of};
 
-/// A position in [`Timeline::entries`].
+/// An index into [`Timeline::entries`].
 pub(crate) type EntryId = u32;
 
-/// How much a [`Timeline`] keeps.
+/// The memory limits of a [`Timeline`].
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Beyond so many transactions, it forgets the older half. One takes about 44 bytes.
+    /// At this many transactions, the older half is evicted. Each takes about 44 bytes.
     pub transactions: usize,
-    /// Beyond so many values of keys and references, it adds no more. One takes 8 bytes.
+    /// The maximum number of key and reference values to store. Each takes 8 bytes.
     pub values: usize,
 }
 
 impl Limits {
-    /// A list needs no ties.
+    /// A list needs no links, and therefore no values.
     pub const OF_LISTS: Self = Limits { transactions: 2_000_000, values: 0 };
     /// About 130 MB.
     pub const OF_PLANS: Self = Limits { transactions: 1_500_000, values: 8_000_000 };
@@ -42,7 +41,7 @@ impl Limits {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) record: RecordId,
-    /// A position in [`Timeline::shapes`].
+    /// An index into [`Timeline::shapes`].
     pub(crate) shape: u32,
     pub(crate) assignment: Assignment,
     /// Where its part of [`Timeline::row_counts`] begins.
@@ -59,7 +58,7 @@ struct Layout {
     fields: Vec<(FieldId, Vec<usize>)>,
 }
 
-/// An [`Effect`] by numbers, which are faster to compare than names.
+/// An [`Effect`] that uses indexes instead of names, which makes comparisons faster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct NumberedEffect {
     layout: usize,
@@ -75,7 +74,7 @@ struct OpenEntry {
     is_wanted: bool,
     is_undo: bool,
     effects: Vec<NumberedEffect>,
-    /// For each effect.
+    /// One count per effect.
     rows: Vec<u32>,
     assignment: Option<Assignment>,
 }
@@ -88,11 +87,11 @@ pub struct Timeline {
     pub(crate) shapes: Vec<Vec<Effect>>,
     pub(crate) fields: Fields,
     pub(crate) creations: Vec<(QualifiedName, CommitTs)>,
-    /// How many of the oldest transactions have found no room.
+    /// How many of the oldest transactions have been evicted.
     pub forgotten: u64,
-    /// The first transaction whose values have found no room.
+    /// The first transaction whose values were dropped because of the limit.
     pub lacks_values_from: Option<CommitTs>,
-    /// It adds only transactions of these shapes. Empty: of all.
+    /// If not empty, only transactions of these shapes are added.
     pub(crate) only_shapes: Vec<u32>,
     limits: Limits,
     /// For each entry, the rows of each effect of its shape.
@@ -114,12 +113,12 @@ pub(crate) fn millis(ts: CommitTs) -> i64 {
 }
 
 impl Timeline {
-    /// An empty one.
+    /// Creates an empty timeline.
     pub fn new(limits: Limits, declared: Vec<DeclaredKey>) -> Self {
         let mut fields = Fields::default();
         fields.declared = declared;
         Timeline {
-            // Unused pages take no memory, but a vector that grows needs its size twice.
+            // Untouched pages use no memory, whereas a growing vector briefly needs twice its size.
             entries: Vec::with_capacity(limits.transactions),
             traces: Vec::with_capacity(limits.values),
             shapes: Vec::new(),
@@ -149,7 +148,8 @@ impl Timeline {
         }
     }
 
-    /// Adds the next transaction, or its next chunk. It stays if any chunk `is_wanted`.
+    /// Adds the next transaction, or its next chunk. It is retained if `is_wanted` is set for any
+    /// chunk.
     pub fn add_transaction(&mut self, txn: &Transaction, is_wanted: bool) {
         let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
         if record != self.open.record {
@@ -276,7 +276,7 @@ impl Timeline {
         self.entries.iter_mut().for_each(|entry| entry.first_count -= first_count);
     }
 
-    /// The oldest transaction that it has.
+    /// The commit_ts of the oldest retained transaction.
     pub fn first(&self) -> Option<CommitTs> {
         self.entries.first().map(|entry| entry.record.commit_ts)
     }
@@ -286,7 +286,7 @@ impl Timeline {
     }
 
     pub(crate) fn find(&self, record: RecordId) -> Option<EntryId> {
-        // Only the commit order is given, and several transactions may share a commit_ts.
+        // Entries are ordered only by commit_ts, which several transactions may share.
         let start = self.entries.partition_point(|one| one.record.commit_ts < record.commit_ts);
         let records = self.entries[start..].iter().map(|entry| entry.record);
         let mut alike = records.take_while(|one| one.commit_ts == record.commit_ts);
@@ -325,7 +325,7 @@ impl Timeline {
         self.row_counts(id).iter().copied().map(u64::from).sum()
     }
 
-    /// Sorted, with one for each row and field.
+    /// The sorted traces of an entry, with one for each row and field.
     pub(crate) fn traces(&self, id: EntryId) -> &[Trace] {
         let Range { start, end } = self.entry(id).traces;
         &self.traces[start as usize..end as usize]
