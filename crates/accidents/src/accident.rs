@@ -20,7 +20,7 @@ impl AccidentKind {
         ["delete", "update", "drop", "truncate", "drop_column", "drop_partition"][self as usize]
     }
 
-    /// Whether the binlogs have the rows, so that an undo can bring them back.
+    /// Whether the binlogs contain the lost rows, so that an undo can restore them.
     pub fn can_be_undone(self) -> bool {
         matches!(self, AccidentKind::Delete | AccidentKind::Update)
     }
@@ -47,8 +47,8 @@ pub struct Accident {
     pub table: String,
     /// The number of deleted or updated rows. 0 for a DDL.
     pub rows: u64,
-    /// The usual number of rows for this table. It is 0 if the table has too few large transactions
-    /// to tell.
+    /// The usual number of rows for this table, or 0 if the table has too few large transactions to
+    /// establish one.
     pub usual_rows: u64,
     /// The text of a DDL, on one line.
     pub statement: String,
@@ -57,8 +57,8 @@ pub struct Accident {
 }
 
 impl Accident {
-    /// Returns the reparo command that writes the undo script, or that helps to get the data back.
-    /// `source` has the flags that tell reparo where the binlogs are.
+    /// Returns the reparo command that writes the undo script, or that helps to recover the data.
+    /// `source` holds the flags that tell reparo where the binlogs are.
     pub fn command(&self, source: &str) -> String {
         let RecordId { commit_ts, start_ts } = self.record;
         let undo = format!("reparo undo {source} -start {commit_ts} -txn {commit_ts}-{start_ts}");

@@ -1,5 +1,5 @@
-//! Says what a DDL has removed from each table. The list of incidents, the alert, the saver and the
-//! undo all ask [`damaged_tables`].
+//! Determines what a DDL removed from each table. The incident list, the alert, the pump's saved
+//! copies and the undo all rely on [`damaged_tables`].
 
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::meta::job_type;
@@ -24,7 +24,7 @@ pub enum Damage {
 }
 
 impl Damage {
-    /// The partitions whose rows are lost. Empty: the damage concerns all rows.
+    /// The partitions whose rows are lost, or an empty slice if the damage affects all rows.
     pub fn partitions(&self) -> &[String] {
         match self {
             Damage::DroppedPartitions(names) | Damage::TruncatedPartitions(names) => names,
@@ -32,7 +32,7 @@ impl Damage {
         }
     }
 
-    /// Empty: whole rows are lost.
+    /// The lost columns, or an empty slice if whole rows are lost.
     pub fn columns(&self) -> &[Column] {
         match self {
             Damage::Columns(columns) => columns,
@@ -48,7 +48,7 @@ impl Damage {
         }
     }
 
-    /// The ids under which TiKV stores what `table` has lost.
+    /// The physical IDs under which TiKV stores the data that `table` has lost.
     pub fn storage_ids(&self, table: &Table) -> Vec<i64> {
         let partitions = partitions_of(table);
         if partitions.is_empty() {
@@ -59,13 +59,13 @@ impl Damage {
         lost.map(|partition| partition.id).collect()
     }
 
-    /// The positions of the columns of a key that `table` has kept.
+    /// The column offsets of a key of `table` that contains none of the `lost` columns.
     pub fn kept_key(lost: &[Column], table: &Table) -> Option<Vec<usize>> {
         let is_kept = |column: &Column| column.is_writable() && !lost.contains(column);
         table.key_columns_among(|at| table.columns.get(at).is_some_and(is_kept))
     }
 
-    /// Says what the undo does about it.
+    /// Describes how the undo repairs the damage.
     pub fn remedy(&self) -> String {
         let merge = "move the old rows in, unless newer rows have their keys";
         match self {
@@ -138,7 +138,7 @@ fn dropped_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column> {
     before.columns.iter().filter(|old| old.is_visible() && !is_kept(old)).cloned().collect()
 }
 
-/// TiDB's own description of a table.
+/// TiDB's JSON definition of a table.
 pub fn json_of(table: &Table) -> Json {
     serde_json::from_slice(&table.json).unwrap_or_default()
 }
@@ -146,7 +146,7 @@ pub fn json_of(table: &Table) -> Json {
 /// A partition of a table.
 #[derive(Debug, PartialEq)]
 pub struct Partition {
-    /// The id in the keys of its rows.
+    /// The physical ID in the keys of its rows.
     pub id: i64,
     /// As written in the DDL.
     pub name: String,
@@ -162,7 +162,7 @@ pub fn partitions_of(table: &Table) -> Vec<Partition> {
     definitions.filter_map(partition).collect()
 }
 
-/// The names of the partitions that are gone, or have new ids.
+/// The names of the partitions that no longer exist, or have new IDs.
 pub fn lost_partitions(before: &Table, after: &Table) -> Vec<String> {
     let kept = partitions_of(after);
     let lost = partitions_of(before).into_iter().filter(|old| !kept.contains(old));

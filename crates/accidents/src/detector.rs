@@ -23,7 +23,7 @@ const MAX_STATEMENTS: usize = 2000;
 #[derive(Debug, Default)]
 struct OpenTransaction {
     record: RecordId,
-    /// The number of rows, and some of them.
+    /// The row count and a sample of the rows, by table and kind.
     candidates: HashMap<(TableId, AccidentKind), (u64, Sample)>,
     is_from_reparo: bool,
     /// The sum of [`Detector::follow`] over the chunks. If it is positive, the transaction counts
@@ -32,15 +32,15 @@ struct OpenTransaction {
 }
 
 /// Finds the accidents in a stream. Pass it all DDLs, and the transactions for which
-/// [`Detector::needs`] is true. Leave the marks of undos in them.
+/// [`Detector::needs`] is true, without removing the marker rows of undos.
 #[derive(Debug, Default)]
 pub struct Detector {
     rankings: HashMap<(TableId, AccidentKind), Ranking>,
-    /// The DDLs that deleted data, each with the tables that a RECOVER or a FLASHBACK could still
-    /// bring back.
+    /// The DDLs that deleted data, each with the tables that RECOVER or FLASHBACK could still
+    /// restore.
     statements: VecDeque<(Accident, Vec<TableId>)>,
     forgotten_statements: u64,
-    /// The last transaction that has brought rows back.
+    /// The last transaction that restored rows.
     pub last_undo: Option<RecordId>,
     open: OpenTransaction,
     /// An upper bound for the memory of all samples, and its limit.
@@ -49,13 +49,13 @@ pub struct Detector {
 }
 
 impl Detector {
-    /// A detector that forgets samples beyond so many bytes. It still knows their accidents, but
-    /// does not see them undone any more.
+    /// Creates a detector that evicts samples once they exceed `bytes`. It still reports their
+    /// accidents, but no longer detects when these are undone.
     pub fn with_sample_budget(bytes: usize) -> Self {
         Detector { sample_budget: Some(bytes), ..Detector::default() }
     }
 
-    /// Keeps the samples of accidents before the others, and newer ones before older ones.
+    /// Evicts samples, preferring to keep those of accidents, and then newer ones.
     fn shrink_samples_to(&mut self, max_bytes: usize) {
         let mut sampled = Vec::new();
         for ranking in self.rankings.values_mut() {
@@ -159,7 +159,7 @@ impl Detector {
         self.add_losses(record, query, statements::losses_of_job(database, query, tables), &[]);
     }
 
-    /// How many of the oldest DDLs [`Detector::accidents`] lacks.
+    /// How many of the oldest DDLs were evicted, and are missing from [`Detector::accidents`].
     pub fn forgotten_statements(&self) -> u64 {
         self.forgotten_statements
     }
@@ -279,7 +279,7 @@ impl Detector {
                     continue;
                 };
                 let count = ranking.accidents().len();
-                // An undo may take smaller transactions back together with an accident.
+                // An undo may revert smaller transactions together with an accident.
                 for (rank, earlier) in ranking.largest.iter_mut().enumerate() {
                     if count > 0
                         && earlier.record.commit_ts < txn.commit_ts
@@ -341,7 +341,7 @@ pub fn deletes_data(query: &str) -> bool {
     !statements::losses("", query).is_empty()
 }
 
-/// Whether the table belongs to TiDB, to BR or to one of our programs.
+/// Whether the table belongs to TiDB, BR or TiDB Binlog.
 pub(crate) fn is_internal(database: &str, table: &str) -> bool {
     database.starts_with(SCRATCH_PREFIX)
         || database.starts_with(binlog_catalog::internals::BR_DATABASES)

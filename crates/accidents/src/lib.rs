@@ -6,9 +6,9 @@
 //! than is *usual* for its table. The usual size is the size of the table's fifth largest delete or
 //! update, so a recurring batch job does not count.
 //!
-//! The [`Detector`] keeps a `ranking` for each table. `statements` recognises the DDLs, `sample`
-//! tracks whether the lost rows come back, and `accident` describes the results.
-//! [`incidents`] groups all that one action of a person has done.
+//! The [`Detector`] keeps a `ranking` for each table. `statements` recognizes the DDLs, `sample`
+//! tracks whether the lost rows are restored, and `accident` describes the results. [`incidents`]
+//! groups the transactions and DDLs that belong to one user action.
 
 mod accident;
 pub mod damage;

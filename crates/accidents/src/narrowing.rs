@@ -1,4 +1,4 @@
-//! Recognises the changes of a column's type that may round or cut its values.
+//! Recognizes column type changes that may round or truncate values.
 
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, ColumnType, Ddl, Table, tp};
@@ -14,8 +14,8 @@ pub fn narrowed_columns(before: &Table, after: &Table, ddl: &Ddl) -> Vec<Column>
     before.columns.iter().filter(is_narrowed).cloned().collect()
 }
 
-/// Whether `new` cannot store some value of `old`. Strict mode refuses only some of these changes,
-/// and a binlog does not have the mode.
+/// Whether `new` cannot store some value of `old`. Strict SQL mode rejects only some of these
+/// changes, and a binlog does not record the SQL mode.
 pub fn narrows(old: &ColumnType, new: &ColumnType) -> bool {
     if let (Some(old), Some(new)) = (Numbers::of(old), Numbers::of(new)) {
         return !new.include(&old);
@@ -36,7 +36,8 @@ pub fn narrows(old: &ColumnType, new: &ColumnType) -> bool {
 
 /// The values of a numeric type.
 struct Numbers {
-    /// The bounds of the whole part. They are powers of 2 or 10, which no rounding confuses.
+    /// The bounds of the integer part. They derive from powers of 2 or 10, so floating-point
+    /// rounding cannot confuse them.
     min: f64,
     max: f64,
     /// The digits after the point.
@@ -103,13 +104,13 @@ struct Texts {
     characters: i64,
     bytes: i64,
     alphabet: Alphabet,
-    /// CHAR removes them.
+    /// Whether trailing spaces are preserved. CHAR removes them.
     has_trailing_spaces: bool,
     /// BINARY pads all values to this length.
     only_length: Option<i64>,
 }
 
-/// Each alphabet has the characters of the alphabets before it.
+/// Each alphabet is a superset of the preceding ones.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Alphabet {
     Ascii,

@@ -9,9 +9,9 @@ use crate::sample::Sample;
 
 /// An accident deletes or updates at least this many rows.
 pub const MIN_ROWS: u64 = 50;
-/// An accident has at least this many times the usual rows.
+/// An accident has at least this many times the usual row count.
 pub const MIN_FACTOR: u64 = 5;
-/// The usual size for a table is the size of its n-th largest transaction, with this n.
+/// A table's usual row count is that of the transaction at this rank, counting from the largest.
 pub const USUAL_RANK: usize = 5;
 
 /// The deletes or the updates of one transaction in one table.
@@ -22,7 +22,7 @@ pub(crate) struct Candidate {
     /// As `DB.TABLE`.
     pub(crate) table: Arc<str>,
     pub(crate) sample: Option<Box<Sample>>,
-    /// What the sample said when it was forgotten.
+    /// The sample's state when it was evicted.
     last_state: Undone,
 }
 
@@ -67,8 +67,8 @@ impl Ranking {
         self.usual_in_period().max(self.usual_before)
     }
 
-    /// If `later` has restored rows of some updates, but has also updated other rows, it has undone
-    /// none of them. Returns whether that is so.
+    /// If `later` restored rows of some updates but also updated other rows, it is not an undo of
+    /// any of them. Returns whether that is the case.
     pub(crate) fn reject_as_undo(&mut self, record: RecordId, later: &Sample) -> bool {
         let samples = self.largest.iter().flat_map(|earlier| &earlier.sample);
         let restored = samples.filter(|sample| sample.has_row_restored_by(record));

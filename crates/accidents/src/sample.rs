@@ -23,7 +23,7 @@ pub(super) struct Sample {
     /// One in this many changes is sampled.
     distance: u64,
     pub(super) updated: UpdatedKeys,
-    /// The transactions that have restored sampled rows, but are no undos. A caller may show one
+    /// The transactions that restored sampled rows but are not undos. A caller may pass one of them
     /// again without its other rows.
     coincidences: BTreeSet<RecordId>,
 }
@@ -57,7 +57,7 @@ impl Sample {
             return;
         }
         let (before, after) = match change {
-            // Without a key, a row is recognised by all its values, so all of them count as lost.
+            // A keyless row is recognized by all its values, so all of them count as lost.
             ChangeKind::Update { before, .. } if self.key.is_empty() => (before, None),
             ChangeKind::Update { before, after } => (before, Some(after)),
             ChangeKind::Delete(row) | ChangeKind::Insert(row) => (row, None),
@@ -112,7 +112,7 @@ impl Sample {
                 };
                 let has_all = |image: &Row| (0..row.len()).all(|offset| has_value(image, offset));
                 if self.key.iter().all(|offset| has_value(now, *offset)) {
-                    // To keep the values of a coincidence restores nothing.
+                    // An update that only preserves coincidentally restored values is not an undo.
                     if let ChangeKind::Update { before, .. } = &change.kind
                         && !self.coincidences.is_empty()
                         && has_all(before)
@@ -131,7 +131,7 @@ impl Sample {
         restored
     }
 
-    /// About how much memory it keeps in use.
+    /// The approximate amount of memory that the sample retains.
     pub(super) fn bytes(&self) -> usize {
         let heap = |value: &Option<Value>| match value {
             Some(Value::Text(bytes) | Value::Bytes(bytes)) => bytes.len(),
@@ -148,7 +148,7 @@ impl Sample {
         self.rows.iter().any(|row| row.restored_by == Some(record))
     }
 
-    /// Counts the rows that a transaction has restored as lost again.
+    /// Marks the rows that the transaction `record` restored as lost again.
     pub(super) fn take_as_coincidence(&mut self, record: RecordId) {
         for row in &mut self.rows {
             self.coincidences.extend(row.restored_by.take_if(|by| *by == record));
@@ -184,7 +184,8 @@ pub(crate) fn copy_if_short(value: &Value) -> Option<Value> {
     Some(copy)
 }
 
-/// About how much memory a table with this unpacked JSON takes, together with its parsed form.
+/// The approximate memory used by a table definition with this unpacked JSON, including its parsed
+/// form.
 pub fn definition_bytes(json: &[u8]) -> usize {
     2048 + 2 * json.len()
 }

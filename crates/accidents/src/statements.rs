@@ -1,5 +1,5 @@
-//! Recognises the DDLs that delete data. Only the text is used, because a pump and binlog files may
-//! have nothing else.
+//! Recognizes the DDLs that delete data. Only the statement text is used, because a pump or a
+//! binlog file may have nothing else.
 
 use binlog_catalog::ddl::{Statement, StatementEffect, Subject};
 use binlog_catalog::internals::{Cursor, QualifiedName, SCRATCH_PREFIX, SqlName as _, Verb};
@@ -54,8 +54,8 @@ pub(super) fn losses(database: &str, query: &str) -> Vec<Loss> {
         .collect()
 }
 
-/// `DROP TABLE a, b` makes a job for each table, and each job has the whole text. This keeps only
-/// the job's own `tables`, if the text names them.
+/// `DROP TABLE a, b` creates one job per table, and each job has the full text. This keeps only the
+/// job's own `tables`, if the text names them.
 pub(super) fn losses_of_job(database: &str, query: &str, tables: &[QualifiedName]) -> Vec<Loss> {
     let mut losses = losses(database, query);
     let is_own = |loss: &Loss| {

@@ -1,4 +1,5 @@
-//! Tells in bounded memory whether a transaction has updated rows that some others have not.
+//! Determines, in bounded memory, whether a transaction updated rows that some other transactions
+//! did not.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -6,8 +7,9 @@ use binlog_catalog::{Row, Table};
 
 const MAX_HASHES: usize = 1024;
 
-/// The rows that a transaction has updated in one table. It keeps the lowest hashes of their keys,
-/// so all transactions sample the same rows. Without a key, only the number of rows tells.
+/// A bottom-k sketch of the rows that a transaction updated in one table. It keeps the lowest
+/// hashes of their keys, so all transactions sample the same rows. In a keyless table, only the row
+/// count is meaningful.
 #[derive(Debug, Default)]
 pub(crate) struct UpdatedKeys {
     rows: u64,
@@ -28,7 +30,7 @@ impl UpdatedKeys {
             }
             hasher.finish() as u32
         };
-        // The change of a key and its undo have the same sum.
+        // The sum is the same for a key change and its undo.
         let hash = hash_of(before).wrapping_add(hash_of(after));
         self.rows += 1;
         if let Err(at @ ..MAX_HASHES) = self.lowest.binary_search(&hash) {
@@ -37,7 +39,7 @@ impl UpdatedKeys {
         }
     }
 
-    /// Whether it surely has an update that `others` do not account for.
+    /// Whether it definitely contains an update that `others` do not account for.
     pub(crate) fn exceed(&self, others: &[&UpdatedKeys]) -> bool {
         self.rows > others.iter().map(|other| other.rows).sum()
             || self.lowest.iter().any(|hash| others.iter().all(|other| other.lack(*hash)))

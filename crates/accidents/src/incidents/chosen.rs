@@ -1,4 +1,5 @@
-//! Makes runs of the transactions that a user has chosen, because nothing about them stands out.
+//! Builds runs from transactions that the user selected explicitly, and that are not anomalous by
+//! themselves.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use binlog_types::RecordId;
 use super::incident::Run;
 use super::outline::{Effect, OpenOutline};
 
-/// Groups whole transactions by their shape. Leaves out the transactions of undos.
+/// Groups whole transactions by shape, excluding the transactions of undos.
 #[derive(Debug, Default)]
 pub struct ChosenRuns {
     open: OpenOutline,

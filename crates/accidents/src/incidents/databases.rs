@@ -28,7 +28,7 @@ pub(super) fn split(mut migration: Incident) -> Vec<Incident> {
     components.iter().map(part).collect()
 }
 
-/// The databases of the harmed tables, and of the parents of their foreign keys.
+/// The databases of the damaged tables, and of the parents of their foreign keys.
 fn databases_of(harmful: &HarmfulDdl) -> BTreeSet<String> {
     let mut databases = BTreeSet::new();
     for table in &harmful.tables {

@@ -1,4 +1,4 @@
-//! Counts deleted and updated rows, so that many writes of one row count once.
+//! Counts distinct deleted and updated rows, so that repeated writes to one row count once.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -6,7 +6,7 @@ use binlog_catalog::{ChangeKind, RowChange};
 
 use crate::ranking::MIN_ROWS;
 
-/// It is exact up to [`MIN_ROWS`]. No rule asks for more.
+/// The count is exact up to [`MIN_ROWS`], which is all that any rule needs.
 #[derive(Debug, Default)]
 pub(super) struct DistinctRows {
     hashes_of_keys: Vec<u32>,

@@ -15,20 +15,21 @@ use crate::damage::{damaged_tables, json_of};
 pub struct Run {
     /// In commit order.
     pub records: Vec<RecordId>,
-    /// How many later ones found no room in `records`.
+    /// The number of later transactions that did not fit in `records`.
     pub unlisted: u64,
     /// The changed rows.
     pub rows: BTreeMap<Effect, u64>,
-    /// The definitions of the tables with inserts or deletes, where `samples` may lack them.
+    /// The definitions of the tables with inserts or deletes, which may be missing from `samples`.
     pub whole_tables: Vec<TableRef>,
     /// Some changes of the first transaction.
     pub samples: Vec<RowChange>,
     /// Small transactions of the same kind just after it. They look like the application's, but one
     /// may be the last batch of a loop, or the last row of a load.
     pub possible_ends: Vec<RecordId>,
-    /// It stands out only because it writes the same few rows again and again.
+    /// It is anomalous only because it repeatedly writes the same few rows.
     pub has_few_rows: bool,
-    /// If a user has chosen the transactions: what tells them from another choice.
+    /// If the user selected the transactions, an ID suffix that distinguishes this selection from
+    /// others.
     pub choice: Option<String>,
     /// How many of the changed rows match the user's condition, if there is one.
     pub matching_rows: usize,
@@ -46,7 +47,7 @@ pub enum PartKind {
 /// An index or a constraint that a table had.
 #[derive(Clone, Debug)]
 pub struct LostPart {
-    /// The table while it had the part.
+    /// The table definition that still contained the part.
     pub table: TableRef,
     /// Its kind.
     pub kind: PartKind,
@@ -74,20 +75,21 @@ impl LostPart {
 pub struct HarmfulDdl {
     /// The statement.
     pub ddl: Ddl,
-    /// The tables that it has harmed, as they were before.
+    /// The tables that it damaged, as they were before the DDL.
     pub tables: Vec<TableRef>,
     /// Whether it has removed rows, columns or parts of values.
     pub loses_data: bool,
-    /// Whether it has turned a TTL on, or made one stricter.
+    /// Whether it enabled a TTL, or made one stricter.
     pub sets_ttl: bool,
-    /// What the tables still lacked at the end of the incident.
+    /// The indexes and constraints that were still missing at the end of the incident.
     pub lost_parts: Vec<LostPart>,
-    /// The dropped indexes whose columns still have one of another name. Their DDLs may be no
-    /// members, so the first member has the replaced indexes of the whole migration.
+    /// The dropped indexes whose columns are still covered by an index with another name. Their
+    /// DDLs may not be members, so the first member holds the replaced indexes of the whole
+    /// migration.
     pub replaced_indexes: Vec<LostPart>,
-    /// The rows that were loaded in the place of the lost ones.
+    /// The rows that were loaded in place of the lost ones.
     pub load: Run,
-    /// The partitions whose rows its tables had got.
+    /// The partition exchanges through which its tables had received rows.
     pub exchanges: Vec<Exchange>,
 }
 
@@ -100,7 +102,7 @@ impl HarmfulDdl {
     }
 }
 
-/// An EXCHANGE PARTITION that has moved the rows of a partition into a plain table.
+/// An EXCHANGE PARTITION that moved the rows of a partition into a non-partitioned table.
 #[derive(Clone, Debug)]
 pub struct Exchange {
     /// When it committed.
@@ -109,11 +111,11 @@ pub struct Exchange {
     pub partitioned: QualifiedName,
     /// The name of the partition.
     pub partition: String,
-    /// The id that the plain table has since.
+    /// The ID of the non-partitioned table after the exchange.
     pub plain: TableId,
 }
 
-/// All that one action of a person has done: a run, or some DDLs.
+/// The transactions and DDLs of one user action: a run, or a group of DDLs.
 #[derive(Clone, Debug)]
 pub struct Incident {
     /// The deletes and updates.
@@ -125,7 +127,7 @@ pub struct Incident {
 }
 
 impl Incident {
-    /// One without DDLs, of which nothing is undone.
+    /// Creates an incident that has no DDLs and has not been undone.
     pub fn of_run(run: Run) -> Self {
         Incident { run, ddls: Vec::new(), undone: Undone::No }
     }
@@ -147,7 +149,8 @@ impl Incident {
         runs.flat_map(|run| &run.records).copied()
     }
 
-    /// See [`Run::possible_ends`]. Without any load, nothing speaks for a dump.
+    /// See [`Run::possible_ends`]. Those of loads count only if some table has a load, because
+    /// otherwise there is no evidence of a dump.
     pub fn possible_ends(&self) -> impl Iterator<Item = &RecordId> {
         let loads = self.ddls.iter().map(|harmful| &harmful.load);
         let is_dump = loads.clone().any(|load| !load.records.is_empty());
@@ -167,7 +170,8 @@ impl Incident {
         }
     }
 
-    /// The commit_ts of its first member, and the number of members. So an id names what was shown.
+    /// The commit_ts of its first member and the number of members, so that an ID identifies
+    /// exactly what was listed.
     pub fn id(&self) -> String {
         let choice = self.run.choice.as_deref().unwrap_or_default();
         format!("{}x{}{choice}", self.first(), self.members().count())
@@ -183,7 +187,7 @@ impl Incident {
         self.members().any(|member| member.commit_ts == commit_ts)
     }
 
-    /// The tables that it has harmed.
+    /// The tables that it damaged.
     pub fn tables(&self) -> BTreeSet<QualifiedName> {
         let of_ddls = self.ddls.iter().flat_map(|harmful| &harmful.tables).map(QualifiedName::of);
         of_ddls.chain(self.run.rows.keys().map(|effect| effect.table.clone())).collect()

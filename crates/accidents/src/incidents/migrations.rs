@@ -1,4 +1,4 @@
-//! Groups the DDLs that follow each other closely, and keeps the groups that do harm.
+//! Groups DDLs that closely follow each other into *migrations*, and retains the harmful ones.
 
 use std::collections::{HashMap, HashSet};
 
@@ -16,16 +16,16 @@ use crate::damage::{Damage, DamagedTable, damaged_tables};
 use crate::detector::is_internal;
 use crate::sample::definition_bytes;
 
-/// The INSERTs of a load follow each other within this time.
+/// The maximum pause between the INSERTs of a load.
 const LOAD_PAUSE_MILLIS: u64 = 10_000;
-/// Its last one may be small, and then follows within this time.
+/// The last INSERT of a load may be small, in which case it must follow within this time.
 const SMALL_LOAD_MILLIS: u64 = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Migrations {
     ended: Vec<Vec<HarmfulDdl>>,
     open: Migration,
-    /// By their plain tables, which a later migration may drop.
+    /// Keyed by the non-partitioned table, which a later migration may drop.
     exchanges: HashMap<TableId, Exchange>,
 }
 
@@ -35,7 +35,7 @@ struct Migration {
     first_millis: Option<u64>,
     /// The time of its last DDL or load.
     last_millis: u64,
-    /// The tables that it has created, and that have got no row yet.
+    /// The tables that it created and that have no rows yet.
     empty: HashSet<QualifiedName>,
     /// The tables whose rows it has removed.
     emptied: HashMap<QualifiedName, Emptied>,
@@ -45,15 +45,15 @@ struct Migration {
 struct Emptied {
     /// The position of the DDL in `harmful`.
     position: usize,
-    /// From its CREATE TABLE to the end of its load. After a TRUNCATE, the application fills its
-    /// table on, and may do so in large steps.
+    /// True from its CREATE TABLE to the end of its load. A TRUNCATE starts no load, because the
+    /// application keeps filling the table afterward, possibly in large batches.
     is_loading: bool,
 }
 
 impl Migrations {
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
         if undone_job(ddl).is_some() {
-            // What follows an undo is another action.
+            // DDLs after an undo belong to a different action.
             return self.end_migration();
         }
         let mut tables = ddl.changes.iter().flat_map(SchemaChange::tables);
@@ -103,7 +103,7 @@ impl Migrations {
 
     /// Forgets the migrations that have ended before `oldest`.
     pub(super) fn forget(&mut self, oldest: CommitTs) {
-        // An application may send DDLs without a pause.
+        // An application may send DDLs continuously, so that the migration never ends by itself.
         if self.open.first_millis.is_some_and(|first| first < oldest.ts().physical()) {
             self.end_migration();
         }
@@ -111,7 +111,8 @@ impl Migrations {
         self.ended.retain(|ddls| ddls.last().is_some_and(|last| last.ddl.commit_ts > oldest));
     }
 
-    /// Forgets the oldest migrations beyond `max_bytes`. One that takes half of it is ended.
+    /// Evicts the oldest migrations to stay within `max_bytes`. The open migration is ended if it
+    /// uses more than half of that.
     pub(super) fn shrink_to(&mut self, max_bytes: usize) {
         let bytes_of = |ddls: &Vec<HarmfulDdl>| {
             let tables =
@@ -169,7 +170,7 @@ fn does_harm(ddl: &HarmfulDdl) -> bool {
     ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.is_empty()
 }
 
-/// A foreign key that was never enforced is only worth a note beside other harm.
+/// Losing a foreign key that was never enforced only merits a note alongside other damage.
 pub(super) fn needs_rescue(ddl: &HarmfulDdl) -> bool {
     ddl.loses_data || ddl.sets_ttl || !ddl.lost_parts.iter().all(LostPart::is_unenforced_key)
 }
@@ -204,12 +205,13 @@ impl Migration {
         for change in &ddl.changes {
             match change {
                 SchemaChange::CreateTable(table) => self.add_creation(table),
-                // An empty table or a new view makes no incident, but returns with its database.
+                // An empty table or a new view is not an incident, but is restored with its
+                // database.
                 SchemaChange::DropDatabase { tables, .. } if harmful.loses_data => {
                     let is_own = |one: &&TableRef| !is_internal(&one.schema, &one.table.name);
                     harmful.tables = tables.iter().filter(is_own).cloned().collect();
                 }
-                // These bring rows under a name without a transaction.
+                // These DDLs put rows under a table name without a transaction.
                 SchemaChange::ExchangePartition { .. }
                 | SchemaChange::RenameTable { .. }
                 | SchemaChange::RecoverTable(_) => {
@@ -234,7 +236,7 @@ impl Migration {
         !is_scratch(&name) && !self.empty.contains(&name)
     }
 
-    /// Replayed migrations build a table that was made again step by step.
+    /// Excludes recreated tables, because replayed migrations rebuild them step by step.
     fn has_old_columns(&self, table: &TableRef) -> bool {
         self.matters(table) && !self.emptied.contains_key(&QualifiedName::of(table))
     }

@@ -1,10 +1,11 @@
-//! Finds *incidents*: all that one action of a person has done. `docs/design/rescue.md` has the
-//! rules.
+//! Finds *incidents*: the transactions and DDLs of one user action. One mistake can be a loop of
+//! many transactions or a migration of many DDLs, and must be rescued as a whole. The rules are
+//! documented in `docs/design/rescue.md`.
 //!
-//! `outline` sums each transaction up. `runs` groups similar ones, and decides which groups stand
-//! out. `migrations` groups DDLs, and `databases` separates unrelated ones. If pumps have only counted a part of the range, `peaks` tells
-//! which minutes must be read. `recent` applies the same rules inside a pump. `rescues` knows the
-//! earlier rescues.
+//! `outline` summarizes each transaction. `runs` groups similar transactions, and decides which
+//! groups are anomalous. `migrations` groups DDLs, and `databases` separates unrelated ones. If the
+//! pumps returned only counts for part of the range, `peaks` determines which minutes must be read
+//! in full. `recent` applies the same rules inside a pump, and `rescues` tracks earlier rescues.
 
 mod chosen;
 mod databases;
@@ -43,30 +44,31 @@ use self::swaps::Swaps;
 use crate::accident::{Accident, Undone};
 use crate::detector::Detector;
 
-/// Takes the events of a range, with the marks of undos.
+/// Finds the incidents in a range, given its events with the marker rows of undos intact.
 #[derive(Debug, Default)]
 pub struct Finder {
-    /// It gets the same events.
+    /// The accident detector, which receives the same events.
     pub detector: Detector,
     open: OpenOutline,
     runs: Runs,
     migrations: Migrations,
     swaps: Swaps,
     minutes: Minutes,
-    /// The last state of the mark of each undo.
+    /// The latest state in the marker row of each undo.
     marks: HashMap<String, String>,
     rescues: Rescues,
 }
 
 impl Finder {
-    /// One that also finds what is large for tables with so many rows.
+    /// Creates a finder that also reports changes that are large relative to these table sizes.
     pub fn with_table_rows(table_rows: BTreeMap<QualifiedName, u64>) -> Self {
         let mut finder = Finder::default();
         finder.minutes.table_rows = table_rows;
         finder
     }
 
-    /// Up to here, some loops may be missing, because newer ones have needed their room.
+    /// Loops up to this commit_ts may be missing, because they were evicted to make room for newer
+    /// ones.
     pub fn forgotten_through(&self) -> Option<CommitTs> {
         self.runs.forgotten_through
     }
@@ -100,7 +102,7 @@ impl Finder {
         txn.changes.iter().for_each(|change| self.open.add(change));
     }
 
-    /// Call this after the last event, too.
+    /// Ends the open transaction. Must also be called after the last event.
     pub fn end_transaction(&mut self) {
         self.detector.end_transaction();
         let outline = std::mem::take(&mut self.open).finish();
@@ -126,12 +128,12 @@ impl Finder {
         self.minutes.add(millis, table, verb, rows);
     }
 
-    /// Whether the pumps have left out transactions.
+    /// Whether the pumps skipped transactions, and returned only their counts.
     pub fn has_counts(&self) -> bool {
         self.minutes.has_counts
     }
 
-    /// The times whose transactions must all be read, sorted and joined.
+    /// The sorted and merged ranges whose transactions must be read in full.
     pub fn times_to_read(&self, range: Range) -> Vec<Range> {
         let accidents = self.detector.accidents();
         let mut times: Vec<Range> =
@@ -147,7 +149,7 @@ impl Finder {
         times
     }
 
-    /// The swaps that may have lost changes, in commit order. They are no incidents.
+    /// The swaps that may have lost changes, in commit order. They are not incidents.
     pub fn stale_swaps(&self) -> &[StaleSwap] {
         &self.swaps.stale
     }
@@ -159,7 +161,7 @@ impl Finder {
         incidents
     }
 
-    /// Also returns the incidents with [`Run::has_few_rows`]. 0.3.0 has printed their ids.
+    /// Also returns the incidents with [`Run::has_few_rows`], whose IDs release 0.3.0 printed.
     pub fn incidents_with_repeated_writes(&self, range: Range) -> Vec<Incident> {
         let accidents = self.detector.accidents();
         self.with_states(self.find(range, &accidents), &accidents)
@@ -176,7 +178,7 @@ impl Finder {
         self.with_states(parts, &self.detector.accidents())
     }
 
-    /// The runs that are too small to stand out, newest first.
+    /// The runs that are too small to be anomalous, newest first.
     pub fn small_changes(&self) -> Vec<Incident> {
         self.with_states(self.runs.small().map(Incident::of_run).collect(), &[])
     }

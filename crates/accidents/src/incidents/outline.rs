@@ -1,4 +1,4 @@
-//! Sums up what a transaction does to each table.
+//! Summarizes what a transaction does to each table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +37,7 @@ pub struct Effect {
     pub verb: Verb,
     /// The table.
     pub table: QualifiedName,
-    /// The columns that the updates change, without the columns that the server sets.
+    /// The columns that the updates change, excluding those that the server sets.
     pub columns: BTreeSet<String>,
 }
 
@@ -59,9 +59,9 @@ impl Effect {
 #[derive(Debug)]
 pub(super) struct Outline {
     pub(super) record: RecordId,
-    /// In order.
+    /// The sorted effects of the transaction.
     pub(super) shape: Vec<Effect>,
-    /// For each effect.
+    /// One count per effect.
     pub(super) rows: Vec<u64>,
     pub(super) distinct: DistinctRows,
     first_changes: Vec<RowChange>,
@@ -144,7 +144,7 @@ impl OpenOutline {
     }
 }
 
-/// Whether a table belongs to TiDB, to our programs, to gh-ost or to pt-online-schema-change.
+/// Whether a table belongs to TiDB, TiDB Binlog, gh-ost or pt-online-schema-change.
 pub fn is_scratch(name: &QualifiedName) -> bool {
     const SUFFIXES: [&str; 5] = ["_gho", "_ghc", "_del", "_new", "_old"];
     let is_of_a_tool =

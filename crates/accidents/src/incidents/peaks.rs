@@ -1,4 +1,5 @@
-//! Finds the minutes in which a table has lost far more rows than in the half hour before.
+//! Finds the minutes in which far more rows of a table were deleted or updated than in the
+//! preceding half hour.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,7 +12,7 @@ use crate::ranking::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 
 const MINUTE_MILLIS: u64 = 60_000;
 const BASELINE_MINUTES: u32 = 30;
-/// Fewer rows are daily work even in the smallest table.
+/// Changing fewer rows than this is normal workload even in the smallest table.
 const MIN_ROWS_OF_A_SMALL_TABLE: u64 = 5;
 
 /// The changed rows by table, kind and minute since 1970.
@@ -19,7 +20,7 @@ const MIN_ROWS_OF_A_SMALL_TABLE: u64 = 5;
 pub(super) struct Minutes {
     rows: HashMap<(QualifiedName, Verb), BTreeMap<u32, u32>>,
     pub(super) has_counts: bool,
-    /// By TiDB's statistics.
+    /// The row count of each table, according to TiDB's statistics.
     pub(super) table_rows: BTreeMap<QualifiedName, u64>,
 }
 
@@ -37,7 +38,7 @@ impl Peak {
     }
 }
 
-/// Minutes in a row with unusually many rows.
+/// Consecutive minutes with unusually many changed rows.
 struct Rise {
     first: u32,
     last: u32,
@@ -55,7 +56,7 @@ fn start_of(minute: u64) -> CommitTs {
     Ts::compose(minute * MINUTE_MILLIS, 0).into()
 }
 
-/// Adds the time in which a run could go on, up to full minutes.
+/// Widens a range by the time for which a run could continue, and rounds it out to whole minutes.
 pub(super) fn with_margin(range: Range) -> Range {
     let after = range.after.ts().physical().saturating_sub(MINUTE_MILLIS / 2);
     let through = range.through.ts().physical() + MINUTE_MILLIS / 2;
@@ -86,7 +87,7 @@ impl Minutes {
                 rise.excess += rows - rise.baseline;
                 continue;
             }
-            // The first minutes of a range have only the later ones to compare with.
+            // The first minutes of a range can only be compared with later ones.
             let from = minute.saturating_sub(BASELINE_MINUTES).max(start);
             let mut usual: Vec<u32> =
                 minutes.range(from..from + BASELINE_MINUTES).map(|(_, rows)| *rows).collect();
@@ -99,7 +100,7 @@ impl Minutes {
         rises
     }
 
-    /// The rises of deletes and updates, without the rises that a table has again and again.
+    /// The rises in deletes and updates, excluding those that recur for a table.
     pub(super) fn peaks(&self) -> Vec<Peak> {
         let start = self
             .rows
@@ -122,7 +123,7 @@ impl Minutes {
         peaks
     }
 
-    /// Whether so many rows are at least half of a table.
+    /// Whether `rows` is at least half of the table.
     pub(super) fn is_large_for(&self, table: &QualifiedName, rows: u64) -> bool {
         let sum = |verb| {
             let minutes = self.rows.get(&(table.clone(), verb)).into_iter().flatten();
@@ -134,7 +135,7 @@ impl Minutes {
             && 2 * rows + sum(Verb::Delete) >= sum(Verb::Insert)
     }
 
-    /// The minutes that have changed much of a small table, unless it has many such minutes.
+    /// The minutes in which much of a small table changed, unless the table has many such minutes.
     pub(super) fn large_for_their_tables(&self) -> Vec<Range> {
         let mut times = Vec::new();
         for ((table, _), minutes) in self.rows.iter().filter(|((_, verb), _)| *verb != Verb::Insert)

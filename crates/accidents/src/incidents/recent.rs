@@ -1,4 +1,4 @@
-//! Finds the loops and migrations in an endless stream, for the alert of a pump.
+//! Finds loops and migrations in an unbounded stream, for the pump's alert.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,19 +14,20 @@ use super::runs::{BULK_ROWS, Runs, hash_of};
 use crate::accident::Accident;
 use crate::ranking::MIN_FACTOR;
 
-/// How long a small burst, and a large one, tell what is usual.
+/// How long a small burst (`DAY_MILLIS`) and a large one (`JOB_MILLIS`) remain part of the
+/// baseline.
 const DAY_MILLIS: u64 = 86_400_000;
 const JOB_MILLIS: u64 = 8 * DAY_MILLIS;
 /// Far more than the alerts show.
 const MAX_LOOPS: usize = 200;
 
-/// Has the rules of [`Finder`](super::Finder), but needs no decoded rows, and forgets.
+/// Applies the rules of [`Finder`](super::Finder), but needs no decoded rows, and evicts old state.
 #[derive(Debug, Default)]
 pub struct RecentIncidents {
     start: CommitTs,
     runs: Runs,
     migrations: Migrations,
-    /// The rows in the transactions of the jobs that ran before `start`, by [`hash_of`].
+    /// The rows per transaction of the jobs that ran before `start`, keyed by [`hash_of`].
     earlier_jobs: HashMap<u64, u64>,
     max_ddl_bytes: usize,
     /// The first commit_ts of each incident that a rescue has undone.
@@ -34,14 +35,14 @@ pub struct RecentIncidents {
 }
 
 impl RecentIncidents {
-    /// For the records above `start`, in about `max_bytes` of memory.
+    /// Creates a finder for the records after `start` that uses about `max_bytes` of memory.
     pub fn new(start: CommitTs, max_bytes: usize) -> Self {
         let max_ddl_bytes = max_bytes / 7;
         let runs = Runs::with_budget(max_bytes - max_ddl_bytes);
         RecentIncidents { start, runs, max_ddl_bytes, ..RecentIncidents::default() }
     }
 
-    /// Says that a table had several transactions of this size before the start.
+    /// Records that a table had several transactions of this size before the start.
     pub fn add_earlier_job(&mut self, table: &QualifiedName, verb: Verb, rows: u64) {
         self.earlier_jobs.insert(hash_of(table, verb), rows);
     }
@@ -52,7 +53,7 @@ impl RecentIncidents {
         self.migrations.shrink_to(self.max_ddl_bytes);
     }
 
-    /// Adds the changed rows of the next transaction, which must be no undo.
+    /// Adds the changed rows of the next transaction, which must not be an undo.
     pub fn add_transaction(&mut self, record: RecordId, mut rows: BTreeMap<Effect, u64>) {
         rows.retain(|effect, _| !is_scratch(&effect.table));
         let outline = Outline::of_counts(record, rows);
@@ -68,15 +69,15 @@ impl RecentIncidents {
         self.rescued.extend(ids.filter_map(Incident::first_in_id));
     }
 
-    /// Returns the open incidents of `recent`, oldest first. Leaves out the incidents that
-    /// `accidents` show. Later calls must not reach further back.
+    /// Returns the open incidents in `recent`, oldest first, excluding those that `accidents`
+    /// already covers. Later calls must not reach further back.
     pub fn find(&mut self, recent: Range, accidents: &[Accident]) -> Vec<Incident> {
         self.forget(recent.after);
         let known = Range { after: self.start, ..recent };
         let is_accident =
             |member| accidents.binary_search_by_key(&member, |one| one.record).is_ok();
         let is_open = |run: &Run| {
-            // A new job that never pauses must not keep the alert on.
+            // A new job that never pauses must not keep the alert firing.
             run.records[0].commit_ts > recent.after
                 && !self.is_earlier_job(run)
                 && !run.records.iter().copied().any(is_accident)

@@ -1,32 +1,32 @@
-//! Follows the rescues by their marks, for readers that have only the binlogs.
+//! Tracks rescues through their marker rows, for readers that have only the binlogs.
 
 use std::collections::HashMap;
 
 use binlog_catalog::Transaction;
 use binlog_catalog::internals::UndoMark;
 
-/// The id of the mark of a rescue is this text, followed by the id of its incident.
+/// The ID in a rescue's marker row is this prefix, followed by the ID of its incident.
 pub const RESCUE_PREFIX: &str = "rescue-";
-/// The start of the ids in the marks of the transactions that write a rescue's rows.
+/// The prefix of the marker IDs of the transactions that write a rescue's rows.
 pub const RUN_PREFIX: &str = "run-";
-/// Where 0.3.0 has written such rows, the selection of its undo has these words.
+/// Release 0.3.0 wrote such rows with an undo whose selection text contains this string.
 pub const RELEASED_RUN: &str = ", a rescue of ";
-/// The selection of an `undo -of-undo` ends with these words, and the id.
+/// The selection text of an `undo -of-undo` ends with this string, followed by the ID.
 pub const OF_UNDO: &str = ", changes of the undo ";
 
-/// How far the rescue of an incident is.
+/// The progress of an incident's rescue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RescueState {
-    /// It is at work, was interrupted, or has left something.
+    /// It is running, was interrupted, or left something unresolved.
     Begun,
-    /// It has brought everything back.
+    /// It has restored everything.
     Finished,
-    /// Somebody has taken it back.
+    /// It has been reverted.
     Reverted,
 }
 
 impl RescueState {
-    /// The state in its mark.
+    /// The state as stored in the marker row.
     pub fn text(self) -> &'static str {
         match self {
             RescueState::Begun => "rescuing",
@@ -35,7 +35,7 @@ impl RescueState {
         }
     }
 
-    /// The incident and the state in the mark of a rescue.
+    /// Parses the incident ID and the state from a rescue's marker row.
     pub(super) fn of(mark: UndoMark<'_>) -> Option<(&str, Self)> {
         let mut all = [Self::Begun, Self::Finished, Self::Reverted].into_iter();
         mark.id.strip_prefix(RESCUE_PREFIX).zip(all.find(|state| state.text() == mark.state))

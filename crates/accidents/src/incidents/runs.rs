@@ -1,7 +1,8 @@
-//! Groups transactions into *bursts*, in bounded memory. `standing_out` joins some into runs.
+//! Groups transactions into *bursts*, in bounded memory. `standing_out` combines the anomalous
+//! bursts into runs.
 //!
-//! The transactions of a burst have the same shape and similar sizes, and no long pause lies
-//! between them. So each statement of a busy application makes one endless burst.
+//! The transactions of a burst have the same shape and similar sizes, with no long pause between
+//! them. Each statement of a busy application therefore forms one endless burst.
 
 mod standing_out;
 
@@ -21,24 +22,24 @@ use crate::ranking::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 pub const MAX_PAUSE_MILLIS: u64 = 30_000;
 /// Sizes are similar within this factor.
 const SIZE_FACTOR: f64 = 4.0;
-/// A *bulk* transaction deletes or updates at least so many rows.
+/// A *bulk* transaction deletes or updates at least this many rows.
 pub(super) const BULK_ROWS: u64 = MIN_ROWS / MIN_FACTOR;
-/// A burst is new if so many of its transactions are missing before its first one. Among random
-/// arrivals, that has a chance of e^-16.
+/// A burst is new if, at its rate, this many transactions would have been expected before its first
+/// one. With random arrivals, such a silence has a probability of e^-16.
 const MISSING_TRANSACTIONS: u64 = 16;
-/// How long before its record a DDL may hide a table.
+/// How long before its record a DDL may make a table inaccessible.
 const DDL_MILLIS: u64 = 10_000;
-/// At these limits, older ones make room.
+/// At these limits, older entries are evicted.
 const MAX_BURSTS: usize = 50_000;
 const MAX_RECORDS: usize = 2 << 20;
-/// The largest so many bursts of a shape tell what is usual for it.
+/// The baseline of a shape consists of this many of its largest bursts.
 const TELLING_BURSTS: usize = 2 * USUAL_RANK;
-/// So that the application's bursts do not take all room.
+/// Prevents the application's endless bursts from using up the record limit.
 const MAX_RECORDS_OF_A_BURST: usize = 100_000;
 
 #[derive(Debug)]
 struct Burst {
-    /// The first ones.
+    /// The first transactions of the burst.
     records: Vec<RecordId>,
     last: CommitTs,
     transactions: u64,
@@ -47,10 +48,10 @@ struct Burst {
     rows: Vec<u64>,
     lost_rows: u64,
     distinct: DistinctRows,
-    /// How many rows its tables had lost in the same ways before it.
+    /// How many rows the same operations had changed in its tables before it began.
     earlier_rows: u64,
     samples: Vec<RowChange>,
-    /// The last DDL on one of its tables, while it could still go on.
+    /// The last DDL on one of its tables while the burst could still have continued.
     last_ddl: CommitTs,
 }
 
@@ -58,7 +59,7 @@ fn millis(ts: CommitTs) -> u64 {
     ts.ts().physical()
 }
 
-/// Stands for a table and a verb, in a tenth of their memory.
+/// A compact key for a table and a verb, which needs a tenth of their memory.
 pub(super) fn hash_of(table: &QualifiedName, verb: Verb) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one((table, verb))
 }
@@ -68,7 +69,7 @@ fn bytes_of_burst(shape: &[Effect]) -> usize {
     size_of::<Burst>() + size_of::<RecordId>() + shape.len().max(4) * size_of::<u64>()
 }
 
-/// The nodes of a B-tree are half full.
+/// Assumes that B-tree nodes are half full.
 fn bytes_of_shape(shape: &[Effect]) -> usize {
     let names = shape.iter().map(|one| one.table.database.len() + one.table.table.len());
     2 * size_of::<(Vec<Effect>, Bursts)>() + size_of_val(shape) + names.sum::<usize>()
@@ -111,7 +112,7 @@ impl Burst {
 #[derive(Debug, Default)]
 struct Bursts {
     all: Vec<Burst>,
-    /// The positions of the bursts that may go on.
+    /// The indexes of the bursts that may still continue.
     open: Vec<usize>,
 }
 
@@ -137,7 +138,7 @@ pub(super) struct Runs {
     bytes: usize,
     /// Three quarters are for `bytes`, and the rest is for records.
     budget: Option<usize>,
-    /// The end of the newest burst that had to make room.
+    /// The end of the newest burst that was evicted.
     pub(super) forgotten_through: Option<CommitTs>,
 }
 
@@ -193,7 +194,8 @@ impl Runs {
         let earlier_rows = self.count(&outline);
         let Bursts { all, open } = self.shapes.entry(outline.shape.clone()).or_default();
         open.retain(|at| millis(now).saturating_sub(millis(all[*at].last)) <= MAX_PAUSE_MILLIS);
-        // The oldest one goes first. A transaction in doubt so stays with the application.
+        // Try the oldest burst first, so that an ambiguous transaction is attributed to the
+        // application.
         if let Some(at) = open.iter().find(|at| are_similar(all[**at].size(), lost_rows as f64)) {
             let burst = &mut all[*at];
             burst.longest_pause =
@@ -234,7 +236,7 @@ impl Runs {
         }
     }
 
-    /// The oldest ones go, but the largest of each shape go last.
+    /// Evicts the oldest bursts, except that the largest of each shape are evicted last.
     fn forget_half_of_the_bursts(&mut self) {
         let mut ranked = Vec::new();
         for bursts in self.shapes.values() {
@@ -244,7 +246,7 @@ impl Runs {
             ranked
                 .extend(ranks.map(|(rank, one)| (rank < TELLING_BURSTS, one.last, one.records[0])));
         }
-        // The newest quarter stays in any case.
+        // The newest quarter is always retained.
         ranked.sort_unstable_by_key(|(_, last, _)| *last);
         ranked.truncate(self.bursts / 4 * 3);
         ranked.sort_by_key(|(is_telling, ..)| *is_telling);
@@ -260,7 +262,8 @@ impl Runs {
         self.count_again();
     }
 
-    /// The longest bursts keep only their sums, because they are the application's daily work.
+    /// Reduces the longest bursts to their totals, because they are the application's normal
+    /// workload.
     fn forget_half_of_the_records(&mut self) {
         let half = self.max_records() / 2;
         let mut bursts = Vec::from_iter(self.shapes.values_mut().flat_map(|shape| &mut shape.all));
@@ -279,14 +282,14 @@ impl Runs {
         for (effect, rows) in outline.shape.iter().zip(&outline.rows) {
             let sum = self.lost_rows.entry(hash_of(&effect.table, effect.verb)).or_default();
             earlier += *sum;
-            // One large transaction says nothing about the pace of the application.
+            // One large transaction says nothing about the application's change rate.
             *sum += rows.min(&BULK_ROWS);
         }
         earlier
     }
 
-    /// Of the bursts that have ended before `oldest`, keeps only the sums. Drops small and large
-    /// ones that have ended before their own limits.
+    /// Reduces the bursts that ended before `oldest` to their totals. Drops small bursts that ended
+    /// before `small`, and large ones that ended before `large`.
     pub(super) fn forget(&mut self, oldest: CommitTs, small: CommitTs, large: CommitTs) {
         self.creations.retain(|_, created| *created > large);
         for Bursts { all, open } in self.shapes.values_mut() {

@@ -1,4 +1,4 @@
-//! Finds the tables that were swapped for a copy which lacked their last changes.
+//! Finds the tables that were swapped for a copy that was missing their latest changes.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, Range, RecordId};
 
 use super::outline::Outline;
 
-/// A table was written after its copy, and then the copy took its name.
+/// A table was written after it had been copied, and then the copy took its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StaleSwap {
     /// The name that the application uses.
@@ -24,9 +24,9 @@ pub(super) struct Swaps {
     last_writes: HashMap<QualifiedName, RecordId>,
     /// The last write of each renamed table under an earlier name.
     earlier_writes: HashMap<QualifiedName, RecordId>,
-    /// By the names that they have left.
+    /// Keyed by the name that the table vacated.
     retired: HashMap<QualifiedName, Retired>,
-    /// Of all swaps.
+    /// The times of all swaps.
     pub(super) times: Vec<Range>,
     pub(super) stale: Vec<StaleSwap>,
 }

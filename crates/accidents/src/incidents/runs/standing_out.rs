@@ -1,4 +1,4 @@
-//! Decides which bursts stand out, and joins each with the odd batches of its loop.
+//! Decides which bursts are anomalous, and joins each with the irregular batches of its loop.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,7 +13,8 @@ use crate::incidents::outline::{Effect, Verb};
 use crate::incidents::peaks::Peak;
 use crate::ranking::{MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 
-/// How long before or after a loop its odd batches may come, besides its own pauses.
+/// How long before or after a loop its irregular batches may occur, in addition to an allowance for
+/// the loop's own pauses.
 const SLACK_MILLIS: u64 = 2000;
 /// A job that only deletes or updates counts as steady after this time.
 const MIN_JOB_MILLIS: u64 = 1_800_000;
@@ -51,9 +52,11 @@ impl Runs {
         self.members().filter(stands_out).map(|one| run_of(&[one]))
     }
 
-    /// Returns the runs that end above `oldest`, the largest first. `accidents` are in order.
+    /// Returns the anomalous runs that end after `oldest`, largest first. `accidents` must be
+    /// sorted.
     ///
-    /// With `peaks`, transactions are missing outside of them, so a burst may only seem to be new.
+    /// If `peaks` is given, transactions outside them were not read, so a burst may only appear to
+    /// be new.
     pub(in crate::incidents) fn standing_out(
         &self,
         range: Range,
@@ -110,16 +113,16 @@ impl Runs {
             );
             let busy: u64 = member.similar().map(|one| one.duration() + one.mean_pause()).sum();
             let fills_the_range = 2 * busy >= millis(range.through).saturating_sub(start);
-            // An accident may have taken the job's table away.
+            // An accident may have removed the job's table.
             let is_a_steady_job =
                 !first.is_new_since(start) && (fills_the_range || first.has_ended_at_a_ddl());
-            // A user who knows when a loop began starts the search just there.
+            // A short job may be a loop: a user who knows when it began starts the search there.
             return !is_a_steady_job || busy < MIN_JOB_MILLIS && !inserts;
         }
         if shape.iter().all(|effect| self.is_first_use(effect, burst)) {
             return false;
         }
-        // Single rows are the application's daily work, so a loop over them must be new, and fast.
+        // Single-row changes are normal workload, so a loop of them must be both new and fast.
         let start = millis(self.first_loss.filter(|_| self.bursts > 1).unwrap_or(range.after));
         let earlier_pace =
             burst.earlier_rows as f64 / millis(burst.first()).saturating_sub(start).max(1) as f64;
@@ -128,14 +131,15 @@ impl Runs {
         first.first() == burst.first() && burst.is_new_since(start) && is_fast && !inserts
     }
 
-    /// A new application begins to change its rows as soon as it has its tables.
+    /// A new application starts changing rows as soon as its tables exist.
     fn is_first_use(&self, effect: &Effect, burst: &Burst) -> bool {
         let created = self.creations.get(&effect.table);
         let age = created.and_then(|at| millis(burst.first()).checked_sub(millis(*at)));
         age.is_some_and(|age| age <= MAX_PAUSE_MILLIS)
     }
 
-    /// Adds the odd batches of a loop: its last one, and the batches that met no children.
+    /// Adds the irregular batches of a loop: its last batch, and the batches whose rows had no
+    /// children.
     fn grow(seed: Member<'_>, by_table: &ByTable<'_>, taken: &mut BTreeSet<RecordId>) -> Run {
         let slack = 3 * seed.burst.longest_pause + SLACK_MILLIS;
         let mut from = millis(seed.burst.first()).saturating_sub(slack);
@@ -155,14 +159,14 @@ impl Runs {
         let distance = |burst: &Burst| burst.first().raw().abs_diff(seed.burst.first().raw());
         related.sort_by_key(|one| (distance(one.burst), one.shape, one.burst.records[0]));
         let mut members = vec![seed];
-        // Then the sizes vary widely.
+        // With cascades, batch sizes vary widely.
         let has_cascades = seed.shape.len() > 1;
         let is_loop = seed.burst.transactions > 1;
         let mut lookalikes = Vec::new();
         for one in related {
             let is_inside =
                 |burst: &Burst| from <= millis(burst.first()) && millis(burst.last) <= until;
-            // A loop that has emptied its table goes on, and meets the application's new rows.
+            // A loop that has emptied its table keeps running, and hits the application's new rows.
             let is_tail = one.shape == seed.shape && one.burst.first() > seed.burst.last;
             let is_odd_one = one.burst.transactions == 1 && one.burst.first() > seed.burst.first();
             let may_be_batch = one.burst.is_bulk() == seed.burst.is_bulk()
@@ -196,7 +200,7 @@ impl<'a> Member<'a> {
         self.shape.iter().filter(|effect| effect.verb != Verb::Insert).map(|effect| &effect.table)
     }
 
-    /// The bursts with this shape and about this size, in order. They include this one.
+    /// The bursts with this shape and a similar size, in order, including this one.
     fn similar(self) -> impl Iterator<Item = &'a Burst> {
         self.siblings.iter().filter(move |other| are_similar(other.size(), self.burst.size()))
     }
