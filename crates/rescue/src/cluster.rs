@@ -1,4 +1,4 @@
-//! The connection to TiDB, and what it tells about its cluster.
+//! The connection to TiDB, and the cluster information obtained through it.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const GC_SERVICE: &str = "reparo-rescue";
 const HOLD_HOURS: u64 = 3;
 const ACCESS_DENIED: u32 = 1045;
 
-/// What all steps of a rescue share.
+/// The state shared by all steps of a rescue.
 #[derive(Debug)]
 pub struct Cluster {
     pub(crate) settings: RescueSettings,
@@ -25,14 +25,14 @@ pub struct Cluster {
     pub(crate) held: Option<HeldVersions>,
 }
 
-/// What [`Cluster::hold_gc`] has kept in TiKV.
+/// The MVCC versions that [`Cluster::hold_gc`] has protected in TiKV.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HeldVersions {
     pub(crate) since: Ts,
     pub(crate) until: Ts,
 }
 
-/// Whether [`Cluster::connect`] has failed for its account or password.
+/// Whether [`Cluster::connect`] failed because of a wrong user name or password.
 pub fn is_wrong_password(error: &anyhow::Error) -> bool {
     error
         .downcast_ref::<binlog_database::Error>()
@@ -40,10 +40,10 @@ pub fn is_wrong_password(error: &anyhow::Error) -> bool {
 }
 
 impl Cluster {
-    /// Connects to TiDB, and asks it for PD.
+    /// Connects to TiDB, and discovers the PD addresses through it.
     ///
     /// # Errors
-    /// If the server is no TiDB, or hides PD from the account.
+    /// If the server is not TiDB, or does not reveal PD to this account.
     pub async fn connect(mut settings: RescueSettings) -> Result<Self> {
         settings.unquote_answers();
         let live = &settings.live;
@@ -72,10 +72,10 @@ impl Cluster {
         Ok(Cluster { settings, session, held: None })
     }
 
-    /// Keeps TiKV's GC from deleting old versions. Returns a sentence for the user.
+    /// Prevents TiKV's GC from deleting old versions. Returns a message for the user.
     ///
     /// # Errors
-    /// If PD does not answer.
+    /// If PD does not respond.
     pub async fn hold_gc(&mut self) -> Result<String> {
         let pd = self.settings.range.cluster.pd().await.context(
             "cannot reach PD. Name it with -from pd://HOST:PORT, and give -ssl-ca if it needs TLS",
@@ -95,7 +95,7 @@ impl Cluster {
         self.settings.answers = answers;
     }
 
-    /// Takes the pumps of the cluster, or TiKV if there are none.
+    /// Selects the cluster's pumps as the source of changes, or TiKV if there are none.
     pub(crate) async fn choose_source(&mut self) -> Result<()> {
         if self.settings.has_source {
             return Ok(());
@@ -110,7 +110,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A timestamp above all commits so far. Without a TiDB, the commit_ts of the newest binlog.
+    /// A timestamp later than all commits so far. Without TiDB, the commit_ts of the newest binlog.
     pub(crate) async fn now(&self) -> Result<CommitTs> {
         let Destination::MySql(server) = &self.settings.live else {
             return Ok(RangeFeed::open(&self.settings.range).await?.newest_commit_ts());
@@ -122,7 +122,7 @@ impl Cluster {
         now
     }
 
-    /// The settings that read a range of these tables.
+    /// The settings for reading a range of these tables.
     pub(crate) fn range(&self, range: binlog_types::Range, tables: TableFilter) -> RangeSettings {
         let bounds =
             Bounds { after: range.after, through: Some(range.through), ..Bounds::default() };
@@ -141,7 +141,7 @@ pub(crate) fn filter_of(tables: impl IntoIterator<Item = QualifiedName>) -> Resu
     Ok(TableFilter::new(&[], &patterns, &[], &[])?)
 }
 
-/// Selects all tables of the users, and the marks of undos.
+/// Selects all user tables, and the marker rows of undos.
 pub(crate) fn all_tables() -> Result<TableFilter> {
     Ok(TableFilter::user_tables(&[], &[], &[], &[])?.with_undo_marks())
 }

@@ -1,5 +1,5 @@
-//! Adds lost indexes and constraints, and compares the tables with their definitions before the
-//! incident.
+//! Restores lost indexes and constraints, and compares the tables with their definitions from
+//! before the incident.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ use binlog_undo_ddl::parts;
 use crate::cluster::Cluster;
 use crate::verdict::Verdict;
 
-/// A table as the database has it now.
+/// A table's current name and definition in the database.
 pub(crate) struct Present {
     pub(crate) name: QualifiedName,
     pub(crate) shown: ShownTable,
 }
 
-/// Finds the table by its name, or else by its id.
+/// Finds the table by name, falling back to its ID.
 pub(crate) async fn present(cluster: &mut Cluster, table: &TableRef) -> Result<Option<Present>> {
     let session = &mut cluster.session;
     let mut name = QualifiedName::of(table);
@@ -53,7 +53,8 @@ pub(crate) async fn alter(
     })
 }
 
-/// Call this after the rows are back. Indexes go first, because foreign keys need them.
+/// Must be called after the rows are restored. Indexes are added first, because foreign keys need
+/// them.
 pub(crate) async fn add_lost_parts(
     cluster: &mut Cluster,
     ddls: &[HarmfulDdl],
@@ -64,7 +65,7 @@ pub(crate) async fn add_lost_parts(
         .flat_map(|harmful| harmful.lost_parts.iter().map(move |part| (harmful, part)))
         .collect();
     lost.sort_by_key(|(_, part)| part.kind);
-    // Otherwise TiDB adds a foreign key without looking at the rows.
+    // Otherwise TiDB adds a foreign key without validating the existing rows.
     cluster.session.execute("SET SESSION foreign_key_checks = 1").await?;
     for (harmful, part) in lost {
         if is_interim_key(part, ddls) {
@@ -118,7 +119,7 @@ pub(crate) async fn add_lost_parts(
     Ok(())
 }
 
-/// Whether the table had this foreign key neither before the migration nor after it.
+/// Whether this foreign key existed only during the migration, neither before nor after it.
 fn is_interim_key(part: &LostPart, ddls: &[HarmfulDdl]) -> bool {
     let first =
         ddls.iter().flat_map(|one| &one.tables).find(|one| one.table.id == part.table.table.id);
@@ -126,7 +127,8 @@ fn is_interim_key(part: &LostPart, ddls: &[HarmfulDdl]) -> bool {
         && first.is_some_and(|one| !one.table.foreign_keys.contains(&part.name))
 }
 
-/// A rescue does not run these statements, because they take the newer rows out of the partition.
+/// Describes the statements that would reverse the partition exchanges. A rescue does not run them,
+/// because they would move newer rows out of the partition.
 fn exchange_notes(harmful: &HarmfulDdl) -> impl Iterator<Item = String> {
     harmful.exchanges.iter().filter_map(|exchange| {
         let plain = harmful.tables.iter().find(|one| one.table.id == exchange.plain)?;
@@ -142,7 +144,7 @@ fn exchange_notes(harmful: &HarmfulDdl) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns why the table still lacks the part.
+/// Adds an index or constraint. Returns the reason if it is still missing afterward.
 async fn add_part(
     cluster: &mut Cluster,
     harmful: &HarmfulDdl,
@@ -181,7 +183,7 @@ fn has_part(table: &ShownTable, part: &LostPart) -> bool {
     table.find(kind, &part.name).is_some_and(|found| !was_unique || found.has_word("unique"))
 }
 
-/// Names the columns that are narrower than before the first DDL that has harmed their table.
+/// Reports the columns that are narrower than before the first DDL that damaged their table.
 pub(crate) async fn compare_columns(
     cluster: &mut Cluster,
     ddls: &[HarmfulDdl],
@@ -206,7 +208,8 @@ pub(crate) async fn compare_columns(
     Ok(())
 }
 
-/// A framework records its migrations in small transactions, which are no part of an incident.
+/// Reminds the user to check migration tables. A framework records its migrations in small
+/// transactions, which are not part of an incident.
 pub(crate) async fn note_migration_tables(
     cluster: &mut Cluster,
     incident: &Incident,

@@ -1,4 +1,4 @@
-//! Shows the groups of a request, and its questions.
+//! Formats the groups and questions of a request.
 
 use std::cmp::Reverse;
 
@@ -25,14 +25,14 @@ pub fn action_of(group: &Group) -> &'static str {
     }
 }
 
-/// When the first transaction of a group committed, without the date.
+/// The time of day at which the first transaction of a group committed.
 pub fn time_of(group: &Group) -> String {
     let time = local_time(group.run.records[0].commit_ts.ts());
     time.get("2000-01-01T".len().."2000-01-01T00:00:00.000".len()).unwrap_or(&time).to_owned()
 }
 
-/// A line with the id, the action, the time and a sample, and a line with the evidence. Between
-/// them are the row counts, unless the sample says it all.
+/// Formats a line with the ID, action, time and a sample, and a line with the evidence. A line of
+/// row counts goes between them, unless the sample is representative on its own.
 pub fn group_lines(group: &Group, masks: &Masks) -> Vec<String> {
     lines_within(TEXT_WIDTH, group, masks)
 }
@@ -63,10 +63,10 @@ pub(crate) fn transactions_of<'a>(groups: impl IntoIterator<Item = &'a Group>) -
     groups.into_iter().map(|group| group.run.records.len()).sum()
 }
 
-/// The open questions in ever shorter forms. The first has every group with its whole sample, and
-/// the last only counts.
+/// The open questions in progressively shorter forms. The first shows every group with its full
+/// sample, and the last shows only counts.
 pub(crate) fn question_forms(request: &Request, masks: &Masks) -> Vec<Vec<String>> {
-    // Undecided groups need an answer, so proposals make room first.
+    // Undecided groups need an answer, so groups with a proposal are omitted first.
     let limits = (1..=SHOWN_GROUPS).rev().map(|proposed| [proposed, SHOWN_GROUPS]);
     let limits = limits.chain((1..SHOWN_GROUPS).rev().map(|undecided| [1, undecided]));
     let limits = [[usize::MAX; 2]].into_iter().chain(limits).chain([[0, 1], [0, 0]]);
@@ -117,7 +117,7 @@ fn question_lines(
     lines
 }
 
-/// The groups that are no question. Kept ones without a sample are only counted.
+/// Formats the groups that are not questions. Kept groups without a sample are only counted.
 pub(crate) fn settled_lines(request: &Request, masks: &Masks) -> Vec<String> {
     let proposal = &request.proposal;
     let with = |label| proposal.groups().filter(move |group| group.label == label);

@@ -1,16 +1,22 @@
-//! `reparo rescue`: finds the incidents of a cluster, and takes them back. `docs/design/rescue.md`
-//! has the reasons.
+//! `reparo rescue`: finds the incidents in a cluster, and reverts them while the application keeps
+//! writing.
+//!
+//! A rescue stores a *plan* that labels the incident's changes as mistakes, computes the *target*
+//! of each row by replaying its history without them, and writes the difference. Because the
+//! targets follow from the plans and the binlogs, rescues compose in any order, and an interrupted
+//! rescue is resumed by rerunning it. The design is documented in `docs/design/rescue.md`.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! 1. `cluster` connects, holds TiKV's GC, and finds the source of the changes.
+//! 1. `cluster` connects, holds back TiKV's GC, and selects the source of the changes.
 //! 2. `list` searches for incidents and groups, and `samples` reads some of their values.
-//! 3. `proposal` has `binlog_groups` label the groups around the chosen ones. `request` makes a
-//!    plan of each, and `group_text` shows its groups. `plans` keeps all plans in the database.
-//! 4. `reading` gives plans and binlogs to `binlog_targets`, which computes each row's target.
-//! 5. `preview` shows what would change, and `write` changes it. `definitions` adds indexes and
+//! 3. `proposal` uses `binlog_groups` to label the groups around the selected incidents. `request`
+//!    builds a plan for each incident, and `group_text` formats its groups. `plans` stores all
+//!    plans in the database.
+//! 4. `reading` feeds the plans and binlogs to `binlog_targets`, which computes each row's target.
+//! 5. `preview` shows what would change, and `write` applies it. `definitions` restores indexes and
 //!    constraints, and `ttl` stops a wrong TTL.
-//! 6. `verdict` says what still differs.
+//! 6. `verdict` reports what still differs.
 
 mod cluster;
 mod definitions;

@@ -1,4 +1,4 @@
-//! Reads the history that some plans need, and has their targets computed.
+//! Reads the history that a set of plans needs, and computes their targets.
 
 use std::collections::BTreeSet;
 
@@ -17,23 +17,23 @@ use crate::cluster::{Cluster, filter_of};
 use crate::plans::Plans;
 use crate::source_errors::explained;
 
-/// A reader must begin before a DDL's job to know the table before it. It takes the first of these
-/// that the source allows.
+/// A reader must start before a DDL's job to learn the table's previous definition. The first of
+/// these margins that the source allows is used.
 const JOB_MILLIS: [u64; 3] = [60_000, 5000, 0];
 
-/// The targets as of one moment.
+/// The targets as of one timestamp.
 pub(crate) struct Reading {
     pub(crate) targets: Targets,
     pub(crate) through: CommitTs,
-    /// An earlier run has changed rows that the binlogs do not show.
+    /// An earlier run changed rows, but its writes are missing from the binlogs.
     pub(crate) has_unseen_run: bool,
-    /// No pump captures some parents, children or side tables.
+    /// Some parent, child or side tables are not captured by any pump.
     pub(crate) lacks_relatives: bool,
 }
 
 type Names = BTreeSet<QualifiedName>;
 
-/// `own` are positions in `plans`.
+/// `own` holds indexes into `plans`.
 pub(crate) async fn read(
     cluster: &mut Cluster,
     plans: &mut Plans,
@@ -44,7 +44,7 @@ pub(crate) async fn read(
     collect(cluster, plans, own, &[], through, context).await?.into_reading(context)
 }
 
-/// A history, and what its [`Reading`] says besides the targets.
+/// A history, and the fields of its [`Reading`] other than the targets.
 pub(crate) struct Collected {
     pub(crate) history: History,
     through: CommitTs,
@@ -52,7 +52,8 @@ pub(crate) struct Collected {
     lacks_relatives: bool,
 }
 
-/// The first half of [`read`]. The `foreseen` DDLs count as mistakes before their undos have begun.
+/// The first half of [`read`]. The `foreseen` DDLs count as mistakes even though their undos have
+/// not begun.
 pub(crate) async fn collect(
     cluster: &mut Cluster,
     plans: &mut Plans,
@@ -85,7 +86,7 @@ impl Collected {
     }
 }
 
-/// The facts that the database knows.
+/// The facts that come from the database.
 async fn facts_of(
     cluster: &mut Cluster,
     foreseen: &[&HarmfulDdl],
@@ -164,9 +165,9 @@ fn tables_of(all: &[Plan], positions: &[usize]) -> Names {
     positions.iter().flat_map(|at| &all[*at].tables).map(QualifiedName::folded).collect()
 }
 
-/// The plans whose mistakes or writes may lie between the mistakes and writes of the own plans. All
-/// others have ended before, or have other databases. The name of a table does not tell, because it
-/// may have changed.
+/// The plans whose mistakes or writes may be interleaved with those of the own plans. All other
+/// plans ended earlier or affect other databases. Table names are not compared, because they may
+/// have changed.
 fn related_plans(all: &[Plan], own: &[usize], facts: &Facts) -> Vec<usize> {
     let mut related = own.to_vec();
     loop {
@@ -176,7 +177,7 @@ fn related_plans(all: &[Plan], own: &[usize], facts: &Facts) -> Vec<usize> {
         let is_near =
             |name: &QualifiedName| tables.iter().any(|one| one.database == name.folded().database);
         let is_related = |other: &Plan| {
-            // A plan of 0.3.0 names no tables.
+            // A plan from release 0.3.0 lists no tables.
             let may_share = match other.tables.is_empty() {
                 true => !other.transactions.is_empty(),
                 false => tables.is_empty() || other.tables.iter().any(is_near),
@@ -200,7 +201,8 @@ struct Opened {
     lacks_relatives: bool,
 }
 
-/// Goes back as far as the related plans reach, or else as far as GC has left a whole one.
+/// Opens the history from the start of the oldest related plan, or else of the oldest one that GC
+/// has left intact.
 async fn open(
     cluster: &Cluster,
     all: &[Plan],
@@ -247,7 +249,8 @@ fn lacks_history(error: &RangeError) -> bool {
     )
 }
 
-/// If reading has failed because the directory of a stopped pump ends before the present: its end.
+/// If reading failed because a stopped pump's data directory ends before the present, returns where
+/// it ends.
 pub(crate) fn end_of_source(error: &anyhow::Error) -> Option<CommitTs> {
     let RangeError::EndsAboveWatermark { watermark, .. } = error.downcast_ref()? else {
         return None;
@@ -256,7 +259,8 @@ pub(crate) fn end_of_source(error: &anyhow::Error) -> Option<CommitTs> {
 }
 
 impl Reading {
-    /// Refuses to revert a plan whose writes have also skipped the mistakes of a settled one.
+    /// Refuses to revert a plan whose writes also skipped the mistakes of a settled plan, whose
+    /// history is gone.
     pub(crate) fn check_revert(&self) -> Result<()> {
         let Some(id) = self.targets.facts().lost_plan().map(str::to_owned) else { return Ok(()) };
         bail!(

@@ -1,4 +1,4 @@
-//! Finds a change of each group, because a timeline keeps no values.
+//! Finds a sample change for each group, because a timeline does not store row values.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,12 +11,14 @@ use binlog_task::Context;
 use binlog_task::reading::read_events::read_events;
 use binlog_types::{Range, RecordId};
 
-/// Reading on for so long is cheaper than a new reader, which must fetch the schema.
+/// Reading through a gap this long is cheaper than opening a new reader, which must fetch the
+/// schema.
 const MAX_GAP_MILLIS: u64 = 10_000;
-/// The samples of a first reading have at most so many columns, of at most a kilobyte.
+/// The samples kept from the first pass have at most this many columns in total, each of at most a
+/// kilobyte.
 const MAX_KEPT_COLUMNS: usize = 50_000;
 
-/// One change of each of some transactions.
+/// One sample change per transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Samples {
     by_record: BTreeMap<RecordId, RowChange>,
@@ -24,14 +26,14 @@ pub(crate) struct Samples {
 }
 
 impl Samples {
-    /// Keeps a sample from a first reading, for as long as there is room.
+    /// Keeps a sample during the first pass, as long as there is room.
     pub(crate) fn offer(&mut self, txn: &Transaction, is_telling: impl Fn(&RowChange) -> bool) {
         if self.columns < MAX_KEPT_COLUMNS {
             self.add(txn, is_telling);
         }
     }
 
-    /// Takes the first change that `is_telling`, and a delete if there is one.
+    /// Takes the first change that satisfies `is_telling`, preferring a delete.
     fn add(&mut self, txn: &Transaction, is_telling: impl Fn(&RowChange) -> bool) {
         let Entry::Vacant(entry) = self.by_record.entry(record_of(txn)) else { return };
         let telling = txn.changes.iter().filter(|change| is_telling(change));
@@ -41,7 +43,7 @@ impl Samples {
         }
     }
 
-    /// Gives each run the sample of its first transaction. Reads the samples that it lacks.
+    /// Gives each run the sample of its first transaction, reading any samples that are missing.
     pub(crate) async fn fill(
         &mut self,
         runs: Vec<&mut Run>,

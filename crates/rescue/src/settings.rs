@@ -15,19 +15,20 @@ pub const DEFAULT_BATCH_ROWS: usize = 2000;
 /// In `-except`, this word answers all open questions: only listed members are mistakes.
 pub(crate) const OTHER_GROUPS: &str = "others";
 
-/// The transaction that a value of `-except` names. The id of a group has only eight characters.
+/// The transaction that a value of `-except` names. A group ID has only eight characters, which
+/// distinguishes it from a commit_ts.
 pub(crate) fn excepted_transaction(word: &str) -> Option<CommitTs> {
     word.parse().ok().filter(|_| word.len() > 8).map(CommitTs::new)
 }
 
-/// What the user says about the groups of a plan.
+/// The user's answers about the groups of a plan.
 #[derive(Clone, Debug, Default)]
 pub struct GroupAnswers {
     /// The ids of the groups that are mistakes.
     pub also: BTreeSet<String>,
     /// The ids of the groups to keep, and the commit_ts of single transactions to keep.
     pub except: BTreeSet<String>,
-    /// The end of the binlogs from which the groups were made.
+    /// The end of the binlog range from which the groups were computed.
     pub as_of: Option<CommitTs>,
 }
 
@@ -62,11 +63,12 @@ pub struct RescueSettings {
     pub range: RangeSettings,
     /// Whether the user has named the source of `range`.
     pub has_source: bool,
-    /// Bring back only these rows of the selected tables, and their children.
+    /// Restore only the matching rows of the selected tables, and their children.
     pub condition: Option<Condition>,
-    /// Whether the user has selected tables or a period, so that the list has all transactions.
+    /// Whether the user has selected tables or a period, in which case the list includes all
+    /// transactions.
     pub has_selection: bool,
-    /// How many ordinary groups a list or a plan shows. `None`: a few.
+    /// How many ordinary groups a list or a plan shows. `None` selects a small default.
     pub shown_groups: Option<usize>,
     /// Whether to show every group and every step.
     pub is_verbose: bool,
@@ -74,17 +76,17 @@ pub struct RescueSettings {
     pub dismissed: Option<String>,
     /// `-also`, `-except` and `-as-of`.
     pub answers: GroupAnswers,
-    /// The columns to which the application only adds, as `DB.TABLE.COLUMN`.
+    /// The columns to treat as counters, as `DB.TABLE.COLUMN`.
     pub counters: Vec<String>,
-    /// The columns whose newer values are right, as `DB.TABLE.COLUMN`.
+    /// The columns whose newer values are correct, as `DB.TABLE.COLUMN`.
     pub keep_newer: Vec<String>,
     /// The tables whose old rows may get new ids, as `DB.TABLE`.
     pub new_ids: Vec<String>,
-    /// The rows of one transaction.
+    /// The number of rows per transaction.
     pub batch_rows: usize,
     /// The rate and the time zone for writing rows.
     pub undo: UndoOptions,
-    /// Memory for rows.
+    /// The memory limits for buffered rows.
     pub memory: MemoryLimits,
     /// The user's command line, without the flags that choose and confirm an incident.
     pub command: String,
@@ -93,7 +95,7 @@ pub struct RescueSettings {
 }
 
 impl RescueSettings {
-    /// A name with a comma comes in backticks, as a whole or by its parts.
+    /// Removes the backticks that quote a name with a comma, either as a whole or part by part.
     pub(crate) fn unquote_answers(&mut self) {
         for name in self.counters.iter_mut().chain(&mut self.keep_newer).chain(&mut self.new_ids) {
             *name = binlog_cli::split_name(name, '.').join(".");

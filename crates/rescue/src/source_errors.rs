@@ -1,10 +1,10 @@
-//! The errors of a source that lacks binlogs.
+//! Errors for a source from which binlogs are missing.
 
 use binlog_range::Error as RangeError;
 use binlog_task::advice::missing_binlogs::without_allow_gaps;
 use binlog_types::SourceGap;
 
-/// Gives `error` advice that works for a rescue.
+/// Adapts the hint in `error` to a rescue.
 pub(crate) fn explained(error: RangeError) -> anyhow::Error {
     match (without_allow_gaps(&error), error) {
         (Some(text), RangeError::Gap(gap)) => anyhow::Error::msg(gap).context(text),

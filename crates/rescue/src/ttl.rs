@@ -1,11 +1,12 @@
-//! Stops a wrong TTL, and finds the transactions of its jobs.
+//! Stops a wrong TTL, and identifies the transactions of its jobs.
 //!
-//! Nothing in a transaction says that a TTL job has sent it. But TiDB records when each job ran,
-//! and how many rows it deleted: <https://docs.pingcap.com/tidb/stable/time-to-live/#observability>.
+//! Nothing in a transaction marks it as coming from a TTL job, but TiDB records when each job ran
+//! and how many rows it deleted:
+//! <https://docs.pingcap.com/tidb/stable/time-to-live/#observability>.
 //!
-//! A job that was cancelled or has timed out records no rows:
+//! A job that was canceled or timed out records no rows:
 //! <https://github.com/pingcap/tidb/issues/61509>. TiDB 6.5 records no jobs at all. In both cases,
-//! the TTL may have deleted any number of expired rows until it was turned off.
+//! the TTL may have deleted any number of expired rows until it was disabled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,12 +32,12 @@ const JOB_WAIT_SECONDS: u32 = 150;
 
 struct Job {
     period: Range,
-    /// It has deleted no later time, in any zone.
+    /// An upper bound, valid in any time zone, on the TTL column of the rows that it deleted.
     newest_expired: String,
     deleted_rows: u64,
-    /// Otherwise, `deleted_rows` is only a lower bound.
+    /// If false, `deleted_rows` is only a lower bound.
     is_counted: bool,
-    /// The name of the table at that time. `None`: TiDB has no history of jobs.
+    /// The name of the table at that time, or `None` if TiDB has no job history.
     table: Option<QualifiedName>,
 }
 
@@ -44,12 +45,12 @@ struct Job {
 #[derive(Clone, Copy, Default)]
 struct Deletes {
     rows: u64,
-    /// Whether all jobs that may have sent it are counted.
+    /// Whether all jobs that may have issued it have an exact row count.
     is_counted: bool,
 }
 
-/// Whether TiDB has `mysql.tidb_ttl_job_history`, even if the account may not read it. It came with
-/// 6.6: <https://github.com/pingcap/docs/pull/12417>.
+/// Whether TiDB has `mysql.tidb_ttl_job_history`, even if the account may not read it. The table
+/// was added in 6.6: <https://github.com/pingcap/docs/pull/12417>.
 pub(crate) async fn has_job_history(cluster: &mut Cluster) -> bool {
     let session = &mut cluster.session;
     let Err(error) = session.has_rows("mysql", "tidb_ttl_job_history").await else { return true };
@@ -58,7 +59,7 @@ pub(crate) async fn has_job_history(cluster: &mut Cluster) -> bool {
     !lacks_job_history(server_code(error.cause()), &version)
 }
 
-/// TiDB tells only an account with a privilege for a table that it is missing: see `tableByName` in
+/// TiDB reports a table as missing only to an account with a privilege on it: see `tableByName` in
 /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/planner/core/preprocess.go>.
 fn lacks_job_history(error: Option<u32>, version: &str) -> bool {
     error.is_some_and(|code| MISSING_OBJECT.contains(&code))
@@ -69,14 +70,14 @@ fn mark_id(harmful: &HarmfulDdl) -> String {
     format!("ttl-{}", harmful.ddl.commit_ts)
 }
 
-/// Returns the table, unless somebody has corrected its rule.
+/// Returns the table, unless its TTL rule has since been corrected.
 async fn with_wrong_rule(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<Option<Present>> {
     let rule = ttl_set_by(harmful).shown();
     let table = present(cluster, &harmful.tables[0]).await?;
     Ok(table.filter(|table| table.shown.split_at_options().1.contains(&rule)))
 }
 
-/// Turns the TTL off. Only the first run does so, because somebody may then set the right one.
+/// Disables the TTL. Only the first run does so, because the correct TTL may be set afterward.
 pub(crate) async fn stop(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<()> {
     let id = mark_id(harmful);
     if !UNDO
@@ -97,7 +98,8 @@ pub(crate) async fn stop(cluster: &mut Cluster, harmful: &HarmfulDdl) -> Result<
     Ok(())
 }
 
-/// Removes the stopped TTL if the table had none. A rescue never turns one on, because it deletes.
+/// Removes the stopped TTL if the table previously had none. A rescue never enables a TTL, because
+/// that would delete rows.
 pub(crate) async fn conclude(
     cluster: &mut Cluster,
     harmful: &HarmfulDdl,
@@ -128,15 +130,15 @@ fn ttl_set_by(harmful: &HarmfulDdl) -> TtlRule {
     after.and_then(|table| TtlRule::of(&table.table.json)).unwrap_or_default()
 }
 
-/// The source that has the deletes of a TTL. TiDB writes no binlogs for them.
+/// The source that contains the deletes of a TTL, for which TiDB writes no binlogs.
 pub(crate) async fn source_of_deletes(cluster: &Cluster) -> Result<Source> {
     let range = &cluster.settings.range;
     let is_captured = range.source != Source::Tikv && RangeFeed::open(range).await?.is_captured();
     Ok(if is_captured { range.source.clone() } else { Source::Tikv })
 }
 
-/// Returns the transactions that deleted only expired rows while a job ran. Fails if they have more
-/// rows than TiDB has counted.
+/// Returns the transactions that deleted only expired rows while a job was running. Fails if they
+/// contain more rows than TiDB counted.
 pub(crate) async fn find_deletes(
     cluster: &mut Cluster,
     harmful: &HarmfulDdl,
@@ -159,7 +161,7 @@ pub(crate) async fn find_deletes(
     let tables = TableFilter::new(&[], &do_tables, &[], &[])?;
     let source = CheckedRange::open(&cluster.range(range, tables)).await?;
     let mut reader = source.open_reader().await?;
-    // `None`: a chunk of the transaction does something else.
+    // `None` means that a chunk of the transaction makes other changes.
     let mut candidates: BTreeMap<RecordId, Option<Deletes>> = BTreeMap::new();
     read_events(range, &mut reader, "looking for the TTL's deletes", context, |event| {
         if let Event::Transaction(txn) = event
@@ -187,7 +189,7 @@ pub(crate) async fn find_deletes(
     Ok(Run { records: candidates.into_keys().collect(), rows, ..Run::default() })
 }
 
-/// Returns the number of found rows.
+/// Checks the deletes against TiDB's counts, and returns the number of rows found.
 fn compare_counts(
     jobs: &[Job],
     deletes: &[Deletes],
@@ -216,8 +218,8 @@ fn compare_counts(
     Ok(found)
 }
 
-/// The SQL condition for the jobs of a table. It keeps its TTL through a RENAME, which changes its
-/// name, and through a TRUNCATE or an online schema change, which change its id.
+/// The SQL condition that selects the jobs of a table. A table keeps its TTL across a RENAME, which
+/// changes its name, and across a TRUNCATE or an online schema change, which change its ID.
 fn is_job_of(id: TableId, name: Option<&QualifiedName>) -> String {
     let has_name = name.map(|name| {
         let [database, table] = [&name.database, &name.table].map(|part| literal::text(part));
@@ -226,8 +228,8 @@ fn is_job_of(id: TableId, name: Option<&QualifiedName>) -> String {
     format!("(parent_table_id = {}{})", id.0, has_name.unwrap_or_default())
 }
 
-/// Waits for the jobs that began between the DDL and [`stop`]. Returns the jobs that may have
-/// deleted rows. Without a history, one job stands for that whole time.
+/// Waits for the jobs that began between the DDL and [`stop`], and returns those that may have
+/// deleted rows. Without a job history, a single synthetic job covers that whole time.
 async fn ended_jobs(
     cluster: &mut Cluster,
     harmful: &HarmfulDdl,
@@ -266,12 +268,12 @@ async fn ended_jobs(
 }
 
 impl Job {
-    /// `None`: the job has not ended.
+    /// Returns `None` if the job has not ended.
     fn of_row(row: &[Option<String>]) -> Option<Self> {
         let number = |position: usize| row.get(position)?.as_ref()?.parse::<u64>().ok();
         let moment = |seconds: u64| Ts::compose(seconds * 1000, 0).into();
         let is_counted = row.get(4)?.as_ref().is_some_and(|text| !text.contains("scan_task_err"));
-        // The workers of a cancelled job go on after its recorded end.
+        // The workers of a canceled job keep running after its recorded end.
         let end = if is_counted { number(1)? } else { number(1)?.max(number(5)?) };
         Some(Job {
             is_counted,
@@ -289,7 +291,7 @@ impl Job {
         let ChangeKind::Delete(row) = &change.kind else { return false };
         let column = change.table.table.column(column);
         let time = column.and_then(|column| row.get(column.offset)?.as_ref()?.to_text(column));
-        // A row may lack the value of a virtual column.
+        // The value of a virtual column may be missing from the row.
         time.is_none_or(|time| *time <= *self.newest_expired.as_bytes())
     }
 }

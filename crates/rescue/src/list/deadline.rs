@@ -1,4 +1,4 @@
-//! Says until when an incident can be undone.
+//! Determines until when an incident can be undone.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use binlog_types::{Ts, local_time};
 
 use crate::cluster::HeldVersions;
 
-/// What runs out first.
+/// The data that expires first, and when.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Deadline {
     Binlogs(Ts),
@@ -20,7 +20,7 @@ pub(crate) enum Deadline {
 }
 
 impl Deadline {
-    /// `None`: the source does not say how long it keeps its data.
+    /// Returns `None` if the source does not report its retention.
     pub(crate) fn of(
         incident: &Incident,
         selected: &TableFilter,

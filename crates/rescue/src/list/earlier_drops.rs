@@ -1,4 +1,5 @@
-//! Chooses where to look for incidents before the last day: around the DDLs that pumps have saved.
+//! Chooses where to search for incidents older than a day: around the DDLs for which pumps have
+//! saved copies.
 
 use std::collections::BTreeSet;
 
@@ -7,22 +8,22 @@ use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use binlog_range::saved::SavedCopies;
 use binlog_types::{CommitTs, Range, Ts};
 
-/// A migration may have other DDLs, and loads, this long before and after a saved one.
+/// A migration may include other DDLs and loads for this long before and after a saved DDL.
 const MARGIN_MILLIS: u64 = 600_000;
 
-/// Each one costs a search.
+/// Each period costs one search.
 const MAX_PERIODS: usize = 10;
 
 #[derive(Default)]
 pub(crate) struct EarlierDrops {
     /// Newest first.
     pub(crate) periods: Vec<Range>,
-    /// How many saved drops lie outside of them.
+    /// The number of saved drops outside these periods.
     pub(crate) omitted: usize,
 }
 
-/// Takes the largest drops, and of a nightly job only one. `finished` has the ids of the marks of
-/// finished undos.
+/// Chooses the largest drops, and only one occurrence of a nightly job. `finished` holds the marker
+/// IDs of finished undos.
 pub(crate) fn choose(
     copies: &SavedCopies,
     selected: &TableFilter,
@@ -53,7 +54,8 @@ pub(crate) fn choose(
     chosen
 }
 
-/// A subject is `DB.*`, `DB.TABLE` or `DB.TABLE (COLUMNS)`. Names may have dots and brackets, too.
+/// A subject is `DB.*`, `DB.TABLE` or `DB.TABLE (COLUMNS)`. Names may themselves contain dots and
+/// parentheses.
 fn may_be_selected(subject: &str, selected: &TableFilter) -> bool {
     subject.match_indices('.').any(|(dot, _)| {
         let database = &subject[..dot];

@@ -71,7 +71,7 @@ impl Entry {
                 writeln!(f, "  {deadline}")?;
             }
             match is_ordinary {
-                // A script that adds -yes to each command must not take the daily work back.
+                // A script that appends -yes to each command must not revert normal workload.
                 true => writeln!(f, "  its plan: {} -dry-run", self.command)?,
                 false => writeln!(f, "    {}", self.command)?,
             }
@@ -80,7 +80,7 @@ impl Entry {
     }
 }
 
-/// The title of an incident, which does not call a dismissed one undone.
+/// The title of an incident. A dismissed incident is shown as closed rather than undone.
 pub(crate) fn title_of(incident: &Incident, is_dismissed: bool) -> String {
     match is_dismissed {
         true => title_with_suffix(incident, " (closed, with dismissed findings)"),
@@ -88,7 +88,8 @@ pub(crate) fn title_of(incident: &Incident, is_dismissed: bool) -> String {
     }
 }
 
-/// Warns that the rescue of chosen transactions goes beyond the rows of `-where`.
+/// Warns that rescuing the transactions selected by `-where` also reverts rows that do not match
+/// it.
 pub(crate) fn warning_of_choice(incident: &Incident) -> Option<String> {
     let run = &incident.run;
     (run.choice.is_some() && GroupId::parse(&incident.id()).is_none()).then(|| {

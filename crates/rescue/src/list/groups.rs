@@ -26,7 +26,7 @@ pub(super) struct Groups {
     pub(super) shown: Vec<Run>,
     pub(super) other_groups: usize,
     pub(super) other_transactions: u64,
-    /// So many transactions before this one have found no room.
+    /// The number of transactions evicted from the timeline, and the oldest commit_ts that remains.
     pub(super) forgotten: Option<(u64, CommitTs)>,
     pub(super) gaps: Vec<SourceGap>,
 }
@@ -38,7 +38,7 @@ struct Reading {
 }
 
 impl GroupReader<'_> {
-    /// Shows the first `count` groups. Leaves out the groups whose transactions are all `listed`.
+    /// Returns the first `count` groups, excluding those whose transactions are all in `listed`.
     pub(super) async fn list(self, count: usize, listed: &HashSet<RecordId>) -> Result<Groups> {
         let Reading { timeline, mut samples, gaps } =
             self.read(self.source.range, |_| true).await?;
@@ -61,7 +61,7 @@ impl GroupReader<'_> {
         })
     }
 
-    /// Reads only as far as the group reaches.
+    /// Finds a group by its ID, reading only as far as the group extends.
     pub(super) async fn find(self, id: &GroupId) -> Result<Option<Run>> {
         if !self.source.range.contains(id.first) {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Searches for what stands out, and applies `-db`, `-table` and `-where` to it.
+//! Searches for incidents, and filters them by `-db`, `-table` and `-where`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
@@ -18,20 +18,21 @@ use super::matching::Matches;
 use super::restores::Restores;
 use crate::cluster::Cluster;
 
-/// Half of a larger table stands out anyway.
+/// Changing half of a larger table is already anomalous by the absolute threshold.
 const SMALL_TABLE_ROWS: u64 = 2 * MIN_ROWS;
 
 pub(super) struct IncidentSearch<'a> {
     pub(super) cluster: &'a mut Cluster,
     pub(super) source: &'a CheckedRange,
-    /// These are returned even if a list would leave them out.
+    /// These incidents are returned even if a list would omit them.
     pub(super) ids: &'a [&'a String],
     pub(super) notes: &'a mut Vec<String>,
     pub(super) context: &'a Context,
 }
 
 impl IncidentSearch<'_> {
-    /// The incidents come newest first. With `-table`, the table's small changes follow them.
+    /// Returns the incidents, newest first. With `-table`, they are followed by the table's small
+    /// changes.
     pub(super) async fn run(mut self) -> Result<(Vec<Incident>, Search)> {
         let table_rows = self.rows_of_small_tables().await;
         let found = search(self.source, &table_rows, self.context).await?;
@@ -40,7 +41,7 @@ impl IncidentSearch<'_> {
             if self.rests_on_old_statistics(&incident).await {
                 continue;
             }
-            // Earlier releases and `activity` print one id for DDLs in unrelated databases.
+            // Earlier releases and `activity` print a single ID for DDLs in unrelated databases.
             match self.ids.contains(&&incident.id()) {
                 true => incidents.push(incident),
                 false => incidents.extend(found.finder.by_database(incident)),
@@ -70,7 +71,7 @@ impl IncidentSearch<'_> {
             is_selected(one) && (!one.run.has_few_rows || has_condition || is_asked_for(one))
         });
 
-        // Whether a change is large for its table depends on statistics that move.
+        // Whether a change is large for its table depends on statistics that vary over time.
         let has_tables = !settings.range.required_names.tables.is_empty();
         let is_listed = |one: &Incident| {
             incidents
@@ -109,7 +110,8 @@ impl IncidentSearch<'_> {
         }
     }
 
-    /// With `-where`, the small changes are all listed anyway.
+    /// The estimated row counts of small tables. Empty with `-where`, which lists all small changes
+    /// anyway.
     async fn rows_of_small_tables(&mut self) -> BTreeMap<QualifiedName, u64> {
         if self.cluster.session.is_sqlite() || self.cluster.settings.condition.is_some() {
             return BTreeMap::new();
@@ -120,8 +122,8 @@ impl IncidentSearch<'_> {
         })
     }
 
-    /// Whether an incident stands out only for a small table, and has none. The statistics of a new
-    /// or an imported table say that it is empty.
+    /// Whether an incident is anomalous only relative to a small table, although none of its tables
+    /// is actually small. The statistics of a new or imported table report it as empty.
     async fn rests_on_old_statistics(&mut self, incident: &Incident) -> bool {
         let losses = Vec::from_iter(
             incident.run.rows.iter().filter(|(effect, _)| effect.verb != Verb::Insert),
@@ -159,7 +161,8 @@ impl IncidentSearch<'_> {
         large.iter().for_each(|one| matches.remove(one));
         let runs =
             matches.into_runs(source, &mut self.cluster.session, self.notes, context).await?;
-        // A small change with other rows is listed twice: with only these rows, and as a whole.
+        // A small change that also affects other rows is listed twice: once with only the matching
+        // rows, and once as a whole.
         incidents.retain(|one| {
             one.run.rows.values().sum::<u64>() > one.run.matching_rows as u64
                 || runs.iter().all(|whole| whole.records != one.run.records)

@@ -1,5 +1,5 @@
-//! Applies `-where` to the list. It also finds a mistake that looks like the application's work,
-//! such as a job that has run twice.
+//! Applies `-where` to the list. This also finds mistakes that look like normal workload, such as a
+//! job that ran twice.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ use crate::plans;
 use crate::settings::RescueSettings;
 
 const MAX_TRANSACTIONS: usize = 1 << 20;
-/// Each one costs a read of all tables.
+/// Each period costs one read of all tables.
 const MAX_PERIODS: usize = 20;
 
-/// The transactions that have changed rows which `-table` and `-where` select, and how many.
+/// The transactions that changed rows matching `-table` and `-where`, with the number of such rows.
 pub(crate) struct Matches(BTreeMap<RecordId, usize>);
 
 impl Matches {
-    /// `None`: there are too many.
+    /// Returns `None` if there are too many matches.
     pub(crate) async fn find(
         source: &CheckedRange,
         settings: &RescueSettings,
@@ -35,7 +35,7 @@ impl Matches {
         let mut reader =
             source.feed.open_reader(source.range, settings.range.tables.clone()).await?;
         let mut records = BTreeMap::new();
-        // A table may have had the condition's columns for only a part of the range.
+        // A table may have had the condition's columns for only part of the range.
         let mut misfit = None;
         read_events(source.range, &mut reader, "looking for these rows", context, |event| {
             let Event::Transaction(txn) = event else { return Ok(true) };
@@ -46,7 +46,7 @@ impl Matches {
                 })
             });
             if let rows @ 1.. = selected.count() {
-                // A large transaction comes in several events.
+                // A large transaction arrives as several events.
                 let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
                 *records.entry(record).or_default() += rows;
             }
@@ -59,12 +59,12 @@ impl Matches {
         }
     }
 
-    /// Whether `incident` may have changed such a row.
+    /// Whether `incident` may have changed a matching row.
     pub(crate) fn may_include(&self, incident: &Incident) -> bool {
         !incident.ddls.is_empty() || incident.members().any(|member| self.0.contains_key(&member))
     }
 
-    /// How many of the rows that `incident` has changed are such rows.
+    /// The number of matching rows that `incident` changed.
     pub(crate) fn rows_of(&self, incident: &Incident) -> usize {
         incident.run.records.iter().filter_map(|record| self.0.get(record)).sum()
     }
@@ -75,7 +75,7 @@ impl Matches {
         }
     }
 
-    /// Groups the transactions by their time, their shape, and the plan that has them.
+    /// Groups the transactions by time, by shape, and by the plan that contains them.
     pub(crate) async fn into_runs(
         self,
         source: &CheckedRange,
@@ -98,7 +98,7 @@ impl Matches {
                 after: period[0].commit_ts.ts().prev().into(),
                 through: period[period.len() - 1].commit_ts,
             };
-            // The account may still lack the right to read the plans.
+            // The account may not yet have the privilege to read the plans.
             let owners = plans::owners(session, range).await.unwrap_or_default();
             let mut reader = source.open_selective_reader(range, Vec::new(), None).await?;
             let mut by_owner: BTreeMap<Option<&String>, ChosenRuns> = BTreeMap::new();
@@ -120,7 +120,8 @@ impl Matches {
     }
 }
 
-/// The database keeps the digest, so its input must not change.
+/// Adds a digest of the transactions to the run's ID. The digest is persisted, so its input must
+/// not change.
 fn with_choice(run: Run) -> Run {
     let mut digest = Sha256::new();
     for record in &run.records {

@@ -1,9 +1,9 @@
-//! Lists the incidents of a range.
+//! Lists the incidents in a range.
 //!
-//! `incidents` finds what stands out, and `matching` applies `-where`. `groups` has all other
-//! transactions, and the matches of `-find`. `earlier_drops` looks beyond the last day. `deadline`
-//! says how much time is left for an `entry`. `opening` decides what is read, and `restores`
-//! recognizes reparo's own writes.
+//! `incidents` finds the anomalies, and `matching` applies `-where`. `groups` covers all other
+//! transactions and the matches of `-find`. `earlier_drops` searches beyond the last day.
+//! `deadline` computes how much time is left to undo an `entry`. `opening` decides what is read,
+//! and `restores` recognizes reparo's own writes.
 
 mod deadline;
 mod earlier_drops;
@@ -40,7 +40,7 @@ use self::incidents::IncidentSearch;
 use crate::cluster::Cluster;
 use crate::plans::Plans;
 
-/// The text shows so many entries of one transaction, and so many others.
+/// The text output shows at most this many single-transaction entries, and as many other entries.
 const MAX_SHOWN: usize = 20;
 /// The default of `-groups`.
 const SHOWN_GROUPS: usize = 10;
@@ -48,10 +48,11 @@ const SHOWN_GROUPS: usize = 10;
 /// The incidents, newest first. With `-table`, the table's small changes follow them.
 #[derive(Debug)]
 pub struct Listing {
-    /// With `-find`, the groups that have the text.
+    /// With `-find`, the groups that contain the text.
     entries: Vec<Entry>,
     is_of_a_text: bool,
-    /// The likeliest groups of the other transactions, and how many transactions are in the rest.
+    /// The most suspicious groups among the other transactions, and the number of transactions in
+    /// the remaining groups.
     groups: Vec<Entry>,
     unlisted_transactions: u64,
     range: Range,
@@ -70,10 +71,10 @@ impl Listing {
         Self::search_for(cluster, &[], context).await
     }
 
-    /// Like [`Listing::search`], but may stop once it has the incidents `ids`.
+    /// Like [`Listing::search`], but may stop once it has found the incidents `ids`.
     ///
     /// # Errors
-    /// The same.
+    /// The same as for `search`.
     pub async fn search_for(
         cluster: &mut Cluster,
         ids: &[String],
@@ -194,7 +195,8 @@ impl Listing {
         Ok(())
     }
 
-    /// Adds what the plans, the saved copies and TiKV's GC mean for each incident.
+    /// Adds an entry for each incident, with its status according to the plans, the saved copies
+    /// and TiKV's GC.
     async fn add_entries(
         &mut self,
         cluster: &mut Cluster,
@@ -213,7 +215,7 @@ impl Listing {
         for mut incident in incidents {
             let id = incident.id();
             let mut history = plans.history(incident.first());
-            // The account may still lack the right to see the plans.
+            // The account may not yet have the privilege to read the plans.
             if history.is_empty() {
                 history.extend(finder.rescues_of(&incident).iter().map(history_line));
                 history.dedup();
@@ -252,7 +254,8 @@ impl Listing {
         Ok(())
     }
 
-    /// Without `-start`, adds the open incidents before the range whose data a pump has saved.
+    /// Without `-start`, adds the open incidents before the range for which a pump has a saved
+    /// copy.
     pub async fn add_earlier_drops(&mut self, cluster: &mut Cluster, context: &Context) {
         if cluster.settings.range.bounds.after != CommitTs::ZERO
             || self.is_of_a_text
@@ -260,7 +263,7 @@ impl Listing {
         {
             return;
         }
-        // The account may still lack the right to read the marks.
+        // The account may not yet have the privilege to read the marker rows.
         let is_finished =
             format!("WHERE state IN ('{DDL_UNDO_FINISHED}', '{}')", RescueState::Finished.text());
         let finished =
@@ -302,7 +305,7 @@ impl Listing {
         }
     }
 
-    /// Asks TiDB's slow log who ran the open incidents.
+    /// Looks up in TiDB's slow log who ran the open incidents.
     pub async fn find_authors(&mut self, context: &Context) {
         for entry in self.entries.iter_mut().take(MAX_SHOWN).filter(|entry| entry.is_open()) {
             let first = entry.incident.members().next().unwrap_or_default();
@@ -332,13 +335,13 @@ impl Listing {
         }
     }
 
-    /// Whether the search has ended too early to know the end of an incident.
+    /// Whether the search range ends too early to be sure that it contains the end of an incident.
     pub(crate) fn may_lack_end_of(&self, incident: &Incident) -> bool {
         self.range.through.ts().minus_millis(MAX_PAUSE_MILLIS) < incident.range().through.ts()
     }
 
-    /// Searches up to the present. Returns the new command for an incident that has got another id,
-    /// unless the user has `decided` on all of its members.
+    /// Searches up to the present. If the incident has grown and now has a different ID, returns
+    /// its new command, unless the user has already `decided` on all of its members.
     pub(crate) async fn command_for_grown_incident(
         cluster: &mut Cluster,
         id: &str,
@@ -350,7 +353,7 @@ impl Listing {
         let listing = Listing::search_for(cluster, &[id.to_owned()], context).await?;
         let mut open =
             listing.entries.iter().filter(|entry| entry.is_open()).map(|entry| &entry.incident);
-        // A migration that has gone on may be listed by database now.
+        // A migration that has continued may now be listed per database.
         let continues = |one: &Incident| {
             Some(one.first()) == Incident::first_in_id(id)
                 || !one.ddls.is_empty() && one.members().any(|member| decided.contains(&member))
@@ -381,12 +384,12 @@ impl Listing {
             .collect()
     }
 
-    /// What the list lacks.
+    /// Notes on what may be missing from the list.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }
 
-    /// What was searched.
+    /// The range that was searched.
     pub fn range(&self) -> Range {
         self.range
     }
@@ -395,7 +398,8 @@ impl Listing {
         format!("{} -incident {ids}", self.command)
     }
 
-    /// Neither single changes nor runs can crowd the others out.
+    /// The entries to show. Single changes and runs have separate limits, so neither crowds out the
+    /// other.
     fn shown(&self) -> impl Iterator<Item = &Entry> {
         let mut single = 0;
         let mut others = 0;
@@ -415,7 +419,7 @@ impl Listing {
         )
     }
 
-    /// The report for scripts. It has all incidents.
+    /// The report for scripts, which includes all incidents.
     pub fn to_json(&self) -> Value {
         let objects =
             |entries: &[Entry]| Vec::from_iter(entries.iter().map(|one| one.to_json(&self.masks)));

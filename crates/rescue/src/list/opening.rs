@@ -1,5 +1,6 @@
-//! Opens the range of a list. It has all tables, because a transaction may leave the selected ones.
-//! But TiKV has no index, and would scan each region. So it sends only the selected databases.
+//! Opens the range of a list. It normally covers all tables, because a transaction may also change
+//! tables outside the selection. TiKV has no binlog index and would scan every region, so only the
+//! selected databases are read from it.
 
 use anyhow::Result;
 use binlog_accidents::incidents::{ChosenRuns, Incident};
@@ -17,7 +18,7 @@ use crate::source_errors::explained;
 pub(super) const NOTE_ON_DATABASES: &str = "TiKV has sent only the rows of the selected databases. \
     A plan also shows what its transactions have changed in others.";
 
-/// The patterns of the databases whose rows the list has. Empty: all.
+/// The patterns of the databases whose rows the list covers, or an empty list for all databases.
 pub(super) fn only_databases(cluster: &Cluster) -> Vec<String> {
     let asked = &cluster.settings.range;
     if asked.source != Source::Tikv {
@@ -42,13 +43,13 @@ pub(super) async fn open_range(cluster: &Cluster) -> Result<CheckedRange> {
         ..cluster.range(Range { after, through }, tables.with_undo_marks())
     };
     let mut source = CheckedRange::open_with_gaps_until_stop(&settings).await.map_err(explained)?;
-    // The DDLs of all databases are there, and a migration may span several.
+    // The DDLs of all databases are available, and a migration may span several.
     source.select_tables(all_tables()?);
     Ok(source)
 }
 
-/// Adds what the transactions of `incident` have changed outside of [`only_databases`]. Otherwise
-/// the rescue of a part would count as the rescue of the whole.
+/// Adds the changes that the transactions of `incident` made outside [`only_databases`]. Otherwise,
+/// rescuing part of the incident would count as rescuing all of it.
 pub(super) async fn add_other_tables(
     cluster: &Cluster,
     incident: &mut Incident,

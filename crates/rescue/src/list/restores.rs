@@ -10,14 +10,14 @@ use binlog_database::Session;
 use binlog_task::bookkeeping::own_tables::ACTIONS;
 use binlog_types::{ActionEntry, CommitTs};
 
-/// The action log has whole seconds, and the clock of another machine.
+/// The action log has a resolution of one second, and uses another machine's clock.
 const SLACK_MILLIS: u64 = 1000;
 
-/// The restores that have ended: their times in Unix milliseconds, and their command lines.
+/// The finished restores, as their time spans in Unix milliseconds and their command lines.
 pub(super) struct Restores(Vec<(RangeInclusive<u64>, String)>);
 
 impl Restores {
-    /// Finds none if the account cannot read the action log.
+    /// Returns no restores if the account cannot read the action log.
     pub(super) async fn read(session: &mut Session) -> Self {
         let rows = ACTIONS.select_column(session, "action", "").await.unwrap_or_default();
         let entries = rows.iter().filter_map(|text| serde_json::from_str(text).ok());
@@ -29,8 +29,8 @@ impl Restores {
         Restores(entries.filter_map(period).collect())
     }
 
-    /// Whether all tables of the incident were `created` during one restore that names their
-    /// databases, and that has outlasted the incident.
+    /// Whether the incident and the creation of all its tables fall within one restore whose
+    /// command line names their databases.
     pub(super) fn have_written(
         &self,
         incident: &Incident,

@@ -1,7 +1,8 @@
 //! All plans of a cluster.
 //!
-//! They lie in `tables`, and only the holder of the `turn` writes them. `undos` adds what
-//! `undo -of-undo` has done to them, and `released` the rescues of 0.3.0.
+//! They are stored in `tables`, and only the command that holds the `turn` (the fenced write lock)
+//! writes them. `undos` adds the effects of `undo -of-undo` on them, and `released` reconstructs
+//! the plans of rescues run by release 0.3.0.
 
 mod released;
 pub(crate) mod tables;
@@ -26,12 +27,13 @@ const ROWS_PER_INSERT: usize = 2000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Plans {
-    /// A stored plan with tables lacks its transactions, until [`Plans::load_transactions`].
+    /// The transactions of a stored plan with tables are loaded lazily, by
+    /// [`Plans::load_transactions`].
     pub(crate) all: Vec<Plan>,
     undos: Vec<PastUndo>,
-    /// The ids of the runs that this command has found interrupted.
+    /// The IDs of the interrupted runs that this command has found.
     stopped: BTreeSet<String>,
-    /// The ids of the stored plans, with the number of their stored transactions if that is known.
+    /// The IDs of the stored plans, each with the number of its stored transactions if known.
     stored: HashMap<String, Option<usize>>,
 }
 
@@ -64,7 +66,8 @@ impl Plans {
         Ok(plans)
     }
 
-    /// Reads the plans once no earlier command can change a row any more.
+    /// Fences off the runs of earlier commands so that they cannot change any more rows, and then
+    /// reads the plans.
     pub(crate) async fn read_in_turn(session: &mut Session, turn: &Turn) -> Result<Self> {
         let plans = Self::read(session).await?;
         let runs =
@@ -81,7 +84,8 @@ impl Plans {
         Ok(Plans { stopped, ..Self::read(session).await? })
     }
 
-    /// The rows that interrupted runs of these plans have changed, in the plans' present direction.
+    /// The number of rows that interrupted runs of these plans changed in the plans' current
+    /// direction (rescue or revert).
     pub(crate) fn rows_of_stopped_runs(&self, positions: &[usize]) -> u64 {
         let has = |plan: &Plan, id: &str| {
             plan.runs.iter().any(|run| run.id == id && run.reverts == plan.is_reverted)
@@ -115,7 +119,8 @@ impl Plans {
         Ok(())
     }
 
-    /// The transactions of some whole plans that count, and have run since `start`.
+    /// The transactions of the active, non-partial plans that satisfy `is_wanted` and have run
+    /// since `start`.
     pub(crate) async fn mistakes_since(
         &mut self,
         session: &mut Session,
@@ -134,7 +139,7 @@ impl Plans {
         Ok(records)
     }
 
-    /// Adds a plan, or completes the one with its id. Returns its position.
+    /// Adds a plan, or merges it into the existing plan with the same ID. Returns its index.
     pub(crate) fn add(&mut self, new: &Plan) -> usize {
         let at = self.all.iter().position(|plan| plan.id == new.id).unwrap_or_else(|| {
             self.all.push(new.clone());
@@ -156,7 +161,8 @@ impl Plans {
         at
     }
 
-    /// Of a load or a TTL, 0.3.0 has only stored where it begins.
+    /// Moves the runs of matching 0.3.0 rescues into the plan `at`. For a load or a TTL, that
+    /// release stored only the starting point.
     pub(crate) fn adopt_released_runs(&mut self, at: usize) {
         for other in 0..self.all.len() {
             let Ok([plan, older]) = self.all.get_disjoint_mut([at, other]) else { continue };
@@ -168,7 +174,8 @@ impl Plans {
         }
     }
 
-    /// Stores these plans in one transaction, and gives the marks of their incidents `state`.
+    /// Stores these plans in one transaction, and sets the marker rows of their incidents to
+    /// `state`.
     pub(crate) async fn save(
         &mut self,
         session: &mut Session,
@@ -223,7 +230,7 @@ impl Plans {
         has_only_a_mark || own.flat_map(|plan| &plan.runs).any(|run| run.lacks_answers)
     }
 
-    /// Whether 0.3.0 has brought everything of this incident back. Its answers are not known.
+    /// Whether release 0.3.0 fully rescued this incident. The answers that it used are unknown.
     pub(crate) fn was_finished_by_release(&self, incident: &str) -> bool {
         let mark = self.undo(&format!("{RESCUE_PREFIX}{incident}"));
         let is_newer =
@@ -238,13 +245,14 @@ impl Plans {
             && !self.all.iter().any(|plan| is_newer(plan) || may_reopen(plan))
     }
 
-    /// Rows that 0.3.0 has brought back before a column lack their values of it.
+    /// Rows that 0.3.0 restored before a column was restored are missing their values in that
+    /// column.
     fn has_undone_ddl_after(&self, first: CommitTs) -> bool {
         let mut ddls = self.undos.iter().filter_map(|undo| undo.id.strip_prefix(DDL_UNDO_PREFIX));
         ddls.any(|commit_ts| commit_ts.parse().is_ok_and(|at| CommitTs::new(at) > first))
     }
 
-    /// Whether the last rescue of this incident has left nothing.
+    /// Whether the last rescue of this incident left nothing unresolved.
     pub(crate) fn is_finished(&self, incident: &str) -> bool {
         let mark = self.undo(&format!("{RESCUE_PREFIX}{incident}"));
         mark.is_some_and(|mark| mark.state == RescueState::Finished.text())
@@ -269,7 +277,7 @@ impl Plans {
         whole.any(|plan| !plan.is_reverted && plan.dismissed.is_some())
     }
 
-    /// Tells the user what has happened to the incident that begins at `first`.
+    /// Describes the rescues and reverts of the incident that begins at `first`.
     pub(crate) fn history(&self, first: CommitTs) -> Vec<String> {
         let mut lines = Vec::new();
         for plan in
@@ -294,7 +302,7 @@ impl Plans {
     }
 }
 
-/// The first plan of each transaction of `range` that has one.
+/// Maps each transaction in `range` that belongs to a plan to the first such plan.
 pub(crate) async fn owners(
     session: &mut Session,
     range: Range,
@@ -302,7 +310,8 @@ pub(crate) async fn owners(
     let condition =
         format!("commit_ts > {} AND commit_ts <= {} ORDER BY plan", range.after, range.through);
     let mut stored = transactions_where(session, &condition).await?;
-    // A later condition can only choose among the transactions of one plan, so the largest is first.
+    // A later condition can only select a subset of one plan's transactions, so the largest plan is
+    // the earliest.
     let mut sizes = HashMap::<String, usize>::new();
     stored.iter().for_each(|(_, plan)| *sizes.entry(plan.clone()).or_default() += 1);
     stored.sort_by_key(|(_, plan)| sizes[plan]);

@@ -1,6 +1,6 @@
-//! Makes plans of the rescues of 0.3.0. That release has described each run in a sentence, and has
-//! listed its transactions as *claims* among the saved rows. `testdata/formats/rescue-1*` has
-//! frozen examples. Nothing else reads these formats.
+//! Reconstructs plans for the rescues run by release 0.3.0. That release described each run in a
+//! sentence, and listed its transactions as *claims* among the saved rows.
+//! `testdata/formats/rescue-1*` contains frozen examples. No other module reads these formats.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,8 @@ use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts};
 use super::tables::RESCUE_ROWS;
 use super::undos::{PastUndo, add_reversal};
 
-/// A run has not stored its end. If it took longer, its late writes may count as conflicts.
+/// The assumed duration of a run, whose end was not stored. If it took longer, its late writes may
+/// count as conflicts.
 const LONGEST_RUN_MILLIS: u64 = 24 * 3_600_000;
 
 /// The incident whose rescue was the first to claim each transaction.
@@ -31,7 +32,8 @@ pub(super) async fn read_claims(session: &mut Session) -> Result<Claims> {
     Ok(rows.iter().filter_map(parse).collect())
 }
 
-/// The plans name no tables. The plans of a load or a TTL have no transactions either.
+/// The reconstructed plans list no tables, and those of a load or a TTL have no transactions
+/// either.
 pub(super) fn plans(undos: &[PastUndo], claims: &Claims) -> Vec<Plan> {
     let mut plans: Vec<Plan> = Vec::new();
     for undo in undos.iter().filter(|undo| undo.has_changed_rows) {
@@ -59,7 +61,8 @@ pub(super) fn plans(undos: &[PastUndo], claims: &Claims) -> Vec<Plan> {
     plans
 }
 
-/// A part has taken the children of its rows along, by foreign keys that it has not stored.
+/// A partial rescue included the children of its rows, but did not store the foreign keys that it
+/// followed, so the current ones are used.
 pub(super) async fn add_references(session: &mut Session, plans: &mut [Plan]) -> Result<()> {
     let parts = Vec::from_iter(plans.iter_mut().flat_map(|plan| &mut plan.part));
     if !parts.is_empty() {
@@ -71,7 +74,7 @@ pub(super) async fn add_references(session: &mut Session, plans: &mut [Plan]) ->
     Ok(())
 }
 
-/// The rows of `-counters` and `-keep-newer` were written under the mark of the incident.
+/// The rows resolved by `-counters` and `-keep-newer` were written under the incident's marker row.
 fn add_corrections(plans: &mut Vec<Plan>, incident: &str, undos: &[PastUndo]) {
     if plans.iter().all(|plan| plan.incident != incident) {
         plans.push(Plan::new(incident, Incident::first_in_id(incident).unwrap_or_default(), None));
@@ -79,8 +82,8 @@ fn add_corrections(plans: &mut Vec<Plan>, incident: &str, undos: &[PastUndo]) {
     let own = plans.iter_mut().filter(|plan| plan.incident == incident);
     let Some(plan) = own.min_by_key(|plan| plan.part.is_some()) else { return };
     let id = format!("{RESCUE_PREFIX}{incident}");
-    // A rescue that follows a revert saves the revert's time in the incident's mark. So the plan
-    // is still reverted only if the mark is older than the plan's last run.
+    // A rescue that follows a revert stores the revert's time in the incident's marker row, so the
+    // plan is still reverted only if that row is older than the plan's last run.
     let time_of = |id: &str| undos.iter().find(|undo| undo.id == id).map(|undo| undo.planned_at);
     plan.is_reverted &= time_of(&id) < plan.runs.last().and_then(|last| time_of(&last.id));
     plan.runs.push(Run {
@@ -91,7 +94,7 @@ fn add_corrections(plans: &mut Vec<Plan>, incident: &str, undos: &[PastUndo]) {
     });
 }
 
-/// Reads `after A, through B, a rescue of N transactions[CHOICE][, since …][, only PART]`.
+/// Parses `after A, through B, a rescue of N transactions[CHOICE][, since …][, only PART]`.
 fn plan_of(selection: &str, claims: &Claims) -> Option<Plan> {
     let (bounds, rest) = selection.strip_prefix("after ")?.split_once(RELEASED_RUN)?;
     let (after, through) = bounds.split_once(", through ")?;

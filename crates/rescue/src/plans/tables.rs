@@ -1,4 +1,4 @@
-//! What rescues keep in the database. The suffix of a name is the version of its format.
+//! The state tables of rescues. The suffix of a table name is its format version.
 
 use binlog_catalog::internals::REPARO_SCHEMA;
 use binlog_database::OwnTable;
@@ -22,14 +22,14 @@ pub(super) const TRANSACTIONS: OwnTable = OwnTable::new(
 )
 .with_options(OPTIONS);
 
-/// One row, which names the rescue that may write.
+/// A single row that names the rescue that is allowed to write.
 pub(super) const TURN: OwnTable = OwnTable::new(
     REPARO_SCHEMA,
     "rescue_turn_1",
     "id INT PRIMARY KEY, holder VARCHAR(64) NOT NULL",
 );
 
-/// The rows that a rescue has left, or is not sure of.
+/// The rows that a rescue did not restore, or that are suspect.
 pub(crate) const RESCUE_ROWS: OwnTable = OwnTable::new(
     REPARO_SCHEMA,
     "rescue_rows_1",

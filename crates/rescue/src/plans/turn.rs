@@ -1,8 +1,9 @@
-//! Lets one rescue write at a time.
+//! Mutual exclusion between rescues: only the holder of the *turn* may write.
 //!
-//! A server lock makes a second rescue wait. But that lock ends with a lost connection, and in TiDB
-//! after `max-txn-ttl`: <https://docs.pingcap.com/tidb/stable/tidb-configuration-file/#max-txn-ttl>.
-//! So a rescue also *fences* the earlier one: none of its transactions commits afterwards.
+//! A server lock makes a second rescue wait. That alone is not enough, because the lock is released
+//! when the connection is lost, and in TiDB after `max-txn-ttl`:
+//! <https://docs.pingcap.com/tidb/stable/tidb-configuration-file/#max-txn-ttl>. A rescue therefore
+//! also *fences* the earlier one, so that none of its transactions can commit afterward.
 
 use anyhow::{Context as _, Result, ensure};
 use binlog_accidents::incidents::RUN_PREFIX;
@@ -34,7 +35,7 @@ impl Turn {
         Ok(Turn { holder, runs: 0 })
     }
 
-    /// Ends a run of an earlier command. This waits for a commit that is under way.
+    /// Stops a run of an earlier command, waiting for any commit in progress.
     pub(super) async fn stop_run(&self, session: &mut Session, id: &str) -> Result<()> {
         let sql = format!(
             "{BEGIN_SQL}; UPDATE {} SET state = 'restarted' WHERE id = {} AND state = 'running'; \
@@ -50,7 +51,8 @@ impl Turn {
         format!("{RUN_PREFIX}{}-{}", self.holder, self.runs)
     }
 
-    /// Begins a transaction that no later rescue can overtake.
+    /// Begins a fenced transaction. It locks the turn's row, so no later rescue can take over until
+    /// it ends.
     pub(crate) async fn begin(&self, session: &mut Session) -> Result<()> {
         session.execute_with_retry(BEGIN_SQL).await?;
         let sql = format!("SELECT holder FROM {} WHERE id = 1 FOR UPDATE", TURN.quoted(session));

@@ -12,11 +12,11 @@ pub(crate) struct PastUndo {
     pub(crate) id: String,
     pub(crate) state: String,
     pub(super) selection: String,
-    /// It has read the binlogs up to here.
+    /// The commit_ts up to which it read the binlogs.
     pub(super) planned_at: CommitTs,
     pub(crate) has_changed_rows: bool,
     pub(crate) changed_rows: u64,
-    /// It has skipped rows, or is interrupted.
+    /// It skipped rows, or was interrupted.
     pub(super) has_rest: bool,
     pub(crate) take_back: String,
 }
@@ -45,7 +45,8 @@ pub(super) async fn read(session: &mut Session) -> Result<Vec<PastUndo>> {
     undos.with_context(|| format!("{} has a damaged row", UNDO.quoted(session)))
 }
 
-/// If `undo` has taken back a run of `plan`, it has reverted that plan, or has repeated it.
+/// If `undo` reversed a run of `plan`, records that it reverted the plan, or reapplied it if that
+/// run was itself a revert.
 pub(super) fn add_reversal(plan: &mut Plan, undo: &PastUndo) {
     let Some((_, id)) = undo.selection.rsplit_once(OF_UNDO) else { return };
     let is_new = undo.has_changed_rows && plan.runs.iter().all(|run| run.id != undo.id);

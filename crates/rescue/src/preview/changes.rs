@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::proposal::Proposal;
 use crate::verdict::tally::TableTally;
 
-/// Without `-v`, the smaller tables beyond this many share one line.
+/// Without `-v`, only this many of the largest tables get their own line.
 const SHOWN_TABLES: usize = 10;
 const MAX_NAME_WIDTH: usize = 38;
 
@@ -21,7 +21,7 @@ struct TableChanges {
     restore: u64,
     revert: u64,
     delete: u64,
-    /// It also gets old rows that only the rescue itself can count.
+    /// It also receives old rows that cannot be counted until the rescue runs.
     has_uncounted: bool,
     basis: BTreeSet<Basis>,
     /// The numbers of the questions whose proposals change it.
@@ -57,7 +57,7 @@ impl TableChanges {
     }
 }
 
-/// Cuts the middle out of a long name, because sharded tables differ only in their suffixes.
+/// Elides the middle of a long name, because sharded tables differ only in their suffixes.
 fn abbreviated(name: &str, width: usize) -> String {
     let chars = Vec::from_iter(name.chars());
     if chars.len() <= width {
@@ -104,7 +104,8 @@ impl Changes {
         }
     }
 
-    /// Tells foreign keys from guesses, and links each table to its questions.
+    /// Distinguishes declared foreign keys from inferred links, and associates each table with its
+    /// questions.
     pub(super) fn attribute(&mut self, proposal: &Proposal) {
         let questions = proposal.questions();
         for (name, table) in &mut self.0 {
@@ -131,7 +132,7 @@ impl Changes {
         sum
     }
 
-    /// Empty: no row changes.
+    /// The lines of the table, which are empty if no row changes.
     pub(super) fn table(&self, is_verbose: bool) -> Vec<String> {
         let mut rows =
             Vec::from_iter(self.0.iter().map(|(name, one)| (name.to_string(), one.clone())));

@@ -1,8 +1,8 @@
-//! Says what the printed command of a request would do. Changes nothing.
+//! Shows what the printed command of a request would do, without changing anything.
 //!
-//! As in `terraform plan`, the `changes` come first, by table and with a total. The notes and the
-//! open questions follow. The figures assume the proposed answers, because that is the command
-//! which the plan prints.
+//! As in `terraform plan`, the `changes` come first, by table and with a total, followed by the
+//! notes and the open questions. The counts assume the proposed answers, because the command that
+//! the plan prints contains them.
 
 mod changes;
 
@@ -33,9 +33,11 @@ use crate::write::rows::source_for;
 
 /// Without `-v`, the questions are abridged to fit the plan into this many lines.
 const MAX_LINES: usize = 40;
-/// Without `-v`, an incident with more lines of row counts and samples shows only its sample.
+/// Without `-v`, an incident with more than this many lines of row counts and samples shows only
+/// its sample.
 const SHOWN_DETAILS: usize = 3;
-/// Without `-v`, a plan shows the steps of this many DDLs. Of more, it shows only the warnings.
+/// Without `-v`, a plan shows the steps of up to this many DDLs. With more DDLs, it shows only the
+/// warnings.
 const SHOWN_DDLS: usize = 2;
 
 /// The lines of a plan.
@@ -53,7 +55,7 @@ pub struct Preview {
 }
 
 impl Preview {
-    /// All of them.
+    /// All lines of the plan.
     pub fn lines(&self) -> Vec<String> {
         [&self.incidents[..], &self.summary, &self.steps, &self.groups].concat()
     }
@@ -195,7 +197,7 @@ impl Preview {
         self.steps.extend(waiting.map(|undo| format!("Then it goes on with {}.", undo.title)));
 
         match self.add_rows(cluster, request, &mut plans, &mut old_rows, context).await {
-            // The plans of the DDLs name their own obstacles, and their undos may need fewer binlogs.
+            // The DDL plans report their own obstacles, and their undos may need fewer binlogs.
             Err(error) if request.ddls().next().is_some() => self.steps.push(format!(
                 "WARNING: this plan cannot say which rows are in the way: {error:#}"
             )),
@@ -205,7 +207,7 @@ impl Preview {
         Ok(())
     }
 
-    /// Removes the counts from `old_rows` that the targets replace.
+    /// Adds the row changes, and removes from `old_rows` the counts that the targets supersede.
     async fn add_rows(
         &mut self,
         cluster: &mut Cluster,

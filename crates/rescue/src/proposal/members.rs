@@ -1,4 +1,5 @@
-//! Makes one incident of several for their survey, and gives each its mistakes afterwards.
+//! Merges several incidents into one for a joint survey, and afterward distributes the mistakes
+//! among them.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,8 @@ pub(super) fn joined_incident(near: &[Incident]) -> Incident {
     all
 }
 
-/// Each incident keeps its members that are mistakes. The first also gets all others.
+/// Each incident keeps those of its members that are mistakes. The first incident also receives the
+/// mistakes that belong to none of them.
 pub(super) fn with_mistakes(near: &[Incident], survey: &Survey) -> Vec<Incident> {
     let all = BTreeSet::from_iter(near.iter().flat_map(Incident::transactions));
     let each = near.iter().enumerate().map(|(position, incident)| {
@@ -56,7 +58,7 @@ fn decided_incident(
             *run.rows.entry(effect.clone()).or_default() += rows;
         }
     }
-    // A member that the survey has not seen must fail the reading of the history.
+    // Keep members that the survey did not see, so that reading the history fails on them.
     let mut unseen = BTreeSet::from_iter(incident.transactions());
     for record in survey.groups.iter().flat_map(|group| &group.run.records) {
         unseen.remove(record);

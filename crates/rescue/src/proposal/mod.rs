@@ -1,6 +1,7 @@
-//! Which groups belong to the named incidents: what the evidence proposes, and what the user says.
+//! Determines which groups belong to the selected incidents, from the evidence and the user's
+//! answers.
 //!
-//! `window` reads the binlogs for `binlog_groups`, and `members` applies its labels.
+//! `window` reads the binlogs for `binlog_groups`, and `members` applies the resulting labels.
 
 mod members;
 mod window;
@@ -28,21 +29,21 @@ use crate::settings::{GroupAnswers, OTHER_GROUPS, excepted_transaction};
 #[derive(Debug, Default)]
 pub struct Proposal {
     surveys: Vec<Surveyed>,
-    /// The end of what was read, if a later command could read more.
+    /// The end of the range that was read, if a later command could read further.
     pub(crate) as_of: Option<CommitTs>,
-    /// Why a part of the mistake may be in no group.
+    /// Reasons why part of the mistake may not be in any group.
     pub(crate) limits: Vec<String>,
     pub(crate) notes: Vec<String>,
-    /// The user keeps a transaction that an earlier plan has reverted, so the new plans replace
-    /// the earlier ones of their incidents.
+    /// The user keeps a transaction that an earlier plan reverted, so the new plans supersede the
+    /// earlier plans of their incidents.
     pub(crate) supersedes: bool,
-    /// The transactions of the incidents that the list has, and the user has not named.
+    /// The transactions of the listed incidents that the user has not selected.
     other_incidents: BTreeSet<RecordId>,
 }
 
 #[derive(Debug)]
 struct Surveyed {
-    /// The incidents of `near` as one.
+    /// The incidents of `near`, merged into one.
     incident: Incident,
     near: Vec<Incident>,
     survey: Survey,
@@ -66,17 +67,18 @@ impl Question<'_> {
     }
 }
 
-/// What the user has said about the groups of one incident, now or in earlier commands.
+/// The user's answers about the groups of one incident, from this command and earlier ones.
 struct Answers {
     given: GroupAnswers,
     members: BTreeSet<RecordId>,
     kept_before: BTreeSet<String>,
-    /// A rescue has left no question. The use of its returned rows must raise no new one.
+    /// An earlier rescue left no question open. Later use of its restored rows must not raise a new
+    /// one.
     was_complete: bool,
-    /// The user has agreed to the members in 0.3.0, whose commands must still finish their work.
-    /// Only the other likely groups are questions.
+    /// The user confirmed the members with release 0.3.0, whose commands must still run to
+    /// completion. Only the other likely groups are questions.
     is_of_a_release: bool,
-    /// The transactions of the plans that count: of this incident, and of all.
+    /// The transactions of the active plans, for this incident (`own`) and for all (`rescued`).
     own: BTreeSet<RecordId>,
     rescued: BTreeSet<RecordId>,
 }
@@ -90,7 +92,7 @@ impl Answers {
         let ids = Vec::from_iter(incidents.iter().map(Incident::id));
         let incident = &incidents[0];
         let session = &mut cluster.session;
-        // The account may still lack the right to read the plans.
+        // The account may not yet have the privilege to read the plans.
         let mut plans = Plans::read(session).await.unwrap_or_default();
         let own_plans =
             plans.all.iter().filter(|plan| ids.contains(&plan.incident) && !plan.is_reverted);
@@ -131,7 +133,7 @@ impl Answers {
 }
 
 impl Proposal {
-    /// `others` are the entries of the list that the user has not named.
+    /// `others` are the entries of the list that the user has not selected.
     pub(crate) fn beside<'a>(others: impl Iterator<Item = &'a Incident>) -> Self {
         let large = others.filter(|one| one.run.rows.values().sum::<u64>() >= MIN_ROWS);
         Proposal {
@@ -140,15 +142,15 @@ impl Proposal {
         }
     }
 
-    /// It has its own command, and little speaks for a common cause.
+    /// Whether the group has its own command, and there is little evidence of a common cause.
     fn is_other_incident(&self, group: &Group) -> bool {
         !group.is_likely
             && matches!(group.reason, Reason::Rare | Reason::GoesOn)
             && has_all(&self.other_incidents, group)
     }
 
-    /// Surveys the time around some of the `listed` incidents. Returns these by their ids, with the
-    /// transactions that are mistakes now.
+    /// Surveys the time around `incidents`, which are a subset of `listed`. Returns them by ID,
+    /// each with the transactions that are now labeled as mistakes.
     pub(crate) async fn add(
         &mut self,
         cluster: &mut Cluster,
@@ -157,7 +159,7 @@ impl Proposal {
         context: &Context,
     ) -> Result<BTreeMap<String, Incident>> {
         incidents.sort_by_key(Incident::first);
-        // Apart, each would take what is tied to the other for chance.
+        // Surveyed separately, each would attribute the other's linked transactions to chance.
         let are_near = |one: &Incident, next: &Incident| {
             next.first() <= widened(one.range(), REACH_MILLIS.cast_unsigned()).through
         };
@@ -179,7 +181,7 @@ impl Proposal {
         listed: &[Incident],
         context: &Context,
     ) -> Result<Vec<Incident>> {
-        // An id of 0.3.0 takes back no more than it did then.
+        // An ID printed by 0.3.0 must revert no more than it did in that release.
         let may_grow = near.iter().all(|incident| GroupId::parse(&incident.id()).is_some());
         let given = &cluster.settings.answers;
         if !may_grow && given.keeps_others() && given.also.len() + given.except.len() == 1 {
@@ -350,7 +352,7 @@ impl Proposal {
         Ok(())
     }
 
-    /// Says whether a mistake has gone on after the end of what the plan has read.
+    /// Whether a mistake continued beyond the end of the range that the plan read.
     pub(crate) async fn has_gone_on(
         &self,
         cluster: &mut Cluster,
@@ -386,7 +388,8 @@ impl Proposal {
         Ok(false)
     }
 
-    /// Reads a sample for each group. Of the usual ones, only the first `usual` get one.
+    /// Reads a sample for each group. Among the groups of normal workload, only the first `usual`
+    /// get one.
     pub(crate) async fn add_samples(&mut self, usual: usize, context: &Context) -> Result<()> {
         for Surveyed { survey, source, samples, .. } in &mut self.surveys {
             let count = usual.saturating_add(
@@ -398,7 +401,7 @@ impl Proposal {
         Ok(())
     }
 
-    /// All groups. For each incident, the named ones come first.
+    /// All groups. For each incident, the selected ones come first.
     pub fn groups(&self) -> impl Iterator<Item = &Group> {
         self.surveys.iter().flat_map(|one| &one.survey.groups)
     }
@@ -413,7 +416,7 @@ impl Proposal {
         topics.into_iter().map(question).collect()
     }
 
-    /// Says which time the groups account for.
+    /// Describes the time spans that the groups cover.
     pub fn periods(&self) -> impl Iterator<Item = String> {
         self.surveys.iter().map(|Surveyed { survey, .. }| {
             format!(

@@ -1,4 +1,4 @@
-//! Reads the time around an incident, and has its groups surveyed.
+//! Reads a time window around an incident, and surveys its groups.
 
 use std::collections::BTreeSet;
 
@@ -16,9 +16,9 @@ use binlog_types::{CommitTs, Range, RecordId, SourceGap, Ts};
 use crate::cluster::{Cluster, all_tables};
 use crate::samples::Samples;
 
-/// How much is read before and after the mistake: the first of these that fits into memory.
+/// How much to read before and after the mistake. The first width that fits in memory is used.
 const WIDTHS_MILLIS: [u64; 3] = [900_000, 90_000, 10_000];
-/// How often a mistake that outgrows its window gets a larger one.
+/// The maximum number of times that the window is widened for a mistake that outgrows it.
 const MAX_WIDENINGS: usize = 8;
 
 /// The transactions of some databases in a range.
@@ -26,7 +26,7 @@ pub(super) struct Window {
     pub(super) source: CheckedRange,
     known: Range,
     timeline: Timeline,
-    /// The transactions with the text of `-find`.
+    /// The transactions that contain the text of `-find`.
     found: Option<BTreeSet<RecordId>>,
     pub(super) samples: Samples,
     pub(super) gaps: Vec<SourceGap>,
@@ -39,7 +39,8 @@ pub(super) fn widened(range: Range, millis: u64) -> Range {
     Range { after: range.after.ts().minus_millis(millis).into(), through: through.into() }
 }
 
-/// Reads nothing above `end`. `None`: even the shortest window has too many transactions.
+/// Reads nothing after `end`. Returns `None` if even the narrowest window has too many
+/// transactions.
 pub(super) async fn survey_around(
     cluster: &mut Cluster,
     named: Named<'_>,
@@ -53,7 +54,8 @@ pub(super) async fn survey_around(
     let mut widenings = 0;
     while let [width, narrower @ ..] = widths {
         let range = until_end(widened(period, *width));
-        // Without the values, all near groups become questions. Without the time, some are unseen.
+        // Dropping values only turns nearby groups into questions, whereas a narrow window misses
+        // some groups entirely.
         let needs_values = narrower.len() > 1;
         let Some(window) = read(cluster, named.incident, range, needs_values, context).await?
         else {
@@ -88,7 +90,7 @@ pub(super) async fn survey_around(
     Ok(None)
 }
 
-/// `None`: the range does not fit into a timeline.
+/// Returns `None` if the range does not fit in a timeline.
 async fn read(
     cluster: &mut Cluster,
     incident: &Incident,
@@ -142,7 +144,7 @@ async fn read(
     })
     .await?;
     timeline.end_transaction();
-    // Where the binlogs begin, the mistake may have begun earlier, but no rescue could help that.
+    // The mistake may predate the oldest binlog, but no rescue could recover that part.
     let ends = source.gaps.iter().map(|one| one.gap.range).filter(|gap| gap.after <= range.after);
     let start = ends.map(|gap| gap.through).filter(|end| *end <= incident.range().after).max();
     let known = Range { after: start.unwrap_or_default().max(source.range.after), ..source.range };

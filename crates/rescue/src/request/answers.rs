@@ -1,4 +1,4 @@
-//! Checks `-counters`, `-keep-newer` and `-new-ids`, and puts the first two into a plan.
+//! Validates `-counters`, `-keep-newer` and `-new-ids`, and records the first two in a plan.
 
 use std::collections::BTreeSet;
 
@@ -60,7 +60,8 @@ fn changed_columns(incident: &Incident) -> Vec<String> {
     names
 }
 
-/// A loaded row with the same id is the same row. And children that return need the old ids.
+/// Whether `-new-ids` is allowed for a table. It is not after a load, because a loaded row with the
+/// same ID is the same row, or if restored children need the old IDs.
 pub(crate) fn may_give_new_ids(incidents: &[Incident], name: &str) -> bool {
     let has_name = |table: &TableRef| QualifiedName::of(table).to_string().is_same_name(name);
     let ddls = || incidents.iter().flat_map(|incident| &incident.ddls);
@@ -69,7 +70,7 @@ pub(crate) fn may_give_new_ids(incidents: &[Incident], name: &str) -> bool {
     emptied.any(has_name) && !parents.any(|parent| parent.is_same_name(name))
 }
 
-/// A revert also knows the counters of its rescue.
+/// Records the answers in `plan`. A revert also inherits the counters of its rescue.
 pub(super) fn add(plan: &mut Plan, settings: &RescueSettings, counted: &BTreeSet<String>) {
     let mut counters = BTreeSet::from_iter(settings.counters.clone());
     if plan.is_reverted {
@@ -96,7 +97,7 @@ pub(super) fn forget_contradicted(plan: &mut Plan, settings: &RescueSettings) {
     plan.answers.retain(|answer| !is_contradicted(answer, settings));
 }
 
-/// Says which flags of this command do not apply to the rows that an earlier one has resolved.
+/// Reports the flags of this command that do not apply to rows that an earlier command resolved.
 pub(crate) fn notes_on_earlier_answers(plan: &Plan, settings: &RescueSettings) -> Vec<String> {
     let earlier =
         plan.answers.iter().filter(|one| !plan.is_reverted && is_contradicted(one, settings));

@@ -1,4 +1,4 @@
-//! What one command asks for: the plans that shall count, or no longer count, and the answers.
+//! The request of one command: the plans to activate or deactivate, and the user's answers.
 
 mod answers;
 mod grants;
@@ -28,29 +28,29 @@ const SHOWN_USUAL_GROUPS: usize = 3;
 pub struct Request {
     /// The command that runs it, without `-yes`.
     pub command: String,
-    /// The same without the `answers`.
+    /// The same command without the `answers`.
     pub unanswered_command: String,
-    /// With the end of what its groups were made from.
+    /// The answers, including the end of the range from which the groups were computed.
     pub answers: GroupAnswers,
     /// The groups around its incidents.
     pub proposal: Proposal,
-    /// The incidents as the list has them.
+    /// The incidents as they were listed.
     pub(crate) listed: Vec<Incident>,
     /// The incidents that `-dismiss` has closed.
     pub(crate) dismissed_ids: Vec<String>,
     /// Not empty.
     pub(crate) plans: Vec<Plan>,
-    /// The mistakes of each plan. Empty: this is a revert.
+    /// The mistakes of each plan. Empty for a revert.
     pub(crate) incidents: Vec<Incident>,
-    /// The positions of the plans whose incidents may have gone on after the search.
+    /// The indexes of the plans whose incidents may have continued after the search.
     pub(crate) may_have_grown: Vec<usize>,
 }
 
 impl Request {
-    /// Selects incidents, and checks the user's flags. Changes nothing.
+    /// Selects incidents, and validates the user's flags. Changes nothing.
     ///
     /// # Errors
-    /// If `listing` lacks one, or if the flags do not fit them.
+    /// If an ID is not in `listing`, or if the flags do not apply to the incidents.
     pub async fn rescue(
         cluster: &mut Cluster,
         listing: &Listing,
@@ -73,14 +73,14 @@ impl Request {
             let id = incident.id();
             let first = incident.first();
             let mut part = None;
-            // Later transactions like chosen ones may well be right.
+            // Later transactions that resemble the selected ones may well be legitimate.
             if !is_chosen(incident) {
                 may_have_grown.extend(listing.may_lack_end_of(incident).then_some(plans.len()));
                 part = narrow(cluster, incident, condition.clone()).await?;
             }
             plans.push(Plan::new(&id, first, part));
         }
-        // Whoever selects a part has said what belongs to it.
+        // A partial selection already defines what belongs to it, so it is not surveyed.
         let whole = listed.iter().zip(&plans).filter(|(_, plan)| plan.part.is_none());
         let whole = whole.map(|(incident, _)| incident.clone()).collect();
         let mut decided = proposal.add(cluster, whole, &listed, context).await?;
@@ -119,10 +119,10 @@ impl Request {
         Ok(request)
     }
 
-    /// Selects the plans with these ids, or all plans of these incidents. Changes nothing.
+    /// Selects the plans with these IDs, or all plans of these incidents. Changes nothing.
     ///
     /// # Errors
-    /// If the database has none for one of them.
+    /// If the database has no plan for one of the IDs.
     pub async fn revert(cluster: &mut Cluster, ids: &[String]) -> Result<Self> {
         cluster.choose_source().await?;
         let mut plans = Plans::read(&mut cluster.session).await?.all;
@@ -183,7 +183,8 @@ impl Request {
         self.incidents.is_empty()
     }
 
-    /// The smallest range with all selected members. For a revert, with the first ones.
+    /// The smallest range that contains all selected members or, for a revert, the first member of
+    /// each plan.
     pub fn range(&self) -> Range {
         let ends = self.incidents.iter().map(|incident| incident.range().through);
         let through = ends.chain(self.plans.iter().map(|plan| plan.first)).max();
@@ -202,15 +203,16 @@ impl Request {
         self.incidents.iter().flat_map(|incident| &incident.ddls)
     }
 
-    /// Checks that the account may run it.
+    /// Checks that the account has the privileges to run it.
     ///
     /// # Errors
-    /// With the missing grants.
+    /// If privileges are missing. The error lists the required grants.
     pub async fn check_grants(&self, cluster: &mut Cluster) -> Result<()> {
         grants::check(cluster, &self.plans, &Vec::from_iter(self.ddls())).await
     }
 
-    /// Changes `plans` as the user's consent does. Returns the positions of the own ones.
+    /// Updates `plans` as if the user had confirmed the request. Returns the indexes of the own
+    /// plans, which are those that this command executes.
     pub(crate) fn apply_to(&self, plans: &mut Plans, settings: &RescueSettings) -> Vec<usize> {
         let mut own = Vec::from_iter(self.plans.iter().map(|plan| plans.add(plan)));
         for at in &own {
@@ -242,7 +244,7 @@ pub(crate) fn mistake_of(harmful: &HarmfulDdl) -> DdlMistake {
     DdlMistake { commit_ts: harmful.ddl.commit_ts, job: harmful.ddl.job_id, tables }
 }
 
-/// `incident` has the mistakes that the user's answers make of the `listed` one.
+/// `incident` holds the mistakes that result from applying the user's answers to `listed`.
 fn plan_of(
     incident: &Incident,
     listed: &Incident,
@@ -272,7 +274,8 @@ fn plan_of(
     plan
 }
 
-/// Applies `-table` to the DDLs. `None`: the flags select the whole incident.
+/// Applies `-table` to the DDLs, and returns the selected part, or `None` if the flags select the
+/// whole incident.
 async fn narrow(
     cluster: &mut Cluster,
     incident: &mut Incident,

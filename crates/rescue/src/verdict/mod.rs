@@ -1,8 +1,8 @@
-//! What a rescue has brought back, and what still differs.
+//! The final report of a rescue: what it restored, and what still differs.
 //!
-//! `tally` counts the targets, and `saved_rows` keeps the rows that are left. `orphans` and
-//! `unwritten_rows` ask the database, `questions` asks the user, and `same_values` warns of what no
-//! binlog shows. `text` prints the result.
+//! `tally` counts the targets, and `saved_rows` saves the rows that were not restored. `orphans`
+//! and `unwritten_rows` verify the database, `questions` asks the user about conflicts, and
+//! `same_values` warns about writes that no binlog shows. `text` prints the result.
 
 pub(crate) mod orphans;
 mod questions;
@@ -24,7 +24,7 @@ use sha2::{Digest as _, Sha256};
 pub(crate) use self::questions::Questions;
 use self::tally::Tally;
 
-/// What a command was to take back.
+/// What a command was asked to revert.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Subject {
     #[default]
@@ -36,7 +36,7 @@ pub(crate) enum Subject {
 /// The result for a whole incident, or for its selected part.
 #[derive(Debug, Default)]
 pub struct Verdict {
-    /// The rows that this run has brought back.
+    /// The number of rows that this run restored.
     pub returned_rows: u64,
     pub(crate) left_rows: u64,
     /// See [`Tally::left_keys`].
@@ -46,17 +46,17 @@ pub struct Verdict {
     pub(crate) questions: Questions,
     /// The open questions about groups, for scripts.
     pub(crate) open_groups: Option<(Value, String)>,
-    /// The incident has gone on, or has open questions. That cannot be dismissed.
+    /// The incident has continued, or has open questions. Neither can be dismissed.
     pub(crate) needs_another_run: bool,
-    /// The reverted transactions. Empty: there are no groups.
+    /// The number of reverted transactions per basis. Empty if there are no groups.
     pub(crate) basis: BTreeMap<Basis, usize>,
-    /// The kept transactions of the incident's time.
+    /// The number of kept transactions in the incident's period.
     pub(crate) kept_transactions: usize,
     /// Whether `undo_rows_1` has rows that were overwritten by inference.
     pub(crate) has_overwritten_rows: bool,
-    /// The part of `returned_rows` that was deleted, because the incident had inserted it.
+    /// How many of `returned_rows` were deleted, because the incident had inserted them.
     deleted_rows: u64,
-    /// The lost indexes and constraints that the tables have again.
+    /// The number of lost indexes and constraints that were restored.
     pub(crate) restored_parts: usize,
     /// Shorter forms of notes and differences, longest first. An empty one hides the text.
     briefs: BTreeMap<String, Vec<String>>,
@@ -104,7 +104,8 @@ impl Verdict {
         self.notes.extend(set_columns.filter_map(|column| tally.same_values.note(column)));
     }
 
-    /// Without the binlogs of the rescue's own writes, only the writer knows what is left.
+    /// Reports from the writer's counts. If the rescue's own writes are missing from the binlogs,
+    /// only the writer knows which rows remain.
     pub(crate) fn add_unseen_run(&mut self, report: &UndoReport, tally: &Tally) {
         if let rows @ 1.. =
             tally.writes().saturating_sub(report.changed_rows() + report.unchanged_rows)
@@ -119,7 +120,7 @@ impl Verdict {
         }
     }
 
-    /// Adds the state after the last write. `query` shows the rows that are left.
+    /// Adds the state after the last write. `query` lists the rows that were not restored.
     pub(crate) fn add_rows(&mut self, tally: &Tally, remarks: &Remarks, query: Option<&str>) {
         if self.subject != Subject::Revert {
             self.notes.extend(remarks.notes.iter().cloned().chain(tally.notes()));
@@ -144,7 +145,7 @@ impl Verdict {
         }
     }
 
-    /// Adds the rows that may be wrong at their targets. `query` shows them.
+    /// Adds the suspect rows, which may be wrong even at their targets. `query` lists them.
     pub(crate) fn add_suspects(&mut self, tally: &Tally, query: Option<&str>) {
         for (suspicion, rows) in &tally.suspects {
             let brief = format!("{} {suspicion}", counted(*rows, "row"));
@@ -160,8 +161,9 @@ impl Verdict {
         (self.left_rows == 0 || !self.dismissed.is_empty()) && self.differences.is_empty()
     }
 
-    /// What `-dismiss` takes. It covers these differences and the keys of the left rows, so it hides
-    /// no later one. Samples do not count, because the application keeps changing those rows.
+    /// The digest that `-dismiss` accepts. It covers these differences and the keys of the
+    /// unrestored rows, so it cannot hide a later difference. Samples are excluded, because the
+    /// application keeps changing those rows.
     fn digest(&self) -> Option<String> {
         let first_lines = self.differences.iter().filter_map(|text| text.lines().next());
         let text = Vec::from_iter(BTreeSet::from_iter(first_lines)).join("\n");
@@ -169,7 +171,7 @@ impl Verdict {
             .then(|| format!("{:.8x}", Sha256::digest(format!("{} {text}", self.left_keys))))
     }
 
-    /// Dismisses the differences if they have this digest. Returns whether they have.
+    /// Dismisses the differences if their digest matches, and returns whether it did.
     pub(crate) fn dismiss(&mut self, digest: &str) -> bool {
         let matches = self.digest().is_some_and(|own| own == digest);
         if matches {

@@ -1,5 +1,5 @@
-//! Asks the database for children without parents. A rescue writes without checks of foreign keys,
-//! and the application may delete a parent meanwhile.
+//! Queries the database for orphaned child rows. A rescue writes with foreign key checks disabled,
+//! and the application may delete a parent concurrently.
 
 use binlog_accidents::incidents::{Effect, Incident, Verb};
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
@@ -8,13 +8,13 @@ use binlog_database::definitions::ForeignKey;
 use binlog_database::names::mysql_table;
 use binlog_undo_ddl::orphan_sql;
 
-/// The children of one key that have no parent, or may have none.
+/// The child rows of one foreign key that are, or may be, orphaned.
 pub(crate) struct Orphans {
     pub(crate) key: ForeignKey,
     pub(crate) text: String,
 }
 
-/// Reads each child table whole, so this also finds older orphans.
+/// Scans each child table in full, so this also finds pre-existing orphans.
 pub(crate) async fn find(session: &mut Session, keys: &[ForeignKey]) -> Vec<Orphans> {
     let mut found = Vec::new();
     for key in keys.iter().cloned() {
@@ -41,7 +41,7 @@ pub(crate) async fn find(session: &mut Session, keys: &[ForeignKey]) -> Vec<Orph
     found
 }
 
-/// Whether the rescue has brought children of this key back, or has removed parents.
+/// Whether the rescue restored children of this foreign key, or removed parents.
 pub(crate) fn may_break(incident: &Incident, key: &ForeignKey) -> bool {
     let is_child = |table: &QualifiedName| table.folded() == key.child.folded();
     let is_parent = |table: &QualifiedName| table.folded() == key.parent.folded();

@@ -1,4 +1,5 @@
-//! Asks what the application's later writes mean, and prints a command for each answer.
+//! Asks the user how to interpret the application's later writes, and prints a command for each
+//! possible answer.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +10,11 @@ use binlog_database::names::backtick;
 use super::tally::ColumnQuestions;
 use crate::settings::RescueSettings;
 
-/// Without `-v`, more columns than this get only the commands that answer for all of them.
+/// Without `-v`, if there are more columns than this, only the commands that answer for all of them
+/// are shown.
 const SHOWN_COLUMNS: usize = 1;
 
-/// What only the user knows.
+/// The conflicts that only the user can resolve.
 #[derive(Debug, Default)]
 pub(crate) struct Questions {
     pub(super) command: String,
@@ -25,7 +27,7 @@ pub(crate) struct Questions {
     pub(crate) new_ids: BTreeSet<String>,
 }
 
-/// Backticks keep a name whole that the flag would split or trim.
+/// Quotes a name in backticks if the flag parser would otherwise split or trim it.
 fn flag_value(names: &BTreeSet<String>) -> String {
     let quoted = names.iter().map(|name| {
         if name.contains([',', '`']) || name.trim() != name { backtick(name) } else { name.clone() }
@@ -59,7 +61,8 @@ impl Questions {
         format!("    {} {flag} {}", self.command, flag_value(names))
     }
 
-    /// One command for many columns, of whose `numbers` some are flags, times or percentages.
+    /// Offers one command for many columns, guessing the counters from their names, because some of
+    /// the `numbers` may be flags, times or percentages.
     fn offer_by_names(
         &self,
         numbers: &BTreeSet<String>,
@@ -79,7 +82,7 @@ impl Questions {
         ])
     }
 
-    /// When `-counters` is the true answer for a column, and when `-keep-newer` is.
+    /// Describes when `-counters` is the correct answer for a column, and when `-keep-newer` is.
     fn conditions(&self, name: &str) -> [String; 2] {
         if let Some(table) = name.strip_suffix(".*") {
             return [

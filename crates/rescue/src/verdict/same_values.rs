@@ -1,7 +1,8 @@
-//! Names the rows in which the application may have confirmed a value of the accident.
+//! Reports the rows in which the application may have deliberately written the same value as the
+//! accident.
 //!
-//! A binlog does not show that an UPDATE has set a column to the value that it had. That is
-//! likeliest where the application has written other damaged columns of the row.
+//! A binlog does not show that an UPDATE set a column to its existing value. That is most likely in
+//! rows where the application wrote other damaged columns.
 
 use std::collections::BTreeMap;
 

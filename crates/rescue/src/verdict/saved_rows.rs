@@ -1,4 +1,4 @@
-//! Saves the rows that a rescue has left, or is not sure of, with their values.
+//! Saves the rows that a rescue did not restore, or that are suspect, together with their values.
 
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
@@ -17,7 +17,7 @@ const STATEMENT_BYTES: usize = 256 << 10;
 const MAX_IMAGE_BYTES: usize = 1536 << 10;
 const ROWS_PER_DELETE: usize = 2000;
 
-/// The rows that one query shows.
+/// A set of saved rows that one query returns.
 #[derive(Clone, Copy)]
 pub(crate) struct SavedRows {
     /// The commit_ts of the first change that they belong to.
@@ -61,7 +61,7 @@ impl SavedRows {
         Ok(())
     }
 
-    /// Saves the targets for which there is a `reason`.
+    /// Saves the targets for which `reason` returns a value.
     pub(crate) async fn save(
         self,
         session: &mut Session,
@@ -74,7 +74,7 @@ impl SavedRows {
             let mut last_name = String::new();
             targets.for_each(|target| {
                 let Some(reason) = reason(&target) else { return Ok(()) };
-                // Several rows may have had one key.
+                // Several rows may have had the same key.
                 let name = self.name_of(&target);
                 last_name = if last_name.trim_end_matches('+') == name {
                     format!("{last_name}+")
@@ -125,7 +125,7 @@ impl SavedRows {
     }
 }
 
-/// The value of a column as SQL. `None`: it is not known.
+/// The value of a column as an SQL literal, or `None` if it is unknown.
 pub(crate) fn literal_at(table: &Table, row: &Row, offset: usize) -> Option<String> {
     let mut text = String::new();
     literal::push_literal(&mut text, row.get(offset)?.as_ref()?, &table.columns[offset]);
@@ -142,13 +142,13 @@ pub(crate) fn key_condition(table: &Table, row: &Row) -> Option<String> {
     Some(parts.collect::<Option<Vec<_>>>()?.join(" AND "))
 }
 
-/// Writes the values as they stand after SET.
+/// Formats the values as the assignments of a SET clause.
 fn assignments(table: &Table, row: &Row) -> Vec<String> {
     let writable = (0..table.columns.len()).filter(|offset| table.columns[*offset].is_writable());
     writable.filter_map(|offset| equation(table, row, offset)).collect()
 }
 
-/// Leaves the largest values out until the rest fits, and says so first.
+/// Omits the largest values until the rest fits, and prepends a notice if it does.
 fn join_within_limit(mut assignments: Vec<String>) -> String {
     let mut notice = "";
     while assignments.iter().map(String::len).sum::<usize>() > MAX_IMAGE_BYTES {

@@ -17,12 +17,12 @@ use super::unwritten_rows::expectation;
 const MAX_SAMPLES: usize = 5;
 const MAX_SAMPLE_CHARS: usize = 300;
 
-/// The columns for which each of these flags would bring more rows back.
+/// The columns for which each of these flags would restore more rows.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ColumnQuestions {
     pub(crate) counters: BTreeSet<String>,
     pub(crate) keep_newer: BTreeSet<String>,
-    /// The columns of these for which an answer also accepts the delete of rows.
+    /// The subset for which an answer also accepts that rows stay deleted.
     pub(crate) of_deleted_rows: BTreeSet<String>,
 }
 
@@ -32,9 +32,9 @@ pub(crate) struct TableTally {
     pub(crate) inserts: u64,
     pub(crate) updates: u64,
     pub(crate) deletes: u64,
-    /// The writes of these three that revert inferred transactions.
+    /// How many of these inserts, updates and deletes revert inferred transactions.
     pub(crate) inferred: u64,
-    /// Those that a foreign key's action has added to the rescue.
+    /// How many of them are needed only because of a referential action.
     pub(crate) declared: u64,
     /// The old rows that the undo of a DDL moves back, whole or as values of some columns.
     pub(crate) moved_rows: u64,
@@ -47,35 +47,36 @@ pub(crate) struct TableTally {
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     pub(crate) tables: Vec<TableTally>,
-    /// The rows to write that an answer has freed, and how many of these rows have counters.
+    /// The rows to write that an answer has unblocked, and how many of them have counters.
     pub(crate) answered: u64,
     pub(crate) with_counters: u64,
     /// The plans with labels in any of the rows.
     pub(crate) shared: PlanSet,
     pub(crate) left: u64,
-    /// The rows of `left` that no answer about a column would free.
+    /// The rows in `left` that no answer about a column would unblock.
     pub(crate) unanswerable: u64,
-    /// The sum of the hashes of their keys, and of the keys of the suspects.
+    /// The sum of the hashes of their keys, and of the keys of the suspect rows.
     pub(crate) left_keys: u64,
-    /// The rows of `left` that also wait in a side table.
+    /// The rows in `left` that are also still in a side table.
     pub(crate) left_in_side_tables: u64,
     pub(crate) has_old_rows: bool,
     pub(crate) reset_by_others: u64,
     /// The rows that need no write, and that a query can check.
     pub(crate) unwritten: u64,
-    /// The rows to write whose references follow an action of a foreign key.
+    /// The rows to write whose references follow a referential action.
     following_parents: u64,
-    /// By their [`Target::suspicions`]: the number of rows that are not left.
+    /// The number of suspect rows that are not in `left`, keyed by their [`Target::suspicions`].
     pub(crate) suspects: BTreeMap<String, u64>,
     pub(crate) only_loaded: u64,
     pub(crate) questions: ColumnQuestions,
     pub(crate) same_values: SameValues,
-    /// Some left rows, with their reasons. The rows that block others come first. Each has a brief
-    /// text, and one with values.
+    /// A sample of the rows in `left` with their reasons, starting with the rows that block others.
+    /// Each has a brief text, and one with values.
     samples: BTreeSet<(bool, u64, [String; 2])>,
 }
 
-/// Why a row is left. `has_failed`: the writer has not got the rows to their targets.
+/// Why a row is not restored. `has_failed` means that the writer did not get the rows to their
+/// targets.
 pub(crate) fn why_left(target: &Target, has_failed: bool) -> Option<String> {
     let refusal = "the table refuses it, or it is not as the binlogs say";
     target.why_left().or_else(|| (has_failed && target.fate == Fate::Write).then(|| refusal.into()))
@@ -199,7 +200,7 @@ impl Tally {
         self.samples.iter().take(count).map(move |(.., texts)| &texts[usize::from(is_verbose)])
     }
 
-    /// Says which rows need no rescue, and why.
+    /// Describes which rows need no rescue, and why.
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for TableTally { table, removed, .. } in &self.tables {

@@ -1,7 +1,7 @@
 //! Prints a verdict.
 //!
-//! JSON and `-v` have every note and every difference in full. The usual text has their brief
-//! forms, so that it fits [`MAX_LINES`].
+//! JSON and `-v` include every note and difference in full. The default text uses their brief
+//! forms, so that it fits in [`MAX_LINES`].
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +15,8 @@ use super::{Subject, Verdict};
 const MAX_LINES: usize = 15;
 
 impl Verdict {
-    /// `None`: the user has selected everything that was reverted, and nothing else ran meanwhile.
+    /// Returns `None` if the user selected everything that was reverted, and nothing else ran
+    /// concurrently.
     fn basis_line(&self) -> Option<String> {
         let has_others = self.basis.keys().any(|basis| *basis != Basis::Selected);
         if self.basis.is_empty() || !has_others && self.kept_transactions == 0 {
@@ -41,8 +42,9 @@ impl Verdict {
         Some(format!("tidb_binlog_reparo.undo_rows_1 has {rows}."))
     }
 
-    /// All lines but the last. Each text has its form number `brevity`, or its shortest. `None`:
-    /// its full form. The last `omitted` differences are only counted.
+    /// All lines but the last. Each text uses its brief form at index `brevity`, or its shortest if
+    /// it has fewer, or its full form if `brevity` is `None`. The last `omitted` differences are
+    /// only counted.
     fn lines(&self, brevity: Option<usize>, omitted: usize) -> Vec<String> {
         let with = |marker: &str, texts: &[String]| {
             let forms = texts.iter().map(|text| {
@@ -68,7 +70,8 @@ impl Verdict {
         let mut questions = self.questions.lines();
         // The answers about groups come first, because they can change the conflicts.
         questions.retain(|_| brevity.is_none() || self.open_groups.is_none());
-        // Whoever pastes commands should try the answers first, and must see what they dismiss.
+        // A user who pastes commands should try the answers first, and must see what is being
+        // dismissed.
         if let Some(command) = self.dismiss_command() {
             questions.push(match questions.is_empty() && omitted == 0 || brevity.is_none() {
                 true => {

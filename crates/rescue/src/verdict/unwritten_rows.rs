@@ -1,6 +1,6 @@
-//! Reads the rows that need no write. The writer reads back what it changes, but for the other
-//! rows the binlogs would be the only witness, and they lack some writes, such as the
-//! deletes of a TTL.
+//! Verifies the rows that need no write. The writer reads back the rows that it changes, but for
+//! the others the binlogs would be the only evidence, and some writes, such as TTL deletes, are
+//! missing from them.
 
 use anyhow::Result;
 use binlog_catalog::internals::QualifiedName;
@@ -19,7 +19,7 @@ use binlog_types::CommitTs;
 const ROWS_PER_QUERY: usize = 200;
 const BYTES_PER_QUERY: usize = 256 << 10;
 
-/// Rows of one table that all exist, or whose keys are all free.
+/// Rows of one table that are either all expected to exist, or all expected to be absent.
 struct Batch {
     table: TableRef,
     exist: bool,
@@ -27,7 +27,7 @@ struct Batch {
     bytes: usize,
 }
 
-/// The image to look for, and whether it must exist. `None`: this check does not cover the row.
+/// The image to look for and whether it must exist, or `None` if this check does not cover the row.
 pub(crate) fn expectation(target: &Target) -> Option<(&Row, bool)> {
     target.table.table.key_columns()?;
     match (&target.now, &target.original) {
@@ -72,7 +72,7 @@ pub(crate) async fn check(
     while let Some(batch) = batches.next().await {
         let name = QualifiedName::of(&batch.table);
         let count = match batch.count_wrong(&mut reader, &batch.rows).await {
-            // A table that the application has dropped since has no rows.
+            // A table that the application has since dropped has no rows.
             Err(error)
                 if !batch.exist
                     && error

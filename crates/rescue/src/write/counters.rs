@@ -1,4 +1,5 @@
-//! Changes counters by their difference. A guarded write never catches a busy one.
+//! Adjusts counters by their delta, because a guarded (compare-and-set) write would never succeed
+//! on a hot counter.
 
 use anyhow::Result;
 use binlog_database::Session;
@@ -14,14 +15,14 @@ use crate::verdict::saved_rows::{key_condition, literal_at};
 
 const ROWS_PER_TRANSACTION: usize = 100;
 
-/// The UPDATE that moves the counters of a row.
+/// The UPDATE that adjusts the counters of a row.
 pub(super) struct Correction {
     sql: String,
-    /// Otherwise the guarded writer sets other columns in the next round.
+    /// If false, the guarded writer sets the remaining columns in the next round.
     is_whole: bool,
 }
 
-/// `None`: the row is one for the guarded writer.
+/// Returns `None` if the row must go through the guarded writer instead.
 pub(super) fn correction(target: &Target) -> Option<Correction> {
     if target.fate != Fate::Write || target.counters.is_empty() || !target.links.is_empty() {
         return None;
@@ -44,7 +45,7 @@ pub(super) fn correction(target: &Target) -> Option<Correction> {
             && old != "NULL"
             && new != "NULL"
         {
-            // As a decimal, no partial sum overflows.
+            // Computing in DECIMAL prevents intermediate results from overflowing.
             let scale = column.ty.decimal.max(0);
             assignments
                 .push(format!("{name} = CAST({name} AS DECIMAL(65, {scale})) + ({new}) - ({old})"));
@@ -59,7 +60,8 @@ pub(super) fn correction(target: &Target) -> Option<Correction> {
     (conditions.len() > 1).then_some(Correction { sql, is_whole })
 }
 
-/// One run of corrections. None is ever repeated: the next reading shows which have committed.
+/// One run of corrections. They are not idempotent, so none is ever retried: the next reading of
+/// the history shows which ones committed.
 pub(super) struct Corrections<'a> {
     pub(super) session: &'a mut Session,
     pub(super) turn: &'a Turn,
@@ -68,7 +70,7 @@ pub(super) struct Corrections<'a> {
 }
 
 impl Corrections<'_> {
-    /// Also returns the number of rows that are back.
+    /// Also returns the number of fully restored rows.
     pub(super) async fn write(&mut self, mut targets: Targets) -> Result<(Targets, u64)> {
         let mut updates = Producer::start(self.seen_through, move |send| {
             targets.for_each(|target| correction(&target).map_or(Ok(()), send))?;

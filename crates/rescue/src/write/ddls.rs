@@ -1,5 +1,5 @@
-//! Calls the undo of each DDL, from the newest back: first for the definitions, and then for the
-//! rows that have no history of their own.
+//! Runs the undo of each DDL, newest first: once for the definitions, and then for the old rows
+//! that have no history of their own.
 
 use std::cmp::Reverse;
 use std::path::PathBuf;
@@ -26,10 +26,10 @@ use crate::verdict::Verdict;
 pub(crate) struct DdlUndo {
     mistake: DdlMistake,
     pub(crate) title: String,
-    /// The position of another plan that has waited for the own DDLs.
+    /// The index of another plan that was waiting for this command's DDLs to be undone.
     pub(crate) other_plan: Option<usize>,
     has_load: bool,
-    /// The result of the last call. An error says why there are no old rows.
+    /// The result of the last call. An error explains why the old rows are unavailable.
     outcome: Option<Result<DdlUndoReport, String>>,
 }
 
@@ -75,7 +75,8 @@ impl DdlUndos {
         Ok(undos)
     }
 
-    /// A column cannot return while its table is dropped. So its rescue goes on with the table's.
+    /// Adds the pending DDLs of other plans. A column cannot be restored while its table is
+    /// dropped, so its rescue resumes with that of the table.
     fn add_waiting(&mut self, plans: &[Plan], copies: &[CopiedTable]) {
         for (at, plan) in plans.iter().enumerate().filter(|(_, plan)| !plan.is_reverted) {
             for ddl in plan.ddls.iter().filter(|ddl| !has_begun(ddl, copies)) {
@@ -95,14 +96,15 @@ impl DdlUndos {
         }
     }
 
-    /// Returns the positions of the other plans that can go on now.
+    /// Restores the definitions. Returns the indexes of the other plans that can now proceed.
     pub(super) async fn define(
         &mut self,
         cluster: &mut Cluster,
         context: &Context,
         announce: &dyn Fn(&str),
     ) -> Result<Vec<usize>> {
-        // The application uses a table as soon as it is there, and must take no id of any old row.
+        // The application uses a table as soon as it exists, and must not reuse the ID of any old
+        // row.
         for at in 0..self.all.len() {
             if self.all[..at]
                 .iter()
@@ -125,7 +127,7 @@ impl DdlUndos {
         Ok(self.all.iter().filter_map(|undo| undo.other_plan).collect())
     }
 
-    /// `is_repeat` leaves out the undos that have ended well.
+    /// With `is_repeat`, the undos that have already completed are skipped.
     pub(super) async fn move_rows(
         &mut self,
         cluster: &Cluster,
@@ -167,7 +169,7 @@ impl DdlUndos {
                 }
                 Ok(report)
             }
-            // The other DDLs may still have theirs.
+            // The old rows of the other DDLs may still be available.
             Err(error) if lacks_old_rows(&error) => Err(error.to_string()),
             Err(error) => return Err(error.into()),
         });
@@ -208,8 +210,8 @@ impl DdlUndos {
     }
 }
 
-/// Names the tables whose old rows a revert cannot identify. `undo` begins the command that
-/// reverts the transactions which have brought them back.
+/// Reports the tables whose old rows a revert cannot identify. `undo` is the start of the command
+/// that reverts the transactions that restored them.
 pub(super) fn rows_that_stay(remarks: &Remarks, undo: &str) -> Vec<String> {
     let finding = |table| {
         let command = remarks.returns.get(table).map(|commits| {
@@ -223,7 +225,7 @@ pub(super) fn rows_that_stay(remarks: &Remarks, undo: &str) -> Vec<String> {
     remarks.unjudged.iter().map(finding).collect()
 }
 
-/// Says what the undo of a DDL would do.
+/// Reports what the undo of a DDL would do.
 pub(crate) async fn dry_run(
     cluster: &Cluster,
     ddl: &DdlMistake,
@@ -234,7 +236,8 @@ pub(crate) async fn dry_run(
         .await?)
 }
 
-/// Gives `history` the old rows of a DDL. Returns false if only the undo can get some of them.
+/// Adds the old rows of a DDL to `history`. Returns false if some of them are available only to the
+/// undo itself.
 pub(crate) async fn foresee_rows(
     cluster: &Cluster,
     ddl: &DdlMistake,

@@ -1,4 +1,4 @@
-//! Names what may or may not belong to an incident.
+//! Reports changes whose membership in an incident is uncertain.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crate::list::Listing;
 use crate::verdict::saved_rows::SavedRows;
 
 impl Writer<'_> {
-    /// A loaded row that the old table lacked was deleted after the dump, or else is an insert of
-    /// the application that looked like the load.
+    /// Saves the loaded rows that the old table did not contain. Such a row was either deleted
+    /// after the dump was taken, or is an application insert that looked like part of the load.
     pub(super) async fn save_loaded_rows(&mut self, targets: Targets, rows: u64) -> Result<()> {
         let mut loads = self.request.ddls().flat_map(|harmful| &harmful.load.records);
         let Some(first) = loads.next().filter(|_| rows > 0) else { return Ok(()) };
@@ -66,7 +66,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// `None`: no incident has gone on.
+    /// Returns `None` if no incident has continued.
     async fn command_for_the_rest(&mut self) -> Result<Option<String>> {
         let Writer { request, context, .. } = *self;
         let mut shown = BTreeSet::from_iter(request.listed.iter().flat_map(Incident::members));

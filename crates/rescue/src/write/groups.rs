@@ -1,4 +1,4 @@
-//! Tells the verdict what the groups of a request leave open.
+//! Adds the unresolved issues of a request's groups to the verdict.
 
 use binlog_accidents::incidents::Effect;
 use binlog_cli::shell_word;
@@ -15,7 +15,7 @@ use crate::request::Request;
 use crate::settings::OTHER_GROUPS;
 use crate::verdict::Verdict;
 
-/// Adds the open questions, and says how much is kept. Call this after [`Verdict::add_rows`].
+/// Adds the open questions, and reports how much is kept. Call this after [`Verdict::add_rows`].
 pub(super) fn add_to(
     verdict: &mut Verdict,
     request: &Request,
@@ -81,7 +81,7 @@ pub(super) fn add_to(
     }
 }
 
-/// Says that a reverted group may have transactions of the application, and how to keep them.
+/// Reports that a reverted group may contain application transactions, and how to keep them.
 fn add_bystanders(verdict: &mut Verdict, group: &Group, flags: &CommonFlags) {
     let Group { id, run, usual, .. } = group;
     let (Some(first), Some(last)) = (run.records.first(), run.records.last()) else { return };

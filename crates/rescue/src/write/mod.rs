@@ -1,9 +1,10 @@
-//! Runs a request: definitions first, then rows, and indexes and constraints last.
+//! Executes a request: definitions first, then rows, and finally indexes and constraints.
 //!
-//! `ddls` brings tables and columns back. `rows` writes the targets, the targets of busy `counters`
-//! by their difference, and clears the `side_tables` of them. `ddls` then moves the other old rows.
-//! `open_transactions` waits for cascades that may miss the restored rows.
-//! `doubts` and `groups` name what may belong to the incident. The playground writes into `sqlite`.
+//! `ddls` restores tables and columns. `rows` writes the targets, using `counters` to adjust hot
+//! counters by their delta, and `side_tables` removes these rows from the side tables. `ddls` then
+//! moves the remaining old rows. `open_transactions` waits for cascades that may miss the restored
+//! rows. `doubts` and `groups` report what else may belong to the incident. In the playground,
+//! `sqlite` writes the targets.
 
 mod counters;
 pub(crate) mod ddls;
@@ -39,17 +40,17 @@ use crate::verdict::tally::{Tally, why_left};
 use crate::verdict::{Questions, Subject, Verdict, orphans};
 use crate::{definitions, reading, ttl};
 
-/// What the user must know of the revert of a DDL.
+/// The note shown when the rescue of a DDL is reverted.
 pub(crate) const DEFINITIONS_STAY: &str = "NOTE: a revert takes back only rows and values. It drops \
     no table, column or index, and narrows no column";
 
 const ROWS_ACROSS_A_GAP: &str = "the binlogs after the DDL have a gap, so the old rows have returned \
     unchecked. If a TRUNCATE or the DELETE of a parent lies in that gap, delete those rows again";
 
-/// Takes the incidents back, or their rescue. `announce` gets a line before each step.
+/// Rescues the incidents, or reverts their rescue. `announce` receives a line before each step.
 ///
 /// # Errors
-/// If a step has stopped. The same call does the rest.
+/// If a step fails. Repeating the call resumes the work.
 pub async fn run(
     cluster: &mut Cluster,
     request: &Request,
@@ -158,7 +159,8 @@ impl Writer<'_> {
         self.save(self.verdict.is_complete()).await
     }
 
-    /// The plans remember `-dismiss`, so that the command without it keeps the incident closed.
+    /// The plans remember `-dismiss`, so that the incident stays closed if the command is rerun
+    /// without it.
     fn apply_dismissal(&mut self) {
         let stored = self.own.iter().filter_map(|at| self.plans.all[*at].dismissed.clone());
         let given = self.cluster.settings.dismissed.clone();
@@ -170,7 +172,8 @@ impl Writer<'_> {
         self.own.iter().for_each(|at| self.plans.all[*at].dismissed.clone_from(&digest));
     }
 
-    /// Ends the own plans and all open answers now. Returns the plans that had such answers.
+    /// Sets the end time of the own plans and of all open answers to now. Returns the plans that
+    /// had open answers.
     async fn close_answers(&mut self) -> Result<Vec<usize>> {
         let now = Some(self.cluster.now().await?);
         self.own.iter().for_each(|at| self.plans.all[*at].ended_at = now);
@@ -239,7 +242,7 @@ impl Writer<'_> {
         let has_ddls = !ddls.all.is_empty();
         let has_only_ddls = has_ddls && request.plans.iter().all(|one| one.transactions.is_empty());
         let mut rows = match self.write_rows(true).await {
-            // The undo of a DDL can do without later binlogs, and says what it assumes.
+            // A DDL undo works without later binlogs, and reports its assumptions.
             Err(error) if has_only_ddls && reading::end_of_source(&error).is_some() => None,
             Err(error) if has_only_ddls && is_gap(&error) => {
                 self.verdict.differences.push(ROWS_ACROSS_A_GAP.to_owned());
@@ -255,7 +258,7 @@ impl Writer<'_> {
         let open = open_transactions::wait_for_writers_of(session, parents, written_at).await;
         self.verdict.differences.extend(open.context("cannot list the open transactions")?);
         let mut found = orphans::find(session, &keys).await;
-        // The application has gone on meanwhile, and only the history tells which orphans are new.
+        // The application has kept writing, and only the history shows which orphans are new.
         if rows.take_if(|_| has_ddls || !found.is_empty()).is_some() {
             let returned_before = self.verdict.returned_rows;
             if rows.insert(self.write_rows(false).await?).has_discarded {
@@ -278,7 +281,7 @@ impl Writer<'_> {
         }
     }
 
-    /// The foreign keys that the rescue may break.
+    /// The foreign keys that the rescue may violate.
     async fn keys_at_risk(&mut self) -> Result<Vec<ForeignKey>> {
         let request = self.request;
         let reverted =
@@ -292,7 +295,7 @@ impl Writer<'_> {
         Ok(keys.into_iter().map(|one| one.key).filter(may_break).collect())
     }
 
-    /// Saves the rows that are left, and adds them to the verdict.
+    /// Saves the rows that were not restored, and adds them to the verdict.
     async fn conclude(&mut self, rows: Rows, has_ddls: bool) -> Result<()> {
         let Rows { reading, tally, has_failed, .. } = rows;
         let session = &mut self.cluster.session;
@@ -351,7 +354,7 @@ impl Writer<'_> {
             }
             return Ok(());
         }
-        // Each answer makes another plan of the same incident.
+        // Each answer creates another plan for the same incident.
         let ids = named().map(|plan| if plan.part.is_some() { &*plan.id } else { &*plan.incident });
         let ids = Vec::from_iter(ids).join(",");
         notes.push(format!(
@@ -371,7 +374,7 @@ impl Writer<'_> {
     }
 }
 
-/// Whether the targets name each orphan of this key that the incident has caused.
+/// Whether the targets account for every orphan of this foreign key that the incident caused.
 fn has_judged(rows: &Rows, key: &ForeignKey) -> bool {
     let remarks = &rows.reading.targets.remarks;
     let mut unjudged = remarks.unjudged.union(&remarks.unchecked).map(QualifiedName::folded);

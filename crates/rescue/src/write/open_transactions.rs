@@ -1,7 +1,7 @@
-//! Waits for the transactions that may be deleting a parent while its children return.
+//! Waits for open transactions that may be deleting a parent while its children are being restored.
 //!
-//! The cascade of such a transaction has found no children, and a rescue takes no lock on parents.
-//! So its commit would leave orphans after the verdict. TiDB lists the tables of each open
+//! The cascade of such a transaction has found no children, and a rescue does not lock parents, so
+//! its commit would leave orphans after the verdict. TiDB lists the tables of each open
 //! transaction: <https://docs.pingcap.com/tidb/v7.5/information-schema-tidb-trx>.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep};
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Returns a finding for each transaction from before `written_at` that stays open with writes.
+/// Returns a finding for each writing transaction that began before `written_at` and is still open
+/// after the wait.
 pub(super) async fn wait_for_writers_of(
     session: &mut Session,
     parents: impl IntoIterator<Item = &QualifiedName>,

@@ -1,5 +1,6 @@
-//! Brings rows to their targets. Each *round* reads the history up to now, and writes what differs.
-//! So nothing needs to know how far an earlier round, or a killed command, has got.
+//! Writes rows to their targets. Each *round* reads the history up to the present, and writes the
+//! differences. No progress has to be stored, because the binlogs show what an earlier round or a
+//! killed command has written.
 
 use std::collections::BTreeSet;
 
@@ -24,19 +25,19 @@ use crate::verdict::saved_rows::SavedRows;
 use crate::verdict::tally::{TableTally, Tally};
 use crate::verdict::{Verdict, unwritten_rows};
 
-/// A row that the application changes in each of these is left.
+/// A row that the application changes in every one of these rounds is left unrestored.
 const MAX_ROUNDS: u32 = 5;
 
-/// The state of a command that has the turn.
+/// The state of a command that holds the turn, and may therefore write.
 pub(super) struct Writer<'a> {
     pub(super) cluster: &'a mut Cluster,
     pub(super) request: &'a Request,
     pub(super) context: &'a Context,
     pub(super) turn: Turn,
     pub(super) plans: Plans,
-    /// The plans of the request, and then the plans that have waited for them.
+    /// The plans of the request, followed by the plans that were waiting for them.
     pub(super) own: Vec<usize>,
-    /// Earlier commands have brought everything of them back.
+    /// Earlier commands have fully restored these plans.
     pub(super) was_complete: bool,
     pub(super) verdict: Verdict,
 }
@@ -45,14 +46,14 @@ pub(super) struct Writer<'a> {
 pub(super) struct Rows {
     pub(super) reading: Reading,
     pub(super) tally: Tally,
-    /// The rows to write are still not as wanted.
+    /// The rows to write have still not reached their targets.
     pub(super) has_failed: bool,
-    /// Some have left their side tables.
+    /// Some rows were removed from their side tables.
     pub(super) has_discarded: bool,
 }
 
 impl Writer<'_> {
-    /// Stores the own plans. From the first time on, they count.
+    /// Stores the own plans. They become active the first time that they are stored.
     pub(super) async fn save(&mut self, is_complete: bool) -> Result<()> {
         self.own.iter().for_each(|at| self.plans.all[*at].is_complete = is_complete);
         let state = |plan: &Plan| match self.request.plans.iter().any(|named| named.id == plan.id) {
@@ -64,7 +65,7 @@ impl Writer<'_> {
         self.plans.save(&mut self.cluster.session, &self.turn, &self.own, state).await
     }
 
-    /// `is_first`: this command has not written rows yet.
+    /// `is_first` means that this command has not written any rows yet.
     pub(super) async fn write_rows(&mut self, is_first: bool) -> Result<Rows> {
         let mut rows = self.rounds(is_first).await?;
         if rows.tally.has_old_rows {
@@ -113,7 +114,7 @@ impl Writer<'_> {
             self.verdict.add_same_values(&tally, &self.cluster.settings.keep_newer);
             let returned_before = self.verdict.returned_rows;
             let mut storage = self.storage_of(&tally).await?;
-            // The DDL may also have come since the reading.
+            // The DDL may also have run between the reading and now.
             if !storage.is_empty() {
                 storage.extend(
                     tally
@@ -131,7 +132,7 @@ impl Writer<'_> {
             if reading.has_unseen_run {
                 self.verdict.add_unseen_run(&report, &tally);
             }
-            // The application may have moved a counter to its old target since the reading.
+            // The application may have moved a counter to its outdated target since the reading.
             let may_be_chance = report.unchanged_rows > 0 && self.has_counters(&tally);
             let is_done = report.conflict_count == 0 && !by_difference && !may_be_chance;
             if reading.has_unseen_run || is_done && storage == self.storage_of(&tally).await? {
@@ -142,12 +143,13 @@ impl Writer<'_> {
         }
     }
 
-    /// A named counter may have had no later change yet, so that `tally` does not count it.
+    /// A column named in `-counters` may have had no later change yet, so `tally` may not count it.
     fn has_counters(&self, tally: &Tally) -> bool {
         tally.with_counters > 0 || !self.cluster.settings.counters.is_empty()
     }
 
-    /// The ids of the tables and their partitions. They show a TRUNCATE, which no guard notices.
+    /// The physical IDs of the tables and their partitions. They reveal a TRUNCATE, which the row
+    /// guards cannot detect.
     async fn storage_of(&mut self, tally: &Tally) -> Result<BTreeSet<i64>> {
         let session = &mut self.cluster.session;
         let mut ids = BTreeSet::new();
@@ -192,7 +194,7 @@ impl Writer<'_> {
         Ok(reading)
     }
 
-    /// A plan has each of its runs before that changes a row.
+    /// Records a run in the own plans. This must happen before the run changes any row.
     async fn add_run(&mut self, id: &str, targets: &Targets, tally: &Tally) -> Result<()> {
         let run = Run {
             id: id.to_owned(),
@@ -256,7 +258,8 @@ impl Writer<'_> {
         let source = &self.cluster.range(self.request.range(), Default::default());
         let run =
             RunSettings { database: &settings.live, source, id, batch_rows: settings.batch_rows };
-        // A later rescue either finds this run and stops it, or has the turn before the next line.
+        // A later rescue either finds this run and stops it, or takes the turn before `add_run`,
+        // which then fails.
         let run = GuardedRun::begin(plan, &run, self.context).await?;
         self.add_run(id, targets, tally).await?;
         let report = run.write(self.context).await?;
@@ -265,7 +268,7 @@ impl Writer<'_> {
     }
 }
 
-/// The source that has all mistakes of the own plans.
+/// The source that contains all mistakes of the own plans.
 pub(crate) async fn source_for(cluster: &Cluster, plans: &Plans, own: &[usize]) -> Result<Source> {
     if own.iter().any(|at| plans.all[*at].needs_capture) {
         return ttl::source_of_deletes(cluster).await;

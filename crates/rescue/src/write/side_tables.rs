@@ -1,4 +1,5 @@
-//! Leaves to the undo of a DDL only the old rows that may return as they are.
+//! Discards or holds back side table rows, so that the DDL undo moves only the old rows that can be
+//! restored unchanged.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ const ROWS_PER_STATEMENT: usize = 2000;
 enum Treatment {
     Discard,
     Hold,
-    /// `-new-ids` may still bring it back.
+    /// `-new-ids` may still restore it.
     Release,
 }
 
@@ -32,7 +33,7 @@ fn treatment(target: &Target, row: &OldRow, has_failed: bool) -> Option<Treatmen
     }
 }
 
-/// Also returns whether any row has left its side table.
+/// Also returns whether any row was removed from its side table.
 pub(super) async fn settle(
     session: &mut Session,
     mut targets: Targets,

@@ -28,11 +28,12 @@ pub(super) async fn write(session: &mut Session, mut targets: Targets) -> Result
     result
 }
 
-/// Returns 0 if the row is as wanted already. Fails if it is not as expected either.
+/// Returns 0 if the row is already at its target. Fails if it matches neither its target nor its
+/// expected state.
 async fn replace(session: &mut Session, target: &Target) -> Result<u64> {
     let table = &target.table;
     let name = session.quoted_table_name(&table.schema, &table.table.name);
-    // No binlog shows these writes, so only a key keeps a second run from repeating them.
+    // These writes appear in no binlog, so only a key makes a second run idempotent.
     let key = table.table.key_columns().unwrap_or_default();
     ensure!(!key.is_empty(), "{name} has no key");
     let all = replicated_columns(&table.table, DbKind::Sqlite);
