@@ -1,4 +1,4 @@
-//! `reparo backup`: writes a consistent copy of a running database into a directory, as Dumpling
+//! `reparo backup`: dumps a consistent snapshot of a running database into a directory, as Dumpling
 //! does.
 
 use std::fmt;
@@ -37,7 +37,7 @@ pub struct BackupSettings {
 pub struct BackupReport {
     /// The directory.
     pub directory: PathBuf,
-    /// The backup contains all transactions at or below this commit_ts. None: the server is not
+    /// The backup contains all transactions at or below this commit_ts. `None` if the server is not
     /// TiDB.
     pub position: Option<CommitTs>,
     /// The number of tables.

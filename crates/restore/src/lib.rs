@@ -1,13 +1,21 @@
-//! Restores a database to any moment, and checks the result.
+//! Point-in-time recovery (PITR): restores a database to a given timestamp, and verifies the
+//! result.
 //!
 //! This crate is internal: its items may change in any release. The items that `binlog_reparo`
 //! re-exports are stable.
 //!
-//! - [`restore()`], [`plan`]: apply a range to a destination, or say what that would do.
-//! - [`backup()`] copies a running database into files, which [`restore_with_backup`] loads first.
-//! - [`copy_tables`] copies tables of a running database, and applies the plan of an undo to them.
-//! - [`prove`] is `reparo check`: it compares a destination with the binlogs.
-//! - [`drill()`] rehearses a restore, and checks it.
+//! A restore optionally loads a full backup, and then applies a range of binlogs through the same
+//! sink as the drainer. By default it writes net changes instead of replaying every change, so 10
+//! million changes to 100,000 rows become 100,000 writes. It checks the downstream before the first
+//! write, to avoid overwriting live data, and persists its progress there, so that rerunning the
+//! command resumes after a crash. See `docs/design/restoring.md`.
+//!
+//! - [`restore()`] applies a range to the downstream, and [`plan`] is its dry run.
+//! - [`backup()`] dumps a running database into files, which [`restore_with_backup`] loads first.
+//! - [`copy_tables`] copies tables of a running database as of a point in time, undoing later
+//!   changes in the copies if necessary.
+//! - [`prove`] implements `reparo check`, which verifies the downstream against the binlogs.
+//! - [`drill()`] rehearses a restore and verifies it.
 
 mod backup;
 mod check;

@@ -1,5 +1,5 @@
-//! What restores and drills keep in a destination, besides the tables that
-//! [all commands share](binlog_task::bookkeeping::own_tables).
+//! The downstream state tables of restores and drills, in addition to those that [all commands
+//! share](binlog_task::bookkeeping::own_tables).
 
 use binlog_database::OwnTable;
 use binlog_snapshot::SCHEMA;

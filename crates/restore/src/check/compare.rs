@@ -1,4 +1,4 @@
-//! Compares the expected rows and tables with the destination.
+//! Compares the expected rows and tables with the downstream.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 

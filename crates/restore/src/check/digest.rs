@@ -5,8 +5,8 @@ use binlog_task::reading::counts::RowCounts;
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
 
-/// The counts and the digest of a table's changes in a range. The same changes give the same
-/// digest, whatever source they come from.
+/// The counts and the digest of a table's changes in a range. The digest depends only on the
+/// changes, not on the source they were read from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableDigest {
     /// Changed rows.

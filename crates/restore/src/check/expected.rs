@@ -1,5 +1,5 @@
-//! Collects what a destination should hold after a range: the last image of each row, and which
-//! tables exist.
+//! Computes the expected downstream state at the end of a range: the last image of each row, and
+//! which tables exist.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 

@@ -1,5 +1,5 @@
-//! Maps rows of binlog files to the tables that the destination has now. The files do not contain
-//! keys, so the keys come from the destination.
+//! Maps rows from binlog files to the current downstream tables. The files contain no keys, so the
+//! keys are read from the downstream.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,15 +1,16 @@
-//! `reparo prove`: compares a database with the binlogs, or counts and digests a range.
+//! `reparo check` (alias `prove`): verifies a database against the binlogs, or counts and digests a
+//! range.
 //!
-//! Without a destination, reparo counts the changes of each table, and computes a digest of them.
+//! Without a downstream, reparo counts the changes of each table and computes a digest of them.
 //!
-//! With a destination, reparo collects the last image of each row in the range, and asks the server
-//! to count the matching rows. Tables that the range dropped must not exist. Extra rows are only
-//! detected in tables that the range created, because only there are all rows known. The report
-//! says which rows could not be compared.
+//! With a downstream, reparo collects the last image of each row in the range and has the server
+//! count the matching rows. Tables that the range dropped must not exist. Extra rows are detected
+//! only in tables that the range created, because only for those is the full set of rows known. The
+//! report lists the rows that could not be compared.
 //!
-//! `expected` collects what the destination should hold, `compare` queries the destination, and
-//! `report` presents the result with each table's `digest`. Binlog files have no table ids or keys.
-//! For them, `lineage` tracks tables by name, and `files` maps rows to the destination's tables.
+//! `expected` computes the expected state, `compare` queries the downstream, and `report` presents
+//! the result with each table's `digest`. Binlog files have no table IDs or keys, so for them
+//! `lineage` tracks tables by name, and `files` maps rows to the downstream tables.
 
 mod compare;
 mod digest;
@@ -41,16 +42,16 @@ pub use report::{ProveReport, TableComparison};
 pub struct ProveSettings {
     /// The range, and its tables.
     pub range: RangeSettings,
-    /// The database to compare. None: the changes are only counted.
+    /// The database to verify. If `None`, the changes are only counted.
     pub destination: Option<Destination>,
     /// Memory for rows.
     pub memory: MemoryLimits,
 }
 
-/// Reads the range, and compares the destination with it if there is one.
+/// Reads the range, and verifies the downstream against it if one is given.
 ///
 /// # Errors
-/// [`Error`] if the range or the destination cannot be read. Differences are not errors: the report
+/// [`Error`] if the range or the downstream cannot be read. Differences are not errors: the report
 /// lists them.
 pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveReport, Error> {
     if let Some(Destination::Sqlite(path)) = &settings.destination

@@ -1,4 +1,4 @@
-//! The report of `reparo prove`.
+//! The report of `reparo check`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,17 +8,17 @@ use binlog_task::reading::summary::Summary;
 
 use super::digest::TableDigest;
 
-/// The result of `reparo prove`.
+/// The result of `reparo check`.
 #[derive(Clone, Debug, Default)]
 pub struct ProveReport {
     /// The range, the sources, the gaps and the counts.
     pub summary: Summary,
     /// Counts and digests by table, under the name that the table had when its rows changed.
     pub digests: BTreeMap<String, TableDigest>,
-    /// The comparison by table, under the name that the table has at the end of the range. None: no
-    /// destination was given.
+    /// The comparison by table, under the name that the table has at the end of the range. `None`
+    /// if no downstream was given.
     pub comparisons: Option<BTreeMap<String, TableComparison>>,
-    /// The number of dropped and renamed tables. The destination must not have them.
+    /// The number of dropped and renamed tables, which must not exist downstream.
     pub dropped_tables: u64,
     /// The number of rows that could not be compared. `notes` say why.
     pub uncompared_rows: u64,
@@ -33,8 +33,8 @@ impl ProveReport {
         ProveReport { summary, ..ProveReport::default() }
     }
 
-    /// Whether the destination matches the binlogs. False if no row could be compared, or a table
-    /// is in doubt. True if no destination was given.
+    /// Whether the downstream matches the binlogs. False if no row could be compared, or if a table
+    /// is suspect. True if no downstream was given.
     pub fn matches(&self) -> bool {
         self.comparisons.as_ref().is_none_or(|tables| tables.values().all(TableComparison::matches))
             && !self.compared_nothing()
@@ -50,7 +50,7 @@ impl ProveReport {
         self.uncompared_rows > 0 && self.comparisons.iter().flat_map(BTreeMap::values).all(is_empty)
     }
 
-    /// The result in a sentence.
+    /// A one-sentence summary of the result.
     pub fn verdict(&self) -> String {
         let Some(tables) = &self.comparisons else {
             return "no destination was compared".to_owned();
@@ -82,18 +82,18 @@ impl ProveReport {
     }
 }
 
-/// How a table of the destination differs from its expected state at the end of the range.
+/// How a downstream table differs from its expected state at the end of the range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableComparison {
     /// Rows that should exist, with the values that they have at the end of the range.
     pub expected_rows: u64,
     /// Rows that should not exist, because the range deleted them.
     pub deleted_rows: u64,
-    /// The number of rows, expected or deleted, whose state in the destination is wrong.
+    /// The number of expected or deleted rows whose downstream state is wrong.
     pub different_rows: u64,
-    /// How many rows the whole table should have. None: the binlogs do not tell.
+    /// The expected row count of the whole table, or `None` if the binlogs do not determine it.
     pub expected_total: Option<u64>,
-    /// How many rows the whole table has. None: they were not counted.
+    /// The actual row count of the whole table, or `None` if the rows were not counted.
     pub found_total: Option<u64>,
     /// Whether the table is missing, or exists although the range dropped it.
     pub wrong_existence: bool,

@@ -76,8 +76,8 @@ impl fmt::Display for DrillReport {
     }
 }
 
-/// Restores into a scratch database, compares it with the binlogs, and deletes it. Writes the
-/// metrics even if the drill fails. Adds an entry to `log` before it changes the destination.
+/// Restores into a scratch database, verifies it against the binlogs, and deletes it. Writes the
+/// metrics even if the drill fails. Adds an entry to `log` before modifying the downstream.
 ///
 /// # Errors
 /// Any [`Error`] that a restore can return. Differences are listed in the report, not returned as

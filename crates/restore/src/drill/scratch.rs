@@ -1,6 +1,6 @@
 //! The scratch databases of a drill on a server.
 //!
-//! A drill saves the names of its databases before it creates them. If the drill is killed, the
+//! A drill persists the names of its databases before it creates them. If the drill is killed, the
 //! next drill drops exactly the saved databases.
 
 use binlog_catalog::internals::SqlName as _;

@@ -18,14 +18,14 @@ pub struct DrillSettings {
     pub length: Option<Duration>,
     /// The full backup to load first.
     pub backup: Option<BackupToLoad>,
-    /// The server for the scratch databases. None: a temporary SQLite file.
+    /// The server for the scratch databases. If `None`, the drill uses a temporary SQLite file.
     pub server: Option<Destination>,
-    /// Memory for rows, and the directory of the temporary file.
+    /// The memory limit for rows, and the directory for the temporary file.
     pub memory: MemoryLimits,
     /// Connections that write in parallel.
     pub workers: usize,
-    /// The file for Prometheus. Empty: none.
+    /// The Prometheus metrics file. If empty, none is written.
     pub metrics_path: PathBuf,
-    /// The present time.
+    /// The current time.
     pub now: Ts,
 }

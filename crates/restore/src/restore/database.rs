@@ -1,4 +1,4 @@
-//! Writes restored events to a database, and saves the progress there, so that the restore can
+//! Applies restored events to a database and persists the progress there, so that the restore can
 //! resume after a crash.
 
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Drops the foreign keys of tables that were restored under another name into the source cluster.
+//! Drops the foreign keys of tables that were restored under another name into the upstream
+//! cluster.
 //!
 //! Users later rename such a copy back into its original database. If its foreign keys referenced
 //! the other copies, they would then reject new rows. If they referenced the live tables instead,

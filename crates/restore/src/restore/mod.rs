@@ -1,20 +1,20 @@
-//! `reparo` without a command: restores a range into a database, or writes it as text.
+//! `reparo` without a subcommand: restores a range into a database, or writes it as text.
 //!
-//! The destination database remembers the restore, so the same command resumes it after a crash
-//! ([`state`]).
+//! The state of the restore is persisted downstream, so rerunning the command resumes it after a
+//! crash ([`state`]).
 //!
-//! Start at `run`, which takes these steps. `plan` is its dry run.
+//! Start reading at `run`, which performs the following steps. `plan` is its dry run.
 //!
-//! 1. `state` decides whether to start or to resume, from the row that `table` stores. `repetition`
-//!    detects a restore that is already complete.
-//! 2. `preflight` reads the range: `requirements` checks that no table is missing, and `live` that
+//! 1. `state` decides whether to start or resume, based on the row that `table` stores.
+//!    `repetition` detects a restore that has already completed.
+//! 2. `preflight` scans the range: `requirements` checks that no table is missing, and `live` that
 //!    no live data would be overwritten. Meanwhile, `range_start` buffers the first rows.
-//! 3. `destination` writes the events as text, or passes them to `database`. There, `net_writer`
-//!    reduces them to one write per row, and `sink_queue` submits them.
-//! 4. `foreign_keys` drops the foreign keys of renamed copies in the source cluster.
+//! 3. `destination` writes the events as text, or passes them to `database`, where `net_writer`
+//!    reduces them to one write per row and `sink_queue` submits them.
+//! 4. `foreign_keys` drops the foreign keys of renamed copies in the upstream cluster.
 //!
-//! `load` loads a full backup before these steps. `next_ddl` and `without_stop` have the rules for
-//! a restore without an explicit end.
+//! `load` loads a full backup before these steps. `next_ddl` and `without_stop` implement the rules
+//! for a restore without an explicit end position.
 
 pub(crate) mod database;
 pub(crate) mod destination;

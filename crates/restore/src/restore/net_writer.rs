@@ -1,14 +1,14 @@
-//! Writes the net changes of a range: each row once, in its last image.
+//! Writes the net changes of a range: only the last image of each row, however often it changed.
 //!
-//! - Rows of tables with a key are collected. They are written before the next DDL of their own
-//!   table, at the end of the range, and from time to time.
-//! - Changes of keyless tables are collected, too. They are written before anything else is.
-//! - DDLs go to the sink in the order of the stream.
+//! - Rows of keyed tables are buffered, and flushed before the next DDL on their table, at the end
+//!   of the range, and periodically.
+//! - Changes to keyless tables are also buffered, and are flushed before anything else is written.
+//! - DDLs go to the sink in stream order.
 //!
-//! **Invariant:** the checkpoint only advances to a position at which all collected rows were
-//! written. After a crash, the restore reads from the checkpoint and collects all later changes
-//! again. It skips whatever must not run twice: completed DDLs, changes that precede such a DDL on
-//! the same table, and changes of keyless tables up to the row progress.
+//! **Invariant:** the checkpoint advances only to a position at which all buffered rows have been
+//! written. After a crash, the restore rereads from the checkpoint and buffers all later changes
+//! again. It skips everything that is not idempotent: completed DDLs, changes that precede such a
+//! DDL on the same table, and changes to keyless tables up to the saved row progress.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -31,7 +31,7 @@ const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
 pub struct Plan {
     /// The range, the sources, the gaps and the counts. `elapsed` is how long planning took.
     pub summary: Summary,
-    /// The reasons why the restore would be refused. Empty: it would run.
+    /// The reasons why the restore would be refused. If empty, it would run.
     pub refusals: Vec<String>,
     /// The changes of each table, by `db.table`.
     pub tables: BTreeMap<String, TableChanges>,
@@ -61,11 +61,11 @@ pub struct TableChanges {
     pub value_bytes: u64,
 }
 
-/// Reads the range and counts its events. Changes nothing. If the restore would be refused, the
-/// plan says why, and still counts the binlogs that exist.
+/// Reads the range and counts its events. Writes nothing. If the restore would be refused, the plan
+/// says why, and still counts the binlogs that exist.
 ///
 /// # Errors
-/// [`Error`] if the source or the destination cannot be read.
+/// [`Error`] if the binlogs or the downstream cannot be read.
 pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan, Error> {
     let started = Instant::now();
     let allow_gaps = settings.range.allow_gaps;

@@ -1,4 +1,4 @@
-//! Reads the whole range before a restore writes anything, and checks the destination against it.
+//! Scans the whole range before a restore writes anything, and checks the downstream against it.
 
 use binlog_changes::LastImages;
 use binlog_pull::EventBatch;

@@ -1,5 +1,5 @@
-//! Collects rows while reparo compares the range with the destination, so that the restore need not
-//! read them again.
+//! Buffers the first rows of the range during the preflight check, so that the restore does not
+//! have to reread them.
 
 use binlog_catalog::{Event, Remarks};
 use binlog_changes::LastImages;

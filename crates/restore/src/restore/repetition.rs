@@ -1,8 +1,9 @@
-//! Keeps a restore that is complete from running again.
+//! Prevents a completed restore from running again.
 //!
-//! A restore that is killed after its last commit never reports success, so the user runs the
-//! command again. A second run would duplicate the rows of keyless tables. But the user may also
-//! have emptied the destination on purpose. So reparo checks whether the restored rows are there.
+//! A restore that is killed after its last commit never reports success, so the user reruns the
+//! command, and a second run would duplicate the rows of keyless tables. However, the user may also
+//! have emptied the downstream deliberately. Reparo distinguishes the two cases by checking whether
+//! the restored rows are present.
 
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
 use binlog_range::CheckedRange;

@@ -1,5 +1,5 @@
-//! Checks that the destination has the tables that a restore needs, and for `reparo plan` also the
-//! privileges. Changes nothing.
+//! Read-only checks that the downstream has the tables that a restore needs and, for `reparo plan`,
+//! that the account has the required privileges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

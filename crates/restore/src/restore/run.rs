@@ -1,4 +1,4 @@
-//! `reparo` without a command: restores a range of binlogs.
+//! `reparo` without a subcommand: restores a range of binlogs.
 
 use binlog_catalog::Event;
 use binlog_pull::EventBatch;
@@ -19,12 +19,12 @@ use super::settings::RestoreSettings;
 use super::state::{RestoreState, ResumePoint, continue_after};
 use crate::restore::live::{InPlace, LiveDataCheck, Position};
 
-/// Restores a range. Ends early, with an error, if `context` is stopped.
-/// Adds an entry to `log` before it changes the destination.
+/// Restores a range. Fails early if `context` is stopped. Adds an entry to `log` before modifying
+/// the downstream.
 ///
 /// # Errors
-/// Any [`Error`]. [`Error::Interrupted`] and [`Error::Sink`] say up to which position everything is
-/// restored.
+/// Any [`Error`]. [`Error::Interrupted`] and [`Error::Sink`] report the position up to which the
+/// restore is complete.
 pub async fn restore(
     settings: &RestoreSettings,
     context: &Context,

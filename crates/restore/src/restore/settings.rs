@@ -18,32 +18,32 @@ pub struct RestoreSettings {
     pub range: RangeSettings,
     /// Where their changes go.
     pub destination: DestinationSettings,
-    /// Whether the user said where the range ends.
+    /// Whether the user specified the end of the range.
     pub has_stop: bool,
-    /// Start where the last restore into this destination ended, instead of at the start of the
+    /// Start where the last restore into this downstream ended, instead of at the start of the
     /// range.
     pub continue_last: bool,
-    /// Start from the beginning, even if the destination has an interrupted restore.
+    /// Start from the beginning, even if an earlier restore into this downstream was interrupted.
     pub restart: bool,
     /// Stop before the next DDL.
     pub until_next_ddl: bool,
-    /// Restore even if somebody has changed rows in the destination.
+    /// Restore even if downstream rows have been modified by someone else.
     pub overwrite_live: bool,
-    /// The source cluster ignores collations, and compares strings byte by byte. If this is false
-    /// and PD's address is known, reparo asks the cluster.
+    /// Whether the upstream ignores collations and compares strings byte by byte. If this is false
+    /// and PD's address is known, reparo queries the cluster.
     pub old_collations: bool,
-    /// Apply each change of a row, in the order of the stream. Otherwise, a database gets each row
-    /// once, in its last image.
+    /// Apply every change in stream order. Otherwise, only the last image of each row is written to
+    /// a database.
     pub replay: bool,
-    /// Memory for the rows that are collected, and the directory for the rows that do not fit.
+    /// The memory limit for buffered rows, and the directory to which the rest spill.
     pub memory: MemoryLimits,
     /// Connections that write in parallel.
     pub workers: usize,
-    /// Rows in one statement at the destination.
+    /// Rows per downstream statement.
     pub batch_rows: usize,
-    /// The full backup to load before the restore. None: the destination has it already.
+    /// The full backup to load before the restore, or `None` if it is already loaded.
     pub backup: Option<BackupToLoad>,
-    /// The tables of the destination that come from this backup, as `db.table` in lower case.
+    /// The downstream tables that come from this backup, as `db.table` in lowercase.
     pub loaded_tables: BTreeSet<String>,
     /// Whether this run has just loaded `loaded_tables`. If so, no earlier restore has changed
     /// them.
@@ -68,7 +68,7 @@ pub enum DestinationSettings {
 }
 
 impl RestoreSettings {
-    /// The settings of a restore without any other flags.
+    /// Returns the default settings for restoring `range` into `destination`.
     pub fn new(range: RangeSettings, destination: DestinationSettings) -> Self {
         RestoreSettings {
             has_stop: range.bounds.through.is_some(),
@@ -110,12 +110,12 @@ impl RestoreSettings {
         }
     }
 
-    /// Checks that the user gave an end for a restore into a database. Without an end, the restore
-    /// would replay the mistake that it should repair. Restores from binlog files need no end, as
-    /// in the Go version of TiDB Binlog.
+    /// Checks that a restore into a database has an end position. Without one, the restore would
+    /// replay the mistake that it is meant to repair. As in the Go implementation, restores from
+    /// binlog files need none.
     ///
     /// # Errors
-    /// [`Error::NoStop`] if the user gave no stop.
+    /// [`Error::NoStop`] if the user gave no end position.
     pub fn check_stop(&self) -> Result<(), Error> {
         let needs_stop = self.database().is_some() && !self.range.source.is_files();
         if needs_stop && !self.has_stop && !self.until_next_ddl {

@@ -1,4 +1,5 @@
-//! Wraps the sink's queue, so that its errors say up to which position everything is restored.
+//! Wraps the sink's queue, so that its errors report the position up to which the restore is
+//! complete.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Decides whether to start a new restore or resume an interrupted one, based on the state saved in
-//! the destination.
+//! Decides whether to start a new restore or resume an interrupted one, based on the state
+//! persisted downstream.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! The table in the destination that remembers the last restore: what it was, whether it is
-//! complete, and which gaps it had.
+//! The downstream state table that records the last restore: its description, whether it completed,
+//! and its gaps.
 //!
-//! It is in a schema of its own, `tidb_binlog_reparo`, together with the checkpoint of the sink. So
-//! an interrupted restore can resume.
+//! The table is in a dedicated schema, `tidb_binlog_reparo`, together with the sink's checkpoint,
+//! and allows an interrupted restore to resume.
 
 mod row;
 

@@ -1,5 +1,5 @@
-//! Decides whether `reparo` without a command may restore without a stop. Older versions, which had
-//! no subcommands, allowed this.
+//! Decides whether `reparo` without a subcommand may restore without an end position, as versions
+//! that had no subcommands allowed.
 
 use binlog_catalog::TableFilter;
 use binlog_database::{Destination, Session};
@@ -12,9 +12,9 @@ use super::state::has_same_selection;
 use super::table::RestoreTable;
 use crate::restore::live::read_tables;
 
-/// Allows a restore without a stop if it cannot harm any rows. That is the case if the destination
-/// is new, or if its last restore had the same cluster and tables. Otherwise, returns the settings
-/// unchanged, and [`RestoreSettings::check_stop`] refuses them later.
+/// Allows a restore without an end position if it cannot damage any rows: the downstream is new, or
+/// its last restore had the same cluster and tables. Otherwise, returns the settings unchanged, and
+/// [`RestoreSettings::check_stop`] rejects them later.
 pub async fn allow_if_harmless(settings: &RestoreSettings) -> Result<RestoreSettings, Error> {
     if settings.check_stop().is_ok() {
         return Ok(settings.clone());

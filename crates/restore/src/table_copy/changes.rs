@@ -1,4 +1,4 @@
-//! Reads the changes made after the requested moment, and checks them against the live tables.
+//! Reads the changes made after the requested time, and checks them against the live tables.
 
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;

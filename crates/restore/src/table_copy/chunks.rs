@@ -1,4 +1,4 @@
-//! Reads changes on a thread of their own, in chunks that one query can check.
+//! Reads changes on a dedicated thread, in chunks that a single query can verify.
 
 use std::sync::Arc;
 

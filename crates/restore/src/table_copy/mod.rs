@@ -1,7 +1,7 @@
-//! `reparo restore -live`: copies tables of a running database as they were at a moment, without a
+//! `reparo restore -live`: copies tables of a running database as of a point in time, without a
 //! backup.
 //!
-//! - If TiDB still has the row versions of that moment, reparo reads them directly.
+//! - If TiDB still has the MVCC versions for that time, reparo reads them directly.
 //! - Otherwise, reparo copies the current rows, and uses the binlogs to undo the later changes in
 //!   the copy. Before copying, it checks that each changed row in the live table matches its last
 //!   image in the binlogs.
@@ -39,13 +39,13 @@ pub use settings::TableCopySettings;
 /// Used to estimate the time. The real speed depends on the servers.
 const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
 
-/// Copies the selected tables. If a stop interrupts the copy, the next run deletes the incomplete
-/// tables. Adds an entry to `log` before it changes the destination.
+/// Copies the selected tables. If the copy is interrupted, the next run drops the incomplete
+/// tables. Adds an entry to `log` before modifying the downstream.
 ///
 /// # Errors
 /// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state
-/// at the moment is not known. [`Error::CopyExists`] if a table of that name exists. Any [`Error`]
-/// if a database or the binlogs cannot be read.
+/// at the requested time cannot be reconstructed. [`Error::CopyExists`] if a table with the copy's
+/// name exists. Any [`Error`] if a database or the binlogs cannot be read.
 pub async fn copy_tables(
     settings: &TableCopySettings,
     context: &Context,

@@ -1,4 +1,4 @@
-//! What `reparo restore -live` did.
+//! The report of `reparo restore -live`.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,26 +21,27 @@ pub struct CopiedTable {
 pub struct TableCopy {
     /// What was copied.
     pub report: TableCopyReport,
-    /// The columns whose values an ALTER may have rounded or cut since the moment, as
-    /// `db.table.column`.
+    /// The columns whose values an ALTER may have rounded or truncated since the snapshot
+    /// timestamp, as `db.table.column`.
     pub narrowed_columns: Vec<String>,
-    /// The tables flagged by imports after the snapshot timestamp. The copies have those rows.
+    /// The tables flagged by imports after the snapshot timestamp. The copies include the imported
+    /// rows.
     pub imports: Vec<Doubt>,
 }
 
-/// The copied tables, and how reparo found their rows.
+/// The copied tables, and how their rows were obtained.
 #[derive(Clone, Debug, Default)]
 pub struct TableCopyReport {
-    /// The copies include all transactions at or below this commit_ts. None: they show the state
-    /// when reparo started.
+    /// The snapshot timestamp: the copies include all transactions at or below it. If `None`, they
+    /// reflect the state when reparo started.
     pub moment: Option<CommitTs>,
     /// Whether the rows were read directly as of `moment`, because TiDB still had those versions.
     pub reads_moment: bool,
     /// The tables.
     pub tables: Vec<CopiedTable>,
-    /// The number of row changes since the moment.
+    /// The number of row changes after `moment`, which must be undone in the copies.
     pub changes_to_take_back: u64,
-    /// Accepted gaps since the moment. Changes in them are not taken back.
+    /// Accepted gaps after `moment`. Changes in them are not undone.
     pub gaps: Vec<SourceGap>,
     /// Nothing was written.
     pub is_dry_run: bool,

@@ -4,14 +4,14 @@ use binlog_changes::MemoryLimits;
 use binlog_database::{Destination, MySqlDestination};
 use binlog_range::{RangeSettings, Source};
 
-/// Which tables to copy, as of which moment, and to which destination.
+/// Which tables to copy, as of which point in time, and where to.
 #[derive(Clone, Debug)]
 pub struct TableCopySettings {
     /// The running database. It is only read.
     pub live: MySqlDestination,
-    /// Selects the tables and their new database names. The end of the range is the moment to copy;
-    /// without an end, the current state is copied. An empty [`Source::stores`] means that no
-    /// binlogs are available.
+    /// Selects the tables and their new database names. The end of the range is the snapshot
+    /// timestamp; without an end, the current state is copied. An empty [`Source::stores`] means
+    /// that no binlogs are available.
     pub range: RangeSettings,
     /// Describes the selected tables, for errors.
     pub tables_text: String,
@@ -23,7 +23,7 @@ pub struct TableCopySettings {
     pub memory: MemoryLimits,
     /// Connections that write in parallel.
     pub workers: usize,
-    /// Rows in one statement at the destination.
+    /// Rows per downstream statement.
     pub batch_rows: usize,
 }
 

@@ -1,8 +1,8 @@
-//! Compares every changed row of the keyed tables with the destination, however large the range is.
+//! Compares every changed row of the keyed tables with the downstream, however large the range is.
 //!
-//! The range is read in portions that fit into memory. A destination row passes as soon as it
-//! matches one of the states that the row has in any portion. Until then, it is a *suspect*.
-//! Between portions, only the hash of each row's key stays in memory.
+//! The range is read in portions that fit in memory. A downstream row passes as soon as it matches
+//! one of its states in any portion. Until then, the code calls it a *suspect* (unrelated to
+//! suspect tables). Between portions, only the hash of each row's key stays in memory.
 
 use std::collections::BTreeSet;
 

@@ -1,9 +1,9 @@
-//! Decides which tables of a range may be restored into the source cluster itself.
+//! Decides which tables of a range may be restored into the upstream cluster itself.
 //!
-//! A table that was never dropped already contains the changes of the range, and later ones. A
-//! table needs the range only if it was dropped after the stop (the end of the range), and then
-//! recreated from a backup. Applications also drop and recreate tables. So a table counts as coming
-//! from a backup only if BR created it, or if the user names it.
+//! A table that was never dropped already contains the changes in the range, as well as later ones.
+//! A table needs the range only if it was dropped after the end of the range and then recreated
+//! from a backup. Because applications also drop and recreate tables, a table is considered to come
+//! from a backup only if BR created it or the user names it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Compares sampled rows with the destination.
+//! Compares sampled rows with the downstream.
 
 use std::cmp::Reverse;
 use std::time::Duration;

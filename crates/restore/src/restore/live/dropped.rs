@@ -1,5 +1,5 @@
-//! Asks a TiDB which of its tables were dropped after a moment, which BR has restored since, and
-//! which it has now.
+//! Queries TiDB for the tables that were dropped after a given time, those that BR has restored
+//! since, and those that currently exist.
 //!
 //! <https://docs.pingcap.com/tidb/stable/information-schema-ddl-jobs/>
 

@@ -1,8 +1,8 @@
 //! Converts row changes to the definitions that their tables had at the start of the range.
 //!
-//! After a rename or an ALTER, a change has a name and columns that the destination gets only
-//! during the restore. The ids of the table and of its columns do not change, so they identify the
-//! row in the destination.
+//! After a RENAME or ALTER, a change refers to a table name and columns that will not exist
+//! downstream until the restore has run that DDL. Table and column IDs are stable, so they are used
+//! to locate the downstream row.
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -1,4 +1,4 @@
-//! Prepares a restore into the cluster that the binlogs come from, after its dropped tables were
+//! Prepares an in-place restore into the upstream cluster, after its dropped tables have been
 //! restored from a backup.
 
 use binlog_catalog::internals::QualifiedName;

@@ -1,18 +1,18 @@
-//! Keeps a restore from overwriting live data.
+//! Prevents a restore from overwriting live data.
 //!
 //! Before the first write, reparo reads the whole range and compares a sample of its rows with the
-//! destination. Each destination row should match a state that the row had at some point in the
-//! range. That holds, for example, after a backup is loaded. Any other value means that somebody
-//! changed the row, and the restore would overwrite that change.
+//! downstream. Each downstream row should match a state that the row had at some point in the
+//! range, as it does after a backup has been loaded. Any other value means that the row has been
+//! modified since, and that the restore would overwrite this change.
 //!
-//! A restore into the source cluster itself ([`in_place`]), and one from a relay log, compare all
-//! changed rows ([`all_rows`]).
+//! A restore into the upstream cluster itself ([`in_place`]) or from a relay log compares all
+//! changed rows instead of a sample ([`all_rows`]).
 //!
-//! - `sample` collects rows for each `table`, and `compare` looks them up in the destination.
+//! - `sample` collects rows for each `table`, and `compare` looks them up downstream.
 //!   `first_versions` converts rows that were written after a DDL.
-//! - `source` detects the source cluster. There, `changed_tables` selects the tables to restore,
+//! - If the downstream is the upstream cluster, `changed_tables` selects the tables to restore,
 //!   based on the DDL history that `dropped` reads.
-//! - `saved_selection` and `table_positions` store the selected tables and their progress.
+//! - `saved_selection` and `table_positions` persist the selected tables and their progress.
 
 mod all_rows;
 mod changed_tables;

@@ -1,4 +1,4 @@
-//! Collects rows that a range changes, to compare them with the destination.
+//! Samples the rows that a range changes, for comparison with the downstream.
 //!
 //! A state is a row's content between two changes. The sample holds up to [`MAX_STATES`] states,
 //! enough for every row of a small range. For a larger range, it keeps the rows with the smallest

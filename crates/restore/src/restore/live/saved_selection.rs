@@ -1,5 +1,5 @@
-//! The tables that a restore into the source cluster has chosen. The destination keeps them, so
-//! that the restore can resume.
+//! The tables selected by a restore into the upstream cluster. The selection is persisted in that
+//! cluster, so that the restore can resume.
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_database::{Destination, Session};

@@ -1,9 +1,9 @@
-//! Stores the commit_ts up to which each table of the source cluster is restored, so that no change
-//! is applied twice or skipped.
+//! Persists the commit_ts up to which each table in the upstream cluster has been restored, so that
+//! every change is applied exactly once.
 //!
-//! The rows do not reveal this position, because duplicates are legitimate in a keyless table.
-//! Positions are stored by table id. A table that is loaded from the backup again gets a new id,
-//! and so starts without a position.
+//! This position cannot be inferred from the rows, because duplicates are legitimate in a keyless
+//! table. Positions are keyed by table ID. A table that is reloaded from the backup gets a new ID,
+//! and therefore starts without a position.
 
 use std::collections::{BTreeMap, HashMap};
 

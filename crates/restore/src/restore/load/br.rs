@@ -1,4 +1,4 @@
-//! The command with which BR restores a backup.
+//! Builds the `br restore` command for a BR backup.
 
 use binlog_bucket::Location;
 use binlog_cli::shell_word;

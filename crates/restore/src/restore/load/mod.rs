@@ -1,10 +1,10 @@
 //! `reparo restore -full-backup`: loads a full backup, and then restores the binlogs after it.
 //!
-//! A new load starts only if the destination has none of the backup's tables ([`decision`]). The
-//! same command resumes an interrupted one.
+//! A new load starts only if none of the backup's tables exists downstream ([`decision`]).
+//! Rerunning the command resumes an interrupted load.
 //!
-//! `plan` reads the backup and asks for that decision, and [`Load`] loads the rows. Only BR can
-//! load its own backups, so `br` builds the command that the user must run.
+//! `plan` reads the backup and obtains that decision, and [`Load`] loads the rows. Only BR can load
+//! its own backups, so `br` builds the command that the user must run.
 
 mod br;
 mod decision;
@@ -29,9 +29,8 @@ use crate::restore::run::restore;
 use crate::restore::settings::RestoreSettings;
 use crate::restore::table::RestoreTable;
 
-/// Loads the full backup that the settings name, unless the destination has it already. Then
-/// restores the range, as [`crate::restore::run::restore`] does. Adds an entry to `log` before it
-/// changes the destination.
+/// Loads the configured full backup, unless it is already loaded, and then restores the range as
+/// [`crate::restore::run::restore`] does. Adds an entry to `log` before modifying the downstream.
 ///
 /// # Errors
 /// As [`crate::restore::run::restore`]. After an error, the same command resumes the load.
@@ -45,8 +44,9 @@ pub async fn restore_with_backup(
     Box::pin(load_and_restore(settings, keeps_definitions, context, log)).await
 }
 
-/// Like [`restore_with_backup`], but the backup's tables keep their partitions and constraints in
-/// any destination that accepts them. The undo of a DDL reads its definitions from such tables.
+/// Like [`restore_with_backup`], but the backup's tables keep their partitions and constraints
+/// wherever the downstream supports them. A DDL undo reads its table definitions from tables loaded
+/// this way.
 ///
 /// # Errors
 /// As [`restore_with_backup`].

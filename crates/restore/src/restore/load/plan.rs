@@ -1,4 +1,4 @@
-//! What loading a backup would do. Reads the backup and the destination, and changes nothing.
+//! Plans the load of a backup. Reads the backup and the downstream without modifying either.
 
 use std::collections::BTreeSet;
 use std::path::Path;

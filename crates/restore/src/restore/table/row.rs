@@ -21,7 +21,7 @@ pub struct RestoreRow {
     pub(crate) gaps: Vec<String>,
 }
 
-/// How far the restore has come.
+/// The stage that the restore has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The restore is about to start. The sink's checkpoint may still belong to an earlier restore.
