@@ -1,4 +1,4 @@
-//! The full backup of a restore, or of the undo of a DDL.
+//! The full backup used by a restore or a DDL undo.
 
 use std::path::PathBuf;
 
@@ -7,8 +7,8 @@ use std::path::PathBuf;
 pub struct BackupToLoad {
     /// Its directory or metadata file.
     pub path: PathBuf,
-    /// The user states that the backup is already loaded into the destination.
+    /// The user asserts that the backup is already loaded downstream.
     pub is_loaded: bool,
-    /// The time zone of its TIMESTAMPs, if its files do not name it. Empty: not given.
+    /// The time zone of its TIMESTAMPs, if its files do not record it. Empty if not given.
     pub time_zone: String,
 }

@@ -1,4 +1,4 @@
-//! What a task gets from the program that runs it.
+//! The context that a program passes to the tasks it runs.
 //!
 //! An option belongs here only if commands of different crates need it. Any other option is an
 //! argument of its task, because a new field in a settings struct would break the released API.
@@ -13,7 +13,7 @@ use crate::output::masks::Masks;
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::text_search::TextSearch;
 
-/// The stop signal of one task, and the options that several commands share.
+/// The cancellation signal of one task, and the options that several commands share.
 #[derive(Debug, Default)]
 pub struct Context {
     /// The escapes, NULL text and row limit of a full backup, from the `-backup-*` flags.
@@ -26,16 +26,17 @@ pub struct Context {
     pub masks: Masks,
     /// `-changed`: select only the updates of exactly these columns.
     pub changed: Option<ChangedColumns>,
-    /// `-find`: select only the changes that contain a text.
+    /// `-find`: select only the changes that contain a search string.
     pub find: Option<TextSearch>,
-    /// `-old-collations`: the source compares texts by their bytes.
+    /// `-old-collations`: the upstream compares strings byte by byte.
     pub old_collations: bool,
-    /// `-live`: the running TiDB. It knows who ran a statement, and suggested commands name it.
+    /// `-live`: the running TiDB, which is used to look up who ran a statement and is included in
+    /// suggested commands.
     pub live: Option<MySqlDestination>,
-    /// `-full-backup`: where an undo of a DDL finds the rows that TiKV no longer has. Reports
-    /// name it when they suggest such an undo.
+    /// `-full-backup`: where a DDL undo finds the rows that TiKV no longer has. Reports include it
+    /// when they suggest such an undo.
     pub full_backup: Option<BackupToLoad>,
-    /// What the commands in the task's report take over from the running program.
+    /// The flags that commands suggested in the task's report inherit from the running program.
     pub inherited: InheritedFlags,
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
@@ -48,11 +49,11 @@ impl Context {
         Context { masks, ..Context::default() }
     }
 
-    /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe
-    /// place.
+    /// Runs `task`, which uses this context. When `shutdown` resolves, the task stops at its next
+    /// safe point.
     ///
-    /// This polls `shutdown` only once the task can react. Before that, the task has changed
-    /// nothing, so a signal may end the process in the usual way.
+    /// `shutdown` is not polled until the task can react to it. Before then the task has modified
+    /// nothing, so a signal may terminate the process as usual.
     pub fn run_until<T>(
         &self,
         shutdown: impl Future<Output = ()>,
@@ -66,7 +67,7 @@ impl Context {
         binlog_cli::stop_on(shutdown, &self.stop, Box::pin(task))
     }
 
-    /// Lets the task stop at the next safe place.
+    /// Asks the task to stop at its next safe point.
     pub fn stop(&self) {
         self.stop.cancel();
     }

@@ -1,15 +1,16 @@
-//! What all of reparo's commands share.
+//! Code shared by all of reparo's commands.
 //!
 //! This crate is internal: its items may change in any release. The items that `binlog_reparo`
 //! re-exports are stable.
 //!
-//! A *task* takes typed settings and a [`Context`], and returns a typed report or an [`Error`]. It
-//! succeeds only if it has read its whole range. Reparo and the console make the settings from a
-//! [`request`].
+//! Reparo's command line and the web console run the same operations, so these are written as
+//! *tasks*, independent of flag parsing. A task takes typed settings and a [`Context`], and returns
+//! a typed report or an [`Error`]. It succeeds only if it has read its whole range. Both reparo and
+//! the console build the settings from a [`request`].
 //!
 //! A task gets events from [`reading`], filters them with [`selection`], and prints rows through
-//! [`output`]. [`bookkeeping`] defines the shared tables in a destination, and [`advice`] builds
-//! the commands that its report suggests.
+//! [`output`]. [`bookkeeping`] defines the shared downstream state tables, and [`advice`] builds
+//! the commands that a report suggests.
 
 pub mod advice;
 pub mod backup_to_load;

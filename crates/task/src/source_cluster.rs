@@ -1,4 +1,4 @@
-//! Finds out whether a destination is the cluster that the binlogs come from.
+//! Detects whether the downstream is the upstream cluster itself.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use binlog_types::{ClusterId, TlsConfig};
 /// Wait this long for the destination's PD to return its cluster id.
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the destination is the cluster `id`. Returns `None` if either cluster id is unknown.
+/// Whether the downstream is the cluster `id`. Returns `None` if either cluster ID is unknown.
 pub async fn is_source(session: &mut Session, id: ClusterId, tls: &TlsConfig) -> Option<bool> {
     if !session.is_tidb() {
         return Some(false);

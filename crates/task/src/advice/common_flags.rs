@@ -13,10 +13,11 @@ use crate::backup_to_load::BackupToLoad;
 use crate::context::Context;
 use crate::request::tables::TableRequest;
 
-/// Stands for the database in a suggested command, if the user has named none.
+/// The placeholder for the database URL in a suggested command, if the user has given none.
 pub const UNKNOWN_SERVER: &str = "mysql://USER@HOST:PORT";
 
-/// Stands for a configuration file that a suggested command needs, but cannot use as it is.
+/// The placeholder for a configuration file that a suggested command needs, but cannot use
+/// unmodified.
 pub const UNKNOWN_FILE: &str = "FILE";
 
 /// The flags shared by all commands that one report, or one console, suggests.
@@ -24,7 +25,7 @@ pub const UNKNOWN_FILE: &str = "FILE";
 pub struct CommonFlags {
     /// The flags that say where and how to read binlogs, quoted for a shell.
     pub source: String,
-    /// Whether the source is binlog files of the original drainer.
+    /// Whether the source is a drainer's binlog files.
     pub is_files: bool,
     /// Whether the source is TiKV. TiKV keeps too little history to rebuild a table.
     pub is_tikv: bool,
@@ -34,7 +35,7 @@ pub struct CommonFlags {
     pub selection: TableRequest,
     /// Whether the configuration file has a table filter of its own.
     pub file_selects_tables: bool,
-    /// The URL of the database that an undo should change, if the user has named it.
+    /// The URL of the database that an undo should modify, if the user has given one.
     pub server: Option<String>,
     /// The report's `-full-backup`.
     pub full_backup: Option<BackupToLoad>,
@@ -96,7 +97,7 @@ impl CommonFlags {
     }
 
     /// Selects the `captured` tables, unless the user has selected some. A pump that captures only
-    /// some tables refuses an undo of all.
+    /// some tables rejects an undo of all tables.
     pub fn within_captured(mut self, captured: Vec<String>) -> Self {
         if !self.has_selection() {
             self.selection.tables = captured;
@@ -123,8 +124,9 @@ impl CommonFlags {
         common
     }
 
-    /// Returns the flags for a command that must select only its own `-table`, to which the filters
-    /// of the configuration file would add. A database may need the rest of that file.
+    /// Returns the flags for a command that must select only its own `-table`. The filters in the
+    /// configuration file would widen that selection, so `-config` is dropped. If a database is
+    /// given, it may need the rest of the file, so a placeholder is added instead.
     pub fn without_file_filters(&self) -> Self {
         let mut common = self.clone();
         if self.file_selects_tables {
@@ -136,7 +138,8 @@ impl CommonFlags {
         common
     }
 
-    /// Without a selection, a command reads all tables, and `-table` would take some away.
+    /// Whether any table filter is set. Without one, a command reads all tables, so adding `-table`
+    /// would narrow the selection instead of extending it.
     pub fn has_selection(&self) -> bool {
         let TableRequest { databases, tables, .. } = &self.selection;
         self.file_selects_tables || !databases.is_empty() || !tables.is_empty()
@@ -168,7 +171,7 @@ fn shell_words(words: &[String]) -> String {
     words.iter().map(|word| shell_word(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the arguments of reparo that name the source of `range`. They have no password.
+/// Returns reparo's arguments for the source of `range`, without any password.
 pub fn source_arguments(range: &RangeSettings) -> Vec<String> {
     let path_text = |path: &Path| without_password(&path.to_string_lossy());
     let cluster = &range.cluster;

@@ -17,7 +17,8 @@ const PD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The suffix for the names of recovered tables and databases.
 const NEW_NAME_SUFFIX: &str = "_recovered";
 
-/// Logs the statements that recover the rows as of `moment`, if TiDB still has those versions.
+/// Logs the statements that recover the rows as of the timestamp `moment`, if TiDB still has those
+/// versions.
 pub async fn announce_flashback(range: &RangeSettings, moment: Option<CommitTs>) {
     let Some(moment) = moment.filter(|moment| moment.raw() > 0) else { return };
     if gc_safe_point(range).await.is_none_or(|safe_point| safe_point > moment.ts()) {
@@ -44,7 +45,7 @@ pub async fn announce_flashback(range: &RangeSettings, moment: Option<CommitTs>)
     );
 }
 
-/// Returns a line of advice for each lost table that TiDB can still recover.
+/// Returns a hint for each lost table that TiDB can still recover.
 pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<String> {
     if losses.is_empty() {
         return Vec::new();

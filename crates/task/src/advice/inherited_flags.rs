@@ -1,9 +1,10 @@
 //! The flags of a suggested command that only the running program knows, such as `-config`.
 
-/// What suggested commands take over from the command line, the file and the environment.
+/// The flags that suggested commands inherit from the command line, the configuration file and the
+/// environment.
 #[derive(Clone, Debug, Default)]
 pub struct InheritedFlags {
-    /// A command gets the flags that are meant for it, unless it sets them itself.
+    /// Each command inherits the flags intended for it, unless it sets them itself.
     pub flags: Vec<InheritedFlag>,
     /// Whether the configuration file has `replicate-do-db` or `replicate-do-table`.
     pub file_selects_tables: bool,

@@ -10,8 +10,8 @@ use binlog_types::{CommitTs, local_time};
 /// The [`Loss::cause`] of DROP COLUMN.
 pub const LOST_COLUMNS: &str = "lost columns";
 
-/// A table that lost rows or columns through a DDL, so the binlogs do not contain them. A restore
-/// or `reparo undo -with-ddl` brings them back.
+/// A table from which a DDL removed rows or columns, which the binlogs therefore do not contain. A
+/// restore or `reparo undo -with-ddl` recovers them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// As `db.table`.
@@ -30,7 +30,7 @@ impl fmt::Display for Loss {
     }
 }
 
-/// Warns if TiDB would delete the rows of a table again, once they are back.
+/// Returns a warning if the table has a TTL, which would delete the recovered rows again.
 pub fn ttl_warning(table: &TableRef) -> Option<String> {
     let name = mysql_table(&table.schema, &table.table.name);
     has_ttl(&table.table.json).then(|| {

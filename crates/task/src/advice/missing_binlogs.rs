@@ -1,5 +1,5 @@
-//! What to do about missing binlogs in a rescue or the undo of a DDL. The errors of a range advise
-//! `-allow-gaps`, which these commands refuse.
+//! Error messages for missing binlogs during a rescue or a DDL undo. The standard range errors
+//! suggest `-allow-gaps`, which these commands do not accept.
 
 use binlog_range::Error;
 use binlog_types::local_time;
@@ -11,7 +11,7 @@ const WITHOUT_THE_PUMP: &str = "Start it, add its directory or archive (-from pd
     or read what TiKV still has (-from tikv://PD). If it is lost for good, run `reparo undo` \
     without -from, and name the other pumps with -from-pump=HOST:PORT,…";
 
-/// The message that replaces the message of `error`. `None`: its own one fits.
+/// Returns a replacement for the message of `error`, or `None` if its own message applies.
 pub fn without_allow_gaps(error: &Error) -> Option<String> {
     Some(match error {
         Error::PumpUnreachable { host, message } => {

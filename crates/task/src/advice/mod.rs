@@ -1,9 +1,9 @@
-//! What reports suggest as the next step: a command of reparo, or a statement for TiDB.
+//! Hints in reports: the reparo command or TiDB statement to run next.
 //!
-//! `suggestions` makes a request for each step. `shell` formats the request as a command line, and
-//! adds the `common_flags` of the report, which include the program's `inherited_flags`.
-//! `flashback` suggests SQL statements that recover a `loss`: data that a DDL has removed.
-//! `missing_binlogs` advises the commands that cannot skip any.
+//! `suggestions` builds a request for each step. `shell` formats the request as a command line and
+//! adds the report's `common_flags`, which include the program's `inherited_flags`. `flashback`
+//! suggests SQL statements that recover a `loss`, which is data that a DDL has removed.
+//! `missing_binlogs` has the hints for commands that cannot tolerate gaps.
 
 pub mod common_flags;
 pub mod flashback;

@@ -1,4 +1,4 @@
-//! Writes a request as a command that the user can paste into a shell.
+//! Formats a request as a command that the user can paste into a shell.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -39,7 +39,7 @@ const RESCUE_INHERITS: [&str; 8] = [
     "mask",
 ];
 
-/// The command of reparo that runs a request.
+/// The reparo subcommand that executes a request.
 #[derive(Clone, Debug)]
 pub enum Subcommand {
     /// `reparo activity`, with `-by` and `-top` if a histogram is given.
@@ -72,7 +72,7 @@ pub enum Target {
 }
 
 impl CommonFlags {
-    /// Returns the command that lists the incidents above `after`.
+    /// Returns the command that lists the incidents later than `after`.
     pub fn rescue_command(&self, after: CommitTs) -> String {
         format!("{} -start {}", self.rescue_command_for_the_last_day(), after.ts().next())
     }
@@ -95,7 +95,7 @@ impl CommonFlags {
         [vec![self.rescue_command(after)], flags.into_words()].concat().join(" ")
     }
 
-    /// Returns the database that the user has named, or else a placeholder for it.
+    /// Returns the database that the user has given, or a placeholder.
     pub fn database_target(&self) -> Target {
         Target::Database(self.server.as_deref().unwrap_or(UNKNOWN_SERVER).to_owned())
     }
@@ -103,7 +103,8 @@ impl CommonFlags {
 
 /// Returns the command that runs `request`. All commands in reports and on pages come from here.
 ///
-/// Only a configuration file can set the `replicate-*` filters, so they come with `-config`.
+/// Only a configuration file can set the `replicate-*` filters, so they are passed through
+/// `-config`.
 pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &CommonFlags) -> String {
     let mut flags = FlagList::default();
     flags.add_request(request);

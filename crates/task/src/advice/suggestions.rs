@@ -14,8 +14,8 @@ pub fn activity(common: &CommonFlags, table: &str) -> String {
     shell_command(&Subcommand::Activity(None), &of_table(table), common)
 }
 
-/// Returns the command that restores `table`, or else the selected tables, as they were before
-/// `moment`. It writes a new file.
+/// Returns the command that restores `table`, or else the selected tables, as they were before the
+/// timestamp `moment`. It writes a new file.
 pub fn restore(common: &CommonFlags, moment: CommitTs, table: Option<&str>) -> String {
     let mut request = table.map_or_else(|| of_selection(common), of_table);
     request.bounds.before = moment.to_string();
@@ -36,7 +36,8 @@ pub fn restore_backup(common: &CommonFlags, backup: &Path) -> String {
     shell_command(&Subcommand::Restore(target), &request, common)
 }
 
-/// Returns the first words of [`restore_backup`], for a report that knows no source of binlogs.
+/// Returns the beginning of the command from [`restore_backup`], for a report that has no binlog
+/// source.
 pub fn restore_backup_prefix(backup: &Path) -> String {
     shell_command(
         &Subcommand::Restore(Target::Stdout),

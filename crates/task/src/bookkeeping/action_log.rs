@@ -53,13 +53,14 @@ impl ActionLog {
         }
     }
 
-    /// Saves `time_base` with the entry, until [`ActionLog::drop_time_base`].
+    /// Stores `time_base` in the entry until [`ActionLog::drop_time_base`] is called.
     #[must_use]
     pub fn with_time_base(self, time_base: Option<TimeBase>) -> Self {
         ActionLog { time_base, ..self }
     }
 
-    /// Notes that nothing is left to resume, so that the next run counts from its own start.
+    /// Records that nothing is left to resume, so that the next run resolves relative times against
+    /// its own start time.
     pub fn drop_time_base(&mut self) {
         self.time_base = None;
     }

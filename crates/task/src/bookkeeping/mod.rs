@@ -1,6 +1,6 @@
-//! The state that reparo keeps in a destination. `own_tables` defines the shared tables and lock.
-//! `action_log` reads and writes the table that records who ran which command. An entry can
-//! have a `time_base`.
+//! The state that reparo persists downstream. `own_tables` defines the shared state tables and the
+//! lock. `action_log` reads and writes the audit log of commands, whose entries can carry a
+//! `time_base`.
 
 pub mod action_log;
 pub mod own_tables;

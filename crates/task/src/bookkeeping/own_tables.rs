@@ -1,7 +1,7 @@
-//! The tables and the lock that several commands use in a destination.
+//! The downstream state tables and the lock that several commands share.
 //!
-//! Their schema, `tidb_binlog_reparo`, also holds the tables of single commands, the checkpoint of
-//! a restore's sink, and the progress of a backup's load in [`binlog_snapshot::LOAD_TABLES`].
+//! Their schema, `tidb_binlog_reparo`, also holds the tables of individual commands, the checkpoint
+//! of a restore's sink, and the progress of a backup load in [`binlog_snapshot::LOAD_TABLES`].
 
 use binlog_database::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_snapshot::SCHEMA;
@@ -9,8 +9,8 @@ use binlog_types::CommitTs;
 
 use crate::error::Error;
 
-/// Each undo in this database. `id` must be the first column, because `-of-undo` looks for it in
-/// the binlogs.
+/// One row for each undo in this database. `id` must be the first column, because `-of-undo` looks
+/// for it in the binlogs.
 pub const UNDO: OwnTable = OwnTable::new(
     SCHEMA,
     "undo",
@@ -25,12 +25,13 @@ pub const UNDO: OwnTable = OwnTable::new(
 pub const ACTIONS: OwnTable =
     OwnTable::new(SCHEMA, "actions", "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL");
 
-/// How long to wait for the lock. After a restore was killed, the server releases its lock with a
-/// short delay.
+/// How long to wait for the lock. When a restore is killed, the server releases its lock only after
+/// a short delay.
 pub const LOCK_TIMEOUT_SECONDS: u32 = 10;
 
-/// Locks the server against other restores and undos, until the connection ends. The connection may
-/// then be idle for any time, while the sink runs a very long statement.
+/// Takes the server lock, which excludes other restores and undos until the connection closes. The
+/// connection may then stay idle indefinitely, for example while the sink runs a very long
+/// statement.
 ///
 /// # Errors
 /// [`Error::RestoreInProgress`] if another connection keeps the lock for `timeout_seconds`.
@@ -40,8 +41,8 @@ pub async fn lock_server(session: &mut Session, timeout_seconds: u32) -> Result<
     if is_locked { Ok(()) } else { Err(Error::RestoreInProgress) }
 }
 
-/// Returns the statement that changes a mark in [`UNDO`], for work that keeps its progress
-/// elsewhere. The texts must need no escaping.
+/// Returns the statement that upserts a marker row in [`UNDO`], for work that stores its progress
+/// elsewhere. The string arguments must not need escaping.
 pub fn mark_statement(
     session: &Session,
     id: &str,
@@ -57,7 +58,7 @@ pub fn mark_statement(
     )
 }
 
-/// Replaces backslashes by slashes, because only some servers read backslashes as escapes.
+/// Replaces backslashes with slashes, because only some servers treat backslashes as escapes.
 pub fn without_backslashes(text: &str) -> String {
     text.replace('\\', "/")
 }

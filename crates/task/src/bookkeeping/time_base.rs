@@ -1,4 +1,4 @@
-//! The moment from which a command counts its relative times, such as `-start 2h`.
+//! The reference time against which a command resolves relative times, such as `-start 2h`.
 
 use binlog_types::{Ts, stable_hash};
 use serde_json::{Value, json};
@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 /// The field in an entry of the action log. The number is the version of its form.
 const FIELD: &str = "time_base_1";
 
-/// An unfinished command leaves this in the action log, so that its next run has the same range.
+/// The reference time that an unfinished command leaves in the action log, so that a rerun requests
+/// the same range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TimeBase {
     /// A hash, because a condition may have masked values.
@@ -28,7 +29,7 @@ impl TimeBase {
         entry[FIELD] = json!({ "command": self.command, "now": self.now.raw().to_string() });
     }
 
-    /// Takes the moment from `entry`, if the same command has left one there.
+    /// Adopts the reference time in `entry`, if the same command stored one there.
     pub fn resume(&mut self, entry: &Value) {
         let saved = &entry[FIELD];
         if saved["command"] == self.command

@@ -1,4 +1,4 @@
-//! The text of each [`Error`].
+//! The message of each [`Error`].
 
 use std::fmt;
 

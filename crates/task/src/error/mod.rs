@@ -1,11 +1,12 @@
-//! The errors of all commands.
+//! The error type of all commands.
 //!
-//! This file defines [`Error`], `messages` has its texts, and `conversions` maps the errors of
+//! This file defines [`Error`], `messages` has its messages, and `conversions` maps the errors of
 //! lower crates to it. `undo`, `undo_ddl` and `in_place` define the nested error types.
 //!
-//! [`Error`] is the released `binlog_reparo::Error`, and released functions of this crate and of
-//! the commands' crates return it. So it must be defined below all commands, together with the
-//! types of its variants. A command outside of the library needs no variant here.
+//! [`Error`] is the public `binlog_reparo::Error`, which released functions in this crate and in
+//! the command crates return. It must therefore be defined in a crate that all commands depend on,
+//! together with the types in its variants. A command that is not part of the library API needs no
+//! variant here.
 
 mod conversions;
 pub mod in_place;
@@ -23,21 +24,21 @@ use crate::error::undo_ddl::DdlUndoError;
 use crate::selection::condition::ConditionError;
 
 impl Error {
-    /// Returns a closure that wraps an error of the destination. Everything at or below `position`
-    /// is restored.
+    /// Returns a closure that wraps a downstream error. Everything at or below `position` is
+    /// restored.
     #[doc(hidden)]
     pub fn sink<E: Into<binlog_sink::Error>>(position: CommitTs) -> impl Fn(E) -> Self {
         move |source| Error::Sink { position, source: source.into() }
     }
 
-    /// Wraps an error of the tables in which reparo keeps its progress.
+    /// Wraps an error from the state tables in which reparo stores its progress.
     #[doc(hidden)]
     pub fn own_table(source: impl Into<binlog_sink::Error>) -> Self {
         Error::RestoreTable { source: source.into() }
     }
 }
 
-/// Why a command failed. Anything restored before the error stays in the destination.
+/// Why a command failed. Anything restored before the error remains downstream.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -48,25 +49,25 @@ pub enum Error {
     Config(String),
     /// A restore into a database was requested without a stop position.
     NoStop,
-    /// The destination is the cluster that the binlogs come from.
+    /// The downstream is the upstream cluster itself.
     SourceCluster {
         /// The databases that would be overwritten.
         databases: String,
     },
-    /// The same restore is complete, and a second run may double rows.
+    /// The same restore has already completed, and a second run could duplicate rows.
     AlreadyRestored {
         /// Why rows cannot be compared.
         why: String,
     },
-    /// Reparo refuses to restore these tables in the source cluster.
+    /// Reparo refuses to restore these tables into the upstream cluster.
     #[error(transparent)]
     InPlace(#[from] InPlaceError),
-    /// The destination already has a table with a name that `-rename` would create.
+    /// The downstream already has a table with a name that `-rename` would create.
     NewNameTaken {
         /// As `db.table`.
         table: String,
     },
-    /// The destination contains rows that somebody else changed, or that an earlier restore wrote.
+    /// The downstream contains rows that someone else modified, or that an earlier restore wrote.
     LiveDestination {
         /// Some of the rows that differ.
         rows: String,
@@ -78,7 +79,7 @@ pub enum Error {
         /// Everything at or below this commit_ts is restored.
         position: CommitTs,
     },
-    /// The destination database returned an error.
+    /// The downstream database returned an error.
     Sink {
         /// Everything at or below this commit_ts is restored.
         position: CommitTs,
@@ -114,7 +115,7 @@ pub enum Error {
         /// The number of temporary files.
         files: usize,
     },
-    /// A row was written before a DDL changed its table, and cannot be converted to the present
+    /// A row was written before a DDL changed its table, and cannot be converted to the current
     /// columns.
     RowConversion {
         /// As `db.table`.
@@ -123,7 +124,7 @@ pub enum Error {
         #[source]
         source: binlog_catalog::Error,
     },
-    /// The table that holds the restore state in the destination cannot be read or written.
+    /// The downstream table that holds the restore state cannot be read or written.
     RestoreTable {
         /// The cause.
         #[source]
@@ -134,7 +135,7 @@ pub enum Error {
         /// The content of the row.
         row: String,
     },
-    /// Another restore is running into this destination.
+    /// Another restore is running into this downstream.
     RestoreInProgress,
     /// Another restore was interrupted.
     OtherRestore {
@@ -143,7 +144,7 @@ pub enum Error {
         /// Describes this restore.
         requested: String,
     },
-    /// `-continue` was given, but the destination is text.
+    /// `-continue` was given, but the output is text.
     ContinueNeedsDatabase,
     /// `-continue` cannot resume an interrupted restore, because an earlier version of reparo did
     /// not save its start.
@@ -151,19 +152,19 @@ pub enum Error {
         /// Describes the interrupted restore.
         interrupted: String,
     },
-    /// The range changes a table that does not exist in the destination.
+    /// The range changes a table that does not exist downstream.
     MissingTable {
         /// As `db.table`.
         table: String,
         /// The first transaction with such a row.
         commit_ts: CommitTs,
     },
-    /// The range creates a table in a database that does not exist in the destination.
+    /// The range creates a table in a database that does not exist downstream.
     MissingDatabase {
-        /// Its name in the destination.
+        /// Its downstream name.
         database: String,
     },
-    /// Rows have columns that the destination's table does not have.
+    /// Rows have columns that the downstream table does not have.
     MissingColumns {
         /// As `db.table`.
         table: String,
@@ -172,7 +173,7 @@ pub enum Error {
         /// The first transaction with such a row.
         commit_ts: CommitTs,
     },
-    /// The destination cannot execute a DDL.
+    /// The downstream cannot execute a DDL.
     DdlFailed {
         /// The commit_ts of the DDL.
         commit_ts: CommitTs,
@@ -184,7 +185,7 @@ pub enum Error {
     /// An undo did not start, or did not finish.
     #[error(transparent)]
     Undo(#[from] UndoError),
-    /// The undo of a DDL did not start, or did not finish.
+    /// A DDL undo did not start, or did not finish.
     #[error(transparent)]
     UndoDdl(#[from] DdlUndoError),
     /// The action log of a database cannot be read.
@@ -209,13 +210,13 @@ pub enum Error {
         /// As `db.table`.
         table: String,
     },
-    /// The destination holds only part of the full backup, and reparo will not load over existing
+    /// The downstream holds only part of the full backup, and reparo will not load over existing
     /// tables.
     NotLoaded {
         /// The cause.
         why: String,
     },
-    /// The backup cannot be loaded into this destination.
+    /// The backup cannot be loaded into this downstream.
     CannotLoad {
         /// Why, and what to do.
         why: String,
@@ -227,12 +228,12 @@ pub enum Error {
         /// Describes this load.
         requested: String,
     },
-    /// The destination does not have the backup yet, and only BR can load it.
+    /// The backup is not loaded downstream yet, and only BR can load it.
     NeedsBr {
         /// The `br restore` command.
         command: String,
     },
-    /// The destination cannot create a table of the backup.
+    /// The downstream cannot create a table of the backup.
     NotCreated {
         /// A database, or `db.table`.
         object: String,
@@ -241,7 +242,7 @@ pub enum Error {
         /// The statement.
         statement: String,
     },
-    /// The destination refuses rows of the backup.
+    /// The downstream rejects rows from the backup.
     LoadFailed {
         /// A database, or `db.table`.
         object: String,
@@ -254,16 +255,15 @@ pub enum Error {
         /// Describes the selection.
         tables: String,
     },
-    /// TiDB has garbage-collected the row versions of the requested moment, and no binlog source
-    /// was given.
+    /// TiDB has garbage-collected the row versions for the requested time, and no binlog source was
+    /// given.
     OldRowsDeleted {
-        /// The requested moment. The copy should include all commits at or below it.
+        /// The requested snapshot timestamp. The copy should include all commits at or below it.
         moment: CommitTs,
         /// `moment` as a local time.
         time: String,
     },
-    /// A DDL replaced the table after the requested moment, and no binlog contains the earlier
-    /// rows.
+    /// A DDL replaced the table after the requested time, and no binlog contains the earlier rows.
     TableReplaced {
         /// As `db.table`.
         table: String,
@@ -276,7 +276,7 @@ pub enum Error {
         /// How the user can recover the rows.
         advice: String,
     },
-    /// Some changes made after the requested moment cannot be undone in the copy.
+    /// Some changes made after the requested time cannot be undone in the copy.
     NotTakenBack {
         /// The reasons, each with the number of affected rows.
         reasons: String,
@@ -291,7 +291,7 @@ pub enum Error {
         /// As `db.table`.
         table: String,
     },
-    /// The destination does not accept the definition of a table.
+    /// The downstream rejects the definition of a table.
     CopyNotCreated {
         /// The statement.
         statement: String,
@@ -304,7 +304,7 @@ pub enum Error {
         #[source]
         source: binlog_sink::Error,
     },
-    /// A signal ended the command while it loaded a backup.
+    /// A signal interrupted the command while it was loading a backup.
     LoadInterrupted,
     /// After the load, a table's row count differs from the backup's.
     WrongRowCount {
@@ -328,7 +328,7 @@ pub enum Error {
         #[source]
         source: Box<Error>,
     },
-    /// A signal ended the copy.
+    /// A signal interrupted the copy.
     CopyInterrupted,
     /// The backup's output path already exists.
     BackupExists {
@@ -342,10 +342,10 @@ pub enum Error {
     },
     /// TiDB has garbage-collected row versions that the backup needs.
     BackupTooOld {
-        /// The moment of the backup.
+        /// The snapshot time of the backup.
         time: String,
     },
-    /// A signal ended the backup.
+    /// A signal interrupted the backup.
     BackupInterrupted,
     /// A chart cannot be drawn.
     Chart {
@@ -357,7 +357,7 @@ pub enum Error {
     /// Internal: a sending thread stops because its receiver failed. Users see the receiver's error
     /// instead.
     ReceiverClosed,
-    /// A signal ended the command.
+    /// A signal interrupted the command.
     Interrupted {
         /// Everything at or below this commit_ts is restored.
         position: CommitTs,

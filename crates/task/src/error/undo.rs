@@ -32,9 +32,9 @@ pub enum UndoError {
         done: u64,
         /// The number of rows that the undo should change.
         total: u64,
-        /// Message text about the changes that are skipped, unconfirmed or still to do.
+        /// Message text about the changes that are skipped, unconfirmed or pending.
         details: String,
-        /// The end of the message, with the command that takes the undo back. May be empty.
+        /// The end of the message, with the command that reverts the undo. May be empty.
         take_back: String,
         /// The cause.
         #[source]
@@ -49,7 +49,7 @@ pub enum UndoError {
         /// The report of the undo, with the conflicts.
         report: String,
     },
-    /// A row to undo does not have the values of its last binlog.
+    /// A row to undo no longer matches its last image in the binlogs.
     #[error(
         "{row} is not as the binlogs say: a statement of the undo finds {found} such rows, \
          expected {expected}. If somebody has just changed the row, run the command again. If no \
@@ -102,7 +102,7 @@ pub enum UndoError {
         /// The content of the row.
         row: String,
     },
-    /// An undo of the same changes is complete, or was taken back.
+    /// An undo of the same changes has already completed, or was reverted.
     #[error(
         "this undo has already run in this database: {selection}. If another undo is taking it \
          back, finish that one first. To repeat this one, add -restart. In tables without a key, \
@@ -122,7 +122,7 @@ pub enum UndoError {
         done: u64,
         /// The number of rows that the undo should change.
         total: u64,
-        /// The end of the message, with the command that takes the interrupted undo back. May be
+        /// The end of the message, with the command that reverts the interrupted undo. May be
         /// empty.
         take_back: String,
     },
@@ -137,7 +137,7 @@ pub enum UndoError {
         interrupted: String,
         /// Describes the changes of this undo.
         requested: String,
-        /// The end of the message, with the command that takes the interrupted undo back. May be
+        /// The end of the message, with the command that reverts the interrupted undo. May be
         /// empty.
         take_back: String,
     },
@@ -177,8 +177,8 @@ pub enum UndoError {
          -by-column and -with-dependents"
     )]
     PlanChanged,
-    /// Too many rows of an undo with `-batch` must change in one transaction. No undo returns this:
-    /// such rows span transactions.
+    /// Too many rows of an undo with `-batch` must change in one transaction. Never returned,
+    /// because an undo spreads such rows over several transactions.
     #[error(
         "too many rows of {table} exchange their unique values. They would have to change \
          together, but have more than {limit}. Undo them without -batch, or select fewer rows with \
@@ -190,8 +190,8 @@ pub enum UndoError {
         /// The limit on the total size of these rows.
         limit: ByteSize,
     },
-    /// The undo would delete and reinsert rows, and so lose the values of columns that the binlogs
-    /// lack.
+    /// The undo would delete and reinsert rows, and so lose the values of columns that are missing
+    /// from the binlogs.
     #[error(
         "{table} has columns that the binlogs do not know: {columns}. The undo would delete rows \
          there and insert them again, and so lose these values. If the columns are new, start the \
@@ -203,8 +203,8 @@ pub enum UndoError {
         /// The names of the columns.
         columns: String,
     },
-    /// Another reparo has continued this undo, or has started another one. Or the database has lost
-    /// committed transactions, as after a failover.
+    /// Another reparo process has resumed this undo or started a different one, or the database has
+    /// lost committed transactions, for example in a failover.
     #[error(
         "another reparo has taken over, or the database has lost its last transactions in a crash. \
          If another reparo runs, wait until it ends"
@@ -219,7 +219,7 @@ pub enum UndoError {
         /// The value of `-memory`.
         limit: ByteSize,
     },
-    /// The server refuses the earlier values of a row, or stores other ones.
+    /// The server rejects the earlier values of a row, or stores different values.
     #[error(
         "the table no longer stores the earlier values of {row}. Look for a narrowed column, a \
          constraint or a trigger. -leave-conflicts skips the row"
@@ -228,7 +228,8 @@ pub enum UndoError {
         /// The table and the key.
         row: String,
     },
-    /// A row cannot be written, in a table whose generated columns or indexes depend on the zone.
+    /// A row cannot be written, in a table whose generated columns or indexes depend on the time
+    /// zone.
     #[error(
         "the time zone of {row} is not known, or its values no longer fit. A generated column or \
          an index depends on the zone of your application's sessions: name it with -app-zone \
@@ -238,7 +239,7 @@ pub enum UndoError {
         /// The table and the key.
         row: String,
     },
-    /// Each attempt to commit a transaction has met new conflicts.
+    /// Every attempt to commit a transaction ran into new conflicts.
     #[error("others keep changing the rows of the undo. Try again with a smaller -batch")]
     ConflictsKeepComing,
     /// Like [`UndoError::Conflicts`], for rows that `-overwrite` cannot undo either.
@@ -250,7 +251,7 @@ pub enum UndoError {
         /// The report of the undo, with the conflicts.
         report: String,
     },
-    /// A signal ended the undo.
+    /// A signal interrupted the undo.
     #[error("a signal ended the undo")]
     Signal,
 }

@@ -1,4 +1,4 @@
-//! Why the undo of a DDL was refused, or has stopped.
+//! Why a DDL undo was refused or stopped.
 
 use binlog_types::server_message_without_values;
 

@@ -1,7 +1,7 @@
 //! `-mask`: hides the values of selected columns wherever a task shows rows.
 //!
-//! A task finds its masks in its context. Masks cannot hide a value in a statement or in a server's
-//! message, because its column is unknown. So a program with masks must also call
+//! A task gets its masks from its context. Masks cannot hide a value in a statement or in a
+//! server's message, because its column is unknown, so a program that uses masks must also call
 //! [`binlog_types::hide_values`].
 
 use std::borrow::Cow;
@@ -66,7 +66,8 @@ impl Masks {
         Ok(Masks { masks: masks.into(), ..Masks::default() })
     }
 
-    /// For samples that nobody has asked for: also hides what looks like a password or a token.
+    /// Returns masks that also hide columns that look like passwords or tokens, for sample rows
+    /// that the user did not request.
     #[must_use]
     pub fn with_secrets(&self) -> Self {
         Masks { hides_secrets: true, ..self.clone() }

@@ -1,4 +1,4 @@
-//! Writes rows for people and programs.
+//! Writes rows in human-readable and machine-readable formats.
 //!
 //! `text` writes whole events, and `row_text` formats single rows for reports. `masks` hides values
 //! in both.

@@ -1,8 +1,9 @@
 //! Reads a range of binlogs for a command.
 //!
-//! `read_events` passes each event to the command, keeps the `counts`, and moves the
+//! `read_events` passes each event to the command, maintains the `counts`, and advances the
 //! `progress_bar`. `summary` describes the range at the end. `producer` moves blocking work to a
-//! separate thread. `uncertain_tables` matches the stream's flags with the selected changes.
+//! separate thread. `uncertain_tables` matches the stream's suspect flags against the selected
+//! changes.
 
 pub mod counts;
 pub mod producer;

@@ -1,4 +1,4 @@
-//! Shows how much of a range is done: with a bar on a terminal, in the log, or to the caller of
+//! Reports the progress through a range: as a bar on a terminal, in the log, or to the caller of
 //! [`with_progress`].
 
 use binlog_cli::Progress;
@@ -14,8 +14,8 @@ tokio::task_local! {
     static OBSERVER: watch::Sender<f64>;
 }
 
-/// Runs `command`, and sends its progress to `observer` instead of showing it: the share of the
-/// range that is read, from 0 to 1.
+/// Runs `command`, and sends its progress to `observer` instead of showing it: the fraction of the
+/// range that has been read, from 0 to 1.
 pub async fn with_progress<T>(observer: watch::Sender<f64>, command: impl Future<Output = T>) -> T {
     OBSERVER.scope(observer, command).await
 }
@@ -33,7 +33,7 @@ pub struct ProgressBar {
 }
 
 impl ProgressBar {
-    /// Shows the bar, and starts to measure the time.
+    /// Shows the bar, and starts the timer.
     pub fn new(range: Range, verb: &'static str) -> Self {
         let has_observer = OBSERVER.try_with(|_| ()).is_ok();
         let shown = if has_observer { None } else { Some(Progress::start(0, BAR_LENGTH)) };

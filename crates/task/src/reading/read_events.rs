@@ -89,8 +89,8 @@ pub async fn read_and_count(
     }
 }
 
-/// Adds the batch's tables in doubt to `doubts`, and updates the list for the batch's DDLs. A sink
-/// does this itself, so only commands without a sink call this.
+/// Adds the batch's suspect tables to `doubts`, and updates that list for the batch's DDLs. A sink
+/// does this itself, so only commands without a sink call this function.
 pub fn track_doubts(doubts: &Doubts, batch: &EventBatch) {
     batch.remarks.doubts.iter().for_each(|doubt| doubts.add(doubt.clone()));
     for event in &batch.events {

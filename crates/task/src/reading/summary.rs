@@ -40,13 +40,14 @@ const IN_DOUBT: &str = "IN DOUBT: ";
 const RELAY_LOG: &str = "the relay log in ";
 
 impl Summary {
-    /// The tables that may differ from the source, each as `DATABASE.TABLE, since …: reason`.
+    /// The suspect tables, which may be inconsistent with the upstream, each as `DATABASE.TABLE,
+    /// since …: reason`.
     pub fn tables_in_doubt(&self) -> impl Iterator<Item = &str> {
         self.notes.iter().filter_map(|note| note.strip_prefix(IN_DOUBT))
     }
 
-    /// Adds notes for the tables in doubt, and for the objects that the destination lacks. If the
-    /// user asked to skip a change, its table is labelled SKIPPED, and does not count as in doubt.
+    /// Adds notes for the suspect tables, and for objects that are missing downstream. If the user
+    /// asked to skip a change, its table is labeled SKIPPED and does not count as suspect.
     #[doc(hidden)]
     pub fn add_doubts(&mut self, doubts: &Doubts) {
         let label =
@@ -72,7 +73,7 @@ impl Summary {
         }
     }
 
-    /// Sets `earlier_gaps` to the gaps saved in the destination, excluding this restore's own gaps.
+    /// Sets `earlier_gaps` to the gaps persisted downstream, excluding this restore's own gaps.
     #[doc(hidden)]
     pub fn set_earlier_gaps(&mut self, saved_gaps: Vec<String>) {
         let own_gaps: Vec<String> =

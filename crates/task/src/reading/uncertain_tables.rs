@@ -21,11 +21,12 @@ impl UncertainTables {
         entry.or_insert_with(|| (table.clone(), commit_ts)).1 = commit_ts;
     }
 
-    /// Whether `doubt` may concern a selected change. A batch has one doubt for consecutive
-    /// uncertain writes to a table, dated by the first. So call this after the batch's events.
+    /// Whether the suspect flag `doubt` may affect a selected change. A batch carries one flag for
+    /// consecutive uncertain writes to a table, with the timestamp of the first, so call this after
+    /// processing the batch's events.
     ///
-    /// The interpreter may have discarded every row of that first write, so the caller says whether
-    /// its transaction is selected.
+    /// The interpreter may have discarded every row of that first write, so the caller indicates
+    /// whether its transaction is selected.
     pub fn is_affected_by(&self, doubt: &Doubt, is_first_write_selected: bool) -> bool {
         // A doubt that waits for a job is about the order in which a replica applies rows and DDL.
         if doubt.cause != DoubtCause::DdlUnderWrites || doubt.after_job.is_some() {

@@ -1,8 +1,8 @@
-//! What a user asks for, whether by reparo's flags or on a page of the console.
+//! A user's request, whether it comes from reparo's flags or from a console page.
 //!
-//! `settings` turns a request and a source into the settings of a task. `tables` makes its table
-//! filter. [`shell_command`](crate::advice::shell::shell_command) writes the same request for a
-//! shell.
+//! `settings` combines a request and a binlog source into the settings of a task, and `tables`
+//! builds its table filter. [`shell_command`](crate::advice::shell::shell_command) formats the same
+//! request as a shell command.
 
 pub mod settings;
 pub mod tables;
@@ -26,11 +26,11 @@ use crate::selection::transaction_id::TransactionId;
 pub struct Request {
     /// The tables to read.
     pub tables: TableRequest,
-    /// The start and the end of the range. Its `txn` is ignored in favour of `transactions`.
+    /// The start and the end of the range. Its `txn` is ignored in favor of `transactions`.
     pub bounds: BoundsSettings,
     /// Continue even if some binlogs of the range are missing.
     pub allow_gaps: bool,
-    /// Only these transactions, in any order. Empty: all.
+    /// Only these transactions, in any order. If empty, all are selected.
     pub transactions: Vec<TransactionId>,
     /// Only the rows for which this is true.
     pub condition: Option<Condition>,
@@ -38,7 +38,7 @@ pub struct Request {
     pub changed: Option<ChangedColumns>,
     /// Only the row with this key, as `5,x` or `id=5,name=x`.
     pub key: Option<String>,
-    /// How to take the changes back.
+    /// How to undo the changes.
     pub undo: UndoRequest,
 }
 
@@ -86,21 +86,21 @@ impl Request {
 /// How an undo treats later changes, and how it commits.
 #[derive(Clone, Debug, Default)]
 pub struct UndoRequest {
-    /// The options that the caller passes to the undo beside its `UndoSettings`.
+    /// The options that the caller passes to the undo in addition to its `UndoSettings`.
     pub options: UndoOptions,
     /// Also undo rows that changed again later.
     pub overwrite_conflicts: bool,
     /// Skip rows that changed again later, and undo the others.
     pub skip_conflicts: bool,
-    /// Look for later changes up to this commit_ts. `None`: up to the newest binlog.
+    /// Look for later changes up to this commit_ts. If `None`, look up to the newest binlog.
     pub conflicts_through: Option<CommitTs>,
-    /// Commit after this many rows. `None`: one transaction.
+    /// Commit after this many rows. If `None`, the undo is a single transaction.
     pub batch_rows: Option<usize>,
     /// Undo only the changes that the undo with this id has made.
     pub undo_id: Option<String>,
 }
 
-/// How `reparo activity` counts.
+/// The histogram options of `reparo activity`.
 #[derive(Clone, Copy, Debug)]
 pub struct Histogram {
     /// The time that one bar covers, in whole seconds.
@@ -109,7 +109,7 @@ pub struct Histogram {
     pub top: usize,
 }
 
-/// Parses the value of `-txn`. An empty text and `0` give an empty list, which selects all.
+/// Parses the value of `-txn`. An empty string and `0` give an empty list, which selects all.
 ///
 /// # Errors
 /// [`Error::Config`] if an item names no transaction.
@@ -122,7 +122,7 @@ pub fn parse_transactions(text: &str) -> Result<Vec<TransactionId>, Error> {
     ids.map_err(|why| Error::Config(format!("-txn: {why}")))
 }
 
-/// Parses the value of `-where`. An empty text is no condition.
+/// Parses the value of `-where`. An empty string means no condition.
 ///
 /// # Errors
 /// [`Error::Condition`] if the text is not a supported expression.
@@ -133,7 +133,7 @@ pub fn parse_condition(text: &str) -> Result<Option<Condition>, Error> {
     Ok(Some(Condition::parse(text)?))
 }
 
-/// Parses the value of `-seen-tso`. 0 is no limit.
+/// Parses the value of `-seen-tso`. 0 means no limit.
 ///
 /// # Errors
 /// [`Error::Config`] if it is negative.

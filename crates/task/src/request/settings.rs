@@ -13,9 +13,9 @@ use crate::selection::transaction_id::TransactionId;
 pub struct RequestSource {
     /// The source, and how to read it. A request replaces the bounds, the tables and the renames.
     pub range: RangeSettings,
-    /// The time zone of times that name none.
+    /// The time zone for times that do not specify one.
     pub time_zone: TimeZone,
-    /// Whether the output is text for people.
+    /// Whether the output is human-readable text.
     pub is_for_text: bool,
 }
 
@@ -44,7 +44,7 @@ impl Request {
         })
     }
 
-    /// Describes the selected changes. The database stores this text to recognise an interrupted
+    /// Describes the selected changes. The database stores this text to recognize an interrupted
     /// undo, so its format must not change.
     pub fn describe_undo(&self, bounds: &Bounds) -> String {
         let mut text = format!("after {}", bounds.after);
@@ -79,7 +79,7 @@ impl Request {
     }
 }
 
-/// Checks that the source of `range` has the keys of tables, which `command` needs.
+/// Checks that the source of `range` provides table keys, which `command` needs.
 ///
 /// # Errors
 /// [`Error::Config`] for the binlog files of a drainer.

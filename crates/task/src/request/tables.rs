@@ -76,7 +76,7 @@ impl TableRequest {
         !self.tables.is_empty() || !self.do_tables.is_empty()
     }
 
-    /// Describes the filters and renames. The destination stores this text to recognise an
+    /// Describes the filters and renames. This text is stored downstream to recognize an
     /// interrupted restore, so the format must never change.
     pub fn describe(&self) -> String {
         let full_names = |list: &[(String, String)]| -> Vec<String> {

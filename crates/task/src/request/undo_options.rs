@@ -1,24 +1,24 @@
-//! How to take changes back. Undos of rows, undos of DDLs and rescues follow these options, and
-//! suggested commands have them as flags.
+//! Options that control an undo. They apply to row undos, DDL undos and rescues, and appear as
+//! flags in suggested commands.
 
 use std::num::NonZeroU32;
 
-/// Additional options for an undo. By default, an undo takes back whole rows, and only the selected
+/// Additional options for an undo. By default, an undo reverts whole rows, and only the selected
 /// changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UndoOptions {
-    /// Take back only the columns that an update has changed, and keep later changes of the others.
+    /// Revert only the columns that an update changed, and keep later changes to other columns.
     pub by_column: bool,
-    /// Also take back the later transactions that changed the same values.
+    /// Also undo dependents: later transactions that modified the same values.
     pub with_dependents: bool,
-    /// Take back the DDL of the one selected transaction. Only the program `reparo` does this: the
-    /// functions of the library refuse it.
+    /// Undo the DDL of the single selected transaction. Only the `reparo` program supports this;
+    /// the library functions reject it.
     pub with_ddl: bool,
     /// The rate limit for an undo with `-batch`.
     pub rows_per_second: Option<NonZeroU32>,
-    /// The zone for rows whose generated columns or indexes depend on it, if their stored values do
-    /// not show it. `None`: the undo does not change these rows.
+    /// The time zone for rows whose generated columns or indexes depend on it, if it cannot be
+    /// inferred from their stored values. If `None`, the undo leaves these rows unchanged.
     pub app_zone: Option<AppZone>,
 }
 
@@ -26,7 +26,7 @@ pub struct UndoOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AppZone {
-    /// The zone that new sessions get.
+    /// The server's default time zone for new sessions.
     Server,
     /// UTC.
     Utc,

@@ -11,7 +11,7 @@ use crate::selection::changed_columns::{ChangedColumns, changed_offsets};
 use crate::selection::condition::{BoundCondition, Condition};
 use crate::selection::transaction_id::TransactionId;
 
-/// Tells which changes the user has selected.
+/// Decides which changes the user has selected.
 #[derive(Debug, Default)]
 pub struct ChangeFilter {
     transactions: BTreeSet<TransactionId>,
@@ -42,8 +42,8 @@ impl ChangeFilter {
         self.group.is_some()
     }
 
-    /// Checks that `-changed` has selected something. A misspelt name shows only at the end,
-    /// because a column may be added inside the range, or belong to another selected table.
+    /// Checks that `-changed` has selected something. A misspelled name can be detected only at the
+    /// end, because a column may be added inside the range, or belong to another selected table.
     ///
     /// # Errors
     /// [`Error::Config`] if no update has changed exactly these columns.

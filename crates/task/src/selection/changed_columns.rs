@@ -17,7 +17,7 @@ pub struct ChangedColumns {
 }
 
 impl ChangedColumns {
-    /// Parses the value of `-changed`, such as ``price,`net, in cents` ``. An empty text is no
+    /// Parses the value of `-changed`, such as ``price,`net, in cents` ``. An empty string means no
     /// selection.
     ///
     /// # Errors

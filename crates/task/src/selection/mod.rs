@@ -1,4 +1,4 @@
-//! Which changes of a range the user means: by transaction, or by a condition on their rows.
+//! Selects changes within a range, by transaction or by a condition on their rows.
 //!
 //! `transaction_id` parses `-txn`, `changed_columns` parses `-changed`, and `condition` evaluates
 //! `-where`. `change_filter` applies them to each change. `text_search` is `-find`.

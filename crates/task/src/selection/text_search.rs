@@ -1,4 +1,4 @@
-//! `-find`: selects the changes whose old or new values contain a text, in any letter case.
+//! `-find`: selects the changes whose old or new values contain a string, ignoring case.
 
 use binlog_catalog::{ChangeKind, Column, RowChange, Value};
 use binlog_range::RangeReader;
@@ -9,7 +9,7 @@ use crate::output::masks::Masks;
 
 const MAX_CHARS: usize = 1000;
 
-/// The text of `-find`.
+/// The search string of `-find`.
 #[derive(Clone, Debug)]
 pub struct TextSearch {
     whole: Regex,
@@ -18,7 +18,7 @@ pub struct TextSearch {
 }
 
 impl TextSearch {
-    /// Ignores the spaces around a pasted text. `None`: `text` is empty.
+    /// Parses a search string, trimming surrounding spaces. Returns `None` if `text` is empty.
     ///
     /// # Errors
     /// [`Error::Config`] if it is too long, or has only spaces.
@@ -49,7 +49,8 @@ impl TextSearch {
         }
     }
 
-    /// The first column that has the text. A match in a masked column would give its value away.
+    /// Returns the first column that contains the string. Masked columns are skipped, because a
+    /// match would reveal their value.
     pub fn column_in<'a>(&self, change: &'a RowChange, masks: &Masks) -> Option<&'a Column> {
         let rows = match &change.kind {
             ChangeKind::Insert(row) | ChangeKind::Delete(row) => [Some(row), None],

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use binlog_types::{CommitTs, RecordId, StartTs};
 
-/// Names a transaction.
+/// Identifies a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransactionId {
-    /// Its commit_ts or its start_ts. With async commit, this can name several transactions.
+    /// Its commit_ts or its start_ts. With async commit, this can match several transactions.
     Either(u64),
     /// Both, written `COMMIT_TS-START_TS`.
     Both(RecordId),
@@ -24,7 +24,7 @@ impl TransactionId {
         }
     }
 
-    /// The ids that name a transaction.
+    /// All IDs that match a transaction.
     #[doc(hidden)]
     pub fn all_of(record: RecordId) -> [Self; 3] {
         [

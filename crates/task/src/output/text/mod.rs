@@ -15,14 +15,14 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::output::masks::EventMask;
 
-/// The form in which events are written.
+/// The output format for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Human-readable text in the original's format.
+    /// Human-readable text in the Go implementation's format.
     Print,
     /// SQL in the given dialect.
     Sql(SqlDialect),
-    /// Lines with one JSON object each.
+    /// JSON Lines: one object per line.
     Json,
     /// CSV with one line for each changed column.
     Csv,
@@ -94,17 +94,17 @@ impl TextWriter {
         Ok(())
     }
 
-    /// Writes a line as it is. The caller applies the masks.
+    /// Writes a line verbatim. The caller must apply the masks.
     pub fn write_line(&mut self, text: &str) -> Result<(), Error> {
         writeln!(self.out, "{text}").map_err(|source| self.output_error(source))
     }
 
-    /// Writes what is still in the buffer.
+    /// Flushes the buffer.
     pub fn flush(&mut self) -> Result<(), Error> {
         self.out.flush().map_err(|source| self.output_error(source))
     }
 
-    /// Ends the last transaction, and writes what is still in the buffer.
+    /// Ends the last transaction, and flushes the buffer.
     pub fn finish(&mut self) -> Result<(), Error> {
         let result = end_transaction(&mut self.out, &mut self.open_transaction)
             .and_then(|()| self.out.flush());

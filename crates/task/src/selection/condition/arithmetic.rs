@@ -1,4 +1,4 @@
-//! Calculates with the operands of a condition: exactly, unless one is a FLOAT or a DOUBLE.
+//! Arithmetic in conditions, which is exact unless an operand is a FLOAT or a DOUBLE.
 
 use binlog_catalog::{ColumnType, tp};
 

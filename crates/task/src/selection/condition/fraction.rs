@@ -1,4 +1,4 @@
-//! An exact number of any size.
+//! An exact, arbitrary-precision number.
 
 use std::cmp::Ordering;
 

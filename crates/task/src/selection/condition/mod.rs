@@ -46,7 +46,7 @@ pub enum ConditionError {
         /// What is wrong.
         why: String,
     },
-    /// A table lacks a column that the condition names.
+    /// The condition refers to a column that a table does not have.
     #[error("the condition names column {column}, which table {table} does not have")]
     NoColumn {
         /// The table.
@@ -54,7 +54,7 @@ pub enum ConditionError {
         /// The column.
         column: String,
     },
-    /// The condition calculates with a column of another type.
+    /// The condition does arithmetic on a non-numeric column.
     #[error("the condition calculates with column {column} of table {table}, which is no number")]
     NoNumber {
         /// The table.

@@ -1,4 +1,4 @@
-//! Parses one side of a comparison: a column, a literal or a calculation.
+//! Parses one side of a comparison: a column, a literal or an arithmetic expression.
 
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
