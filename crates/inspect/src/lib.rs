@@ -1,15 +1,18 @@
-//! Shows what the binlogs have. Nothing here changes a database.
+//! Read-only commands for inspecting binlogs. Nothing in this crate modifies a database.
 //!
 //! This crate is internal: its items may change in any release. The items that `binlog_reparo`
 //! re-exports are stable.
 //!
-//! - [`look()`]: the changes of rows.
-//! - [`activity()`]: what changed when, and what looks like an accident.
-//! - [`diff()`]: how rows differ between two moments.
-//! - [`window()`]: what can be restored.
+//! Before undoing a mistake or restoring, a user has to find out what happened, when, and what is
+//! recoverable. Each command answers one of these questions, for both reparo and the console:
 //!
-//! `change_output` writes the changes of a look or a diff. [`OwnUndos`] tells the transactions of
-//! undos from the transactions of the application.
+//! - [`look()`] shows individual row changes.
+//! - [`activity()`] shows what changed when, and what looks like an accident.
+//! - [`diff()`] shows how rows differ between two points in time.
+//! - [`window()`] shows the recovery window.
+//!
+//! `change_output` writes the output of `look` and `diff`. [`OwnUndos`] distinguishes reparo's undo
+//! transactions from the application's transactions.
 
 mod activity;
 mod change_output;

@@ -1,4 +1,4 @@
-//! `reparo look`: shows the changes of rows in commit order, for example the history of one row.
+//! `reparo look`: shows row changes in commit order, for example the history of one row.
 
 use std::path::PathBuf;
 
@@ -61,9 +61,9 @@ pub struct LookSettings {
     pub range: RangeSettings,
     /// The output format.
     pub format: ChangeFormat,
-    /// A new file; empty: stdout. For Parquet: a directory or a URL.
+    /// The output file to create, or empty for stdout. For Parquet, a directory or a URL.
     pub output_path: PathBuf,
-    /// Show only these transactions, by their start_ts or commit_ts. Empty: all.
+    /// Show only these transactions, by their start_ts or commit_ts. If empty, all are shown.
     pub transactions: Vec<TransactionId>,
     /// Show only changes of rows for which this is true.
     pub condition: Option<Condition>,

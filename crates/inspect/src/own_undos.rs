@@ -1,6 +1,6 @@
-//! Recognises the transactions of an undo by their mark: their change of the undo table.
+//! Recognizes the transactions of an undo by their marker, which is a write to the undo table.
 //!
-//! Read with a filter from [`TableFilter::with_undo_marks`]. Only then is the mark in the first
+//! Read with a filter from [`TableFilter::with_undo_marks`]. Only then is the marker in the first
 //! chunk of its transaction.
 
 use std::borrow::Cow;
@@ -10,7 +10,7 @@ use binlog_catalog::{Event, SchemaChange, TableFilter, Transaction};
 use binlog_pull::filter_event;
 use binlog_types::RecordId;
 
-/// Tells which events of a stream belong to an undo, and takes the marks out of them.
+/// Identifies the events in a stream that belong to an undo, and strips their markers.
 #[derive(Debug)]
 pub struct OwnUndos {
     tables: TableFilter,
@@ -27,12 +27,12 @@ pub struct SeenEvent<'a> {
 }
 
 impl OwnUndos {
-    /// `tables` is the user's filter, without the marks.
+    /// `tables` is the user's filter, without the markers.
     pub fn new(tables: TableFilter) -> Self {
         OwnUndos { tables, last_marked: None }
     }
 
-    /// Call this for each event, in order. Returns `None` if the event concerns only the marks.
+    /// Call this for each event, in order. Returns `None` if the event contains only markers.
     pub fn classify<'a>(&mut self, event: &'a Event) -> Option<SeenEvent<'a>> {
         match event {
             Event::Transaction(txn) => self.classify_transaction(event, txn),

@@ -44,7 +44,7 @@ fn is_value(token: &Token<'_>) -> bool {
         || ["TRUE", "FALSE", "NULL"].iter().any(|word| token.is_word(word))
 }
 
-/// Hides the values of a statement that seems to name a password or a token.
+/// Redacts the values in a statement that appears to mention a password or a token.
 pub fn without_secrets(statement: &str) -> String {
     let mut words = statement.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
     if words.any(looks_like_a_secret) { without_values(statement) } else { statement.to_owned() }

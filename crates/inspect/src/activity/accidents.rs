@@ -1,4 +1,4 @@
-//! The accidents in `reparo activity`: finds out which are undone, and describes them.
+//! Describes the accidents in `reparo activity`, and determines which have already been undone.
 
 use std::fmt;
 

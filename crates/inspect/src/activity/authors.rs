@@ -1,7 +1,9 @@
-//! Finds out who ran a transaction. Binlogs have neither user nor statement, but TiDB's slow log
-//! has both, with the start_ts: <https://docs.pingcap.com/tidb/stable/identify-slow-queries/>.
+//! Attributes a transaction to a user. Binlogs record neither the user nor the statement, but
+//! TiDB's slow log records both, along with the start_ts:
+//! <https://docs.pingcap.com/tidb/stable/identify-slow-queries/>.
 //!
-//! Only an equal start_ts is proof. Whatever else might help is left to the user, as a query.
+//! Only an exact start_ts match is conclusive. For weaker evidence, the report suggests queries
+//! that the user can run.
 
 use std::time::Duration;
 
@@ -25,11 +27,12 @@ const NOT_LOGGED: &str = "the slow log has no entry. It keeps only slow statemen
 /// Who ran a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Authorship {
-    /// The slow log has these statements of it. It may have had other, faster ones.
+    /// The transaction's statements in the slow log. It may also have run faster ones that were not
+    /// logged.
     Logged(Vec<LoggedStatement>),
-    /// Nothing proves who ran it.
+    /// The transaction could not be attributed.
     Unknown {
-        /// Why not.
+        /// The reason.
         reason: String,
         /// The queries for TiDB's slow log and for its statement summary.
         queries: Vec<String>,
@@ -43,13 +46,13 @@ pub struct LoggedStatement {
     pub user: String,
     /// Where the client connected from.
     pub host: String,
-    /// The text on one line. If there are masks, it has no values.
+    /// The statement on one line, with its values redacted if any masks are set.
     pub statement: String,
     /// The transaction.
     pub start_ts: StartTs,
 }
 
-/// Looks a transaction up in the slow log of `context.live`.
+/// Looks up a transaction in the slow log of `context.live`.
 pub async fn who_ran(record: RecordId, context: &Context) -> Authorship {
     let search = Search { records: vec![record], table: None, is_ddl: false };
     SlowLog::new(context).find(&search).await

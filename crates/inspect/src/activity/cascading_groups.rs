@@ -1,5 +1,5 @@
-//! The command for a group of updates that cascade. `-changed` would select only the parents, and
-//! leave their children as orphans. So the command names the group's transactions.
+//! The undo command for a group of cascading updates. `-changed` would select only the parent rows
+//! and orphan their children, so the command lists the group's transactions instead.
 
 use binlog_task::advice::flashback::full_name;
 use binlog_task::advice::shell::{Subcommand, Target, shell_command};
@@ -46,7 +46,8 @@ impl Activity {
     }
 
     /// Returns the full names of the tables, and the transactions, that an undo of `group` must
-    /// select. `None`: it is no part of a cascade, or its transactions are too many to name.
+    /// select. Returns `None` if the group is not part of a cascade, or has too many transactions
+    /// to list.
     #[doc(hidden)]
     pub fn cascade_of(&self, group: &UpdateGroup) -> Option<(Vec<String>, Vec<RecordId>)> {
         let group = self.cause_of(group).unwrap_or(group);

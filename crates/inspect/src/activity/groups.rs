@@ -35,7 +35,7 @@ const MAX_NAMED: usize = 3000;
 /// The most transactions that all groups remember, of 16 bytes each.
 const MAX_REMEMBERED: usize = 1 << 20;
 
-/// The updates of one table that change the same columns. The updates of reparo do not count.
+/// The updates of one table that change the same columns. Reparo's own updates are excluded.
 #[derive(Clone, Debug)]
 pub struct UpdateGroup {
     /// The table, as `db.table`.
@@ -54,7 +54,7 @@ pub struct UpdateGroup {
     pub last: CommitTs,
     /// The first update on one line, without the values of masked columns.
     pub example: String,
-    /// Whether the group began inside the range, as far as the other updates of the table tell.
+    /// Whether the group first appeared within the range, judging by the table's other updates.
     pub is_new: bool,
     /// Whether the rows have their old values again.
     pub undone: Undone,

@@ -1,11 +1,12 @@
 //! `reparo activity`: helps users find out when a mistake happened. Counts changed rows by table
-//! and time. Also lists DROP and TRUNCATE statements, and the largest and longest transactions.
+//! and time interval, and lists DROP and TRUNCATE statements and the largest and longest
+//! transactions.
 //!
-//! `reading` decides what the pumps count.
-//! `counting` fills the `report` with the rows of each `interval`, and `accidents` finds out which
-//! mistakes are already undone. `groups` sorts updates by their changed columns. `remedies` gives
-//! each open mistake one of the `undo_commands`, and `authors` finds out who made it. `printing`
-//! and `chart` show the report.
+//! `reading` decides which counting is pushed down to the pumps. `counting` fills the `report` with
+//! the row counts of each `interval`, and `accidents` determines which mistakes have already been
+//! undone. `groups` groups updates by their changed columns. `remedies` assigns one of the
+//! `undo_commands` to each unresolved mistake, and `authors` looks up who made it. `printing` and
+//! `chart` render the report.
 
 pub(crate) mod accidents;
 mod authors;

@@ -1,4 +1,5 @@
-//! Lets the pumps count a range, and reads it where counts are not enough.
+//! Pushes the counting of a range down to the pumps, and reads the binlogs where counts are not
+//! enough.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Decides which mistakes are still open, and gives each the one command that takes it back.
+//! Determines which mistakes are still unresolved, and suggests a single undo command for each.
 
 use binlog_accidents::{Accident, AccidentKind, Undone};
 use binlog_task::Context;
@@ -22,7 +22,8 @@ pub(super) struct Remedy {
 }
 
 impl Activity {
-    /// Returns the command that takes `accident` back. The accidents of a transaction share it.
+    /// Returns the command that undoes `accident`. All accidents in a transaction share one
+    /// command.
     #[doc(hidden)]
     pub fn command_for(&self, accident: &Accident) -> Option<String> {
         // The command for an update undoes the transaction's deletes as well.
@@ -36,7 +37,7 @@ impl Activity {
         undo_commands::for_accident(&self.flags_with_cascades(accident.record.commit_ts), accident)
     }
 
-    /// Returns the command that takes the updates of `group` back.
+    /// Returns the command that undoes the updates of `group`.
     #[doc(hidden)]
     pub fn command_for_group(&self, group: &UpdateGroup) -> Option<String> {
         let UpdateGroup { table_flag, columns, first, last, .. } = group;
@@ -60,7 +61,7 @@ impl Activity {
         self.cascades.tables_beyond_at(&self.filter, commit_ts)
     }
 
-    /// Returns who ran `accident`. Only the newest open mistakes are looked up.
+    /// Returns who ran `accident`. Only the newest unresolved mistakes are looked up.
     #[doc(hidden)]
     pub fn author_of(&self, accident: &Accident) -> Option<&Authorship> {
         self.authors.get(&[accident.record][..])

@@ -14,18 +14,18 @@ pub struct ActivitySettings {
     pub interval: Duration,
     /// How many tables and transactions are shown.
     pub top: usize,
-    /// A new file for the histogram of all tables. Empty: none.
+    /// A new file for the histogram of all tables. If empty, none is written.
     pub csv_path: PathBuf,
-    /// A new file for a chart of the tables with the most changes. Empty: none.
+    /// A new file for a chart of the tables with the most changes. If empty, none is written.
     pub svg_path: PathBuf,
 }
 
-/// Beyond these limits, `activity` gives a coarser answer, and says so.
+/// Limits beyond which `activity` reports a coarser result, and notes that it did.
 #[derive(Clone, Copy, Debug)]
 pub struct ActivityLimits {
-    /// The binlogs that it reads although the pumps could count them.
+    /// The maximum number of bytes of binlogs to read when the pumps could count them instead.
     pub max_read_bytes: u64,
-    /// The bars of all tables together. With more, the intervals get longer.
+    /// The maximum number of bars across all tables. Beyond it, the intervals are lengthened.
     pub max_bars: usize,
 }
 

@@ -1,4 +1,4 @@
-//! The commands that the report suggests for taking changes back.
+//! The undo commands that the report suggests.
 
 use std::fmt::Display;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

@@ -15,14 +15,14 @@ use binlog_types::Range;
 
 pub(crate) use self::writer::{ChangeWriter, Rows};
 
-/// The form in which `look` and `diff` write changes.
+/// The output format of `look` and `diff`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeFormat {
-    /// Text for people, two lines for each change.
+    /// Human-readable text, with two lines per change.
     Description,
     /// SQL, JSON or CSV.
     Text(Format),
-    /// Parquet files, with a folder for each table.
+    /// Parquet files, with a directory for each table.
     Parquet,
 }
 

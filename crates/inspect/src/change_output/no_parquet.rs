@@ -1,4 +1,4 @@
-//! Takes the place of `parquet.rs` in a build without the feature `parquet`.
+//! A stub that replaces `parquet.rs` in builds without the `parquet` feature.
 
 use std::path::Path;
 

@@ -32,7 +32,7 @@ pub struct DiffSettings {
     pub range: RangeSettings,
     /// The output format.
     pub format: ChangeFormat,
-    /// A new file; empty: stdout. For Parquet: a directory or a URL.
+    /// The output file to create, or empty for stdout. For Parquet, a directory or a URL.
     pub output_path: PathBuf,
     /// Memory for rows.
     pub memory: MemoryLimits,
@@ -45,7 +45,7 @@ pub struct DiffReport {
     pub summary: Summary,
     /// The counts of differing rows, keyed by the table's name at the end of the range.
     pub tables: BTreeMap<String, RowCounts>,
-    /// The number of rows whose changes cancel out: they got their initial values back, or were
+    /// The number of rows whose changes cancel out: they returned to their initial values, or were
     /// inserted and then deleted.
     pub equal_rows: u64,
     /// Tables that lost rows through a DDL. No binlog contains those rows.

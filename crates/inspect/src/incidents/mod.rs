@@ -23,7 +23,7 @@ const SMALL_RANGE_BYTES: u64 = 256 << 20;
 /// How far back a search goes by default.
 pub const SEARCH_MILLIS: u64 = 86_400_000;
 
-/// Where a search must begin to find an incident of `range` again.
+/// Returns the position at which a search must start to find `incident` of `range` again.
 pub fn search_start(incident: &Incident, range: Range) -> CommitTs {
     range.after.max(incident.first().ts().minus_millis(SEARCH_MILLIS).into())
 }
@@ -31,20 +31,20 @@ pub fn search_start(incident: &Incident, range: Range) -> CommitTs {
 /// The result of [`search`].
 #[derive(Debug)]
 pub struct Search {
-    /// It has seen all members of each incident.
+    /// The incident finder, which has seen all members of each incident.
     pub finder: Finder,
     /// The gaps that were found while reading.
     pub gaps: Vec<SourceGap>,
     /// When each table of the range was last created.
     pub created: HashMap<QualifiedName, CommitTs>,
-    /// How many transactions the pumps have only counted.
+    /// The number of transactions that the pumps counted without sending them.
     pub counted_transactions: u64,
-    /// What the last pass has read and skipped.
+    /// The bytes that the last pass read and skipped.
     pub bytes: ReadBytes,
 }
 
-/// Lets the pumps count the range, and then reads the minutes that stand out. The filter of `range`
-/// must let the marks of undos through. `table_rows` has the sizes of the tables.
+/// Has the pumps count the range, and then reads the minutes with unusual activity. The filter of
+/// `range` must pass undo markers. `table_rows` holds the row count of each table.
 ///
 /// # Errors
 /// If the range cannot be read.

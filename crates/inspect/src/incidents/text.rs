@@ -16,7 +16,7 @@ const MAX_DETAILS: usize = 6;
 const MAX_CHARS: usize = 200;
 const MAX_NAMED_TABLES: usize = 3;
 
-/// Says when the incident began, how many members it has, and which tables it concerns.
+/// Returns a title with the incident's start time, its number of members, and the affected tables.
 pub fn title(incident: &Incident) -> String {
     let state = match incident.undone {
         Undone::No => "",
@@ -68,20 +68,20 @@ pub fn details(incident: &Incident, masks: &Masks) -> Vec<String> {
     lines.iter().map(|line| one_line(line, MAX_CHARS)).collect()
 }
 
-/// Shows a change on one line, without what looks like a password or a token.
+/// Formats a change on one line, hiding values that look like passwords or tokens.
 pub fn sample_text(change: &RowChange, masks: &Masks) -> String {
     let masks = &masks.with_secrets();
     one_line(&format!("{} {}", change_text(change, masks), values_text(change, masks)), MAX_CHARS)
 }
 
-/// Counts the changed rows on one line.
+/// Summarizes the changed row counts on one line.
 pub fn summary_of(run: &Run) -> String {
     let mut parts = Vec::from_iter(run.rows.iter().map(|(effect, rows)| rows_text(effect, *rows)));
     shorten(&mut parts, MAX_NAMED_TABLES + 1);
     one_line(&parts.join("; "), 2 * MAX_CHARS)
 }
 
-/// Says that a table may have lost changes, and where to read on.
+/// Returns a warning that a table was replaced by a possibly stale copy, with a link to the manual.
 pub fn warning_of_swap(StaleSwap { table, copy, commit_ts }: &StaleSwap) -> String {
     format!(
         "WARNING: {copy} has replaced {table} at {} (commit_ts {commit_ts}), and may lack its \

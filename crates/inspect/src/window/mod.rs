@@ -1,5 +1,5 @@
-//! `reparo window`: shows what can be restored. Lists each pump's binlogs and gaps, and how far
-//! each full backup can be rolled forward.
+//! `reparo window`: shows the recovery window. Lists each pump's binlogs and gaps, and how far each
+//! full backup can be rolled forward.
 //!
 //! This file reads the pumps and the backups. `suspects` looks for imports between them. `report`
 //! formats the result as text or JSON.
@@ -30,7 +30,7 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
     Ok(window)
 }
 
-/// Like [`window`], but reads no binlogs, and so does not know of imports.
+/// Like [`window`], but reads no binlogs, and so does not detect imports.
 ///
 /// # Errors
 /// As [`window`].

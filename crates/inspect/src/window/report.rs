@@ -25,7 +25,7 @@ pub(super) const FLAGS_A_TABLE: &str = "a later restore would flag ";
 /// The start of the note for binlogs that could not be searched for imports.
 pub(super) const NOT_CHECKED: &str = "note: cannot look for imports: ";
 
-/// What can be restored.
+/// The recovery window: the points in time that can be restored.
 #[derive(Clone, Debug)]
 pub struct Window {
     /// The flags that name the source.
@@ -38,20 +38,21 @@ pub struct Window {
     pub newest: CommitTs,
     /// Notes on whether the sources are complete.
     pub notes: Vec<String>,
-    /// The backups, the oldest first.
+    /// The backups, oldest first.
     pub backups: Vec<BackupWindow>,
     /// Whether the user named backups.
     pub names_backups: bool,
 }
 
-/// A backup, and the moments that can be restored on top of it.
+/// A backup, and the points in time that can be restored from it.
 #[derive(Clone, Debug)]
 pub struct BackupWindow {
     /// The path of the backup.
     pub path: PathBuf,
     /// The backup's metadata, or `None` if it cannot be read.
     pub backup: Option<Backup>,
-    /// Any moment in this range can be restored. None: the binlogs cannot roll this backup forward.
+    /// Any point in this range can be restored. `None` if the binlogs cannot roll this backup
+    /// forward.
     pub range: Option<Range>,
     /// Why `range` is missing, or ends early.
     pub problem: Option<String>,
@@ -84,7 +85,7 @@ impl Window {
         }
     }
 
-    /// The result in a sentence.
+    /// A one-sentence summary of the result.
     pub fn verdict(&self) -> &'static str {
         let has_note = |start| self.notes.iter().any(|note| note.starts_with(start));
         match (self.has_recent_range(), self.names_backups) {

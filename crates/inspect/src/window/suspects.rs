@@ -1,5 +1,5 @@
-//! Finds the tables that a restore would flag, because an import or an accepted gap lies between
-//! its backup and its end.
+//! Finds the tables that a restore would flag as suspect, because an import or an accepted gap lies
+//! between its backup and its end.
 
 use binlog_catalog::TableFilter;
 use binlog_range::RangeFeed;
