@@ -1,13 +1,13 @@
-//! Decides who may see the console.
+//! Access control for the console.
 //!
-//! Other users of the machine and every web page in the browser can send requests to localhost. So
-//! a request needs:
+//! Other users of the machine, and any web page open in the browser, can send requests to
+//! localhost. A request must therefore have:
 //!
-//! - a Host that names this machine. Otherwise a web page could point its own name here (DNS
-//!   rebinding);
-//! - no Origin but the console's own;
-//! - the cookie of the session. The first request with the printed token gets it, and then the
-//!   token is invalid.
+//! - a Host header that names this machine. Otherwise a web page could point its own host name here
+//!   (DNS rebinding);
+//! - no Origin header other than the console's own;
+//! - the session cookie. It is issued to the first request that presents the printed token, which
+//!   invalidates the token.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Who ran a transaction: its entries in TiDB's slow log, or else the queries that may tell.
+//! Shows who ran a transaction: its entries in TiDB's slow log, or else queries that may help find
+//! out.
 
 use binlog_inspect::{Authorship, LoggedStatement};
 use maud::{Markup, html};

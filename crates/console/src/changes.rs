@@ -1,4 +1,5 @@
-//! Shows changes of rows in a table: a line for each change, with old and new values side by side.
+//! Renders row changes as a table, with one line per change and the old and new values side by
+//! side.
 
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Column, Row, RowChange, Transaction, Value};

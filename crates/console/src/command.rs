@@ -1,4 +1,4 @@
-//! The request of a page: runs it, and writes it as a command for a shell.
+//! Runs a page's request, and formats it as the equivalent shell command.
 
 use std::path::Path;
 

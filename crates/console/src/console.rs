@@ -1,4 +1,4 @@
-//! The state that all pages share, and their frame.
+//! The state and the layout that all pages share.
 
 use std::sync::Arc;
 

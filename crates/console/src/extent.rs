@@ -1,4 +1,4 @@
-//! The range that the source has, and that can be read without waiting.
+//! The range that the source holds and that can be read without waiting.
 
 use std::time::Duration;
 

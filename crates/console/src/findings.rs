@@ -1,5 +1,5 @@
-//! What stands out in a range: incidents, new groups of updates, peaks of many small transactions,
-//! and the largest delete.
+//! The anomalies in a range: incidents, new update groups, bursts of small transactions, and the
+//! largest delete.
 
 use binlog_accidents::incidents::Incident;
 use binlog_accidents::{Accident, AccidentKind, Undone};

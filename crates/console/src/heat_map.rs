@@ -1,4 +1,4 @@
-//! The heat map: a line for each table, a column for each interval.
+//! The heat map, with one row per table and one column per interval.
 
 use binlog_inspect::Activity;
 use binlog_task::reading::counts::RowCounts;

@@ -1,4 +1,4 @@
-//! The parts of the card of an incident.
+//! The components of an incident's card.
 
 use binlog_accidents::deletes_data;
 use binlog_accidents::incidents::{Incident, Verb};

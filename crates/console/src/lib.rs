@@ -1,22 +1,23 @@
-//! `binlogctl console`: web pages that find an accident and take it back.
+//! `binlogctl console`: a web UI for finding an accident and preparing its undo.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! The console reads no binlogs itself. A page turns its address into a request, runs it
-//! as reparo would, and shows the result. It writes to no database.
+//! The console has no binlog reader of its own. Each page converts its URL into a request, runs it
+//! through the same tasks as reparo, and renders the result. The console never writes to a
+//! database; it shows the command that would.
 //!
-//! - [`health`]: the checks of `binlogctl doctor`, which the page Now shows, too.
+//! - [`health`]: the checks of `binlogctl doctor`, which also appear on the "Now" page.
 //! - `routes`: all pages. Start here.
-//! - `access`: who may see them.
+//! - `access`: access control.
 //! - `console`: the state that all pages share.
-//! - `scope`, `command`: from an address to a request, and to its command for a shell.
-//! - `query`: runs a command with progress, and stops it when the browser leaves.
+//! - `scope`, `command`: convert a URL to a request, and the request to a shell command.
+//! - `query`: runs a command with progress reporting, and cancels it when the browser disconnects.
 //! - `now`, `when`, `transactions`, `transaction`, `row`, `rescue`, `undo`, `window`: one page
 //!   each.
-//! - `script`: the download of an undo.
+//! - `script`: downloads an undo as a SQL script.
 //! - `extent`: the range that a page can read without waiting.
 //! - `axis`, `heat_map`, `peaks`, `findings`, `incident`, `groups`, `author`, `changes`, `parts`,
-//!   `text`: pieces of the pages.
+//!   `text`: page components.
 //! - `settings`, `process`: the command line and the server process.
 
 mod access;

@@ -1,4 +1,5 @@
-//! The page Now: whether one could restore, what the doctor finds, and the flow of the changes.
+//! The "Now" page: whether a restore is possible, the health check findings, and the replication
+//! topology.
 //!
 //! `samples` caches the doctor's view of the cluster. `summary` renders the verdict and the
 //! findings, and `flow` a card for each node. Without a registry, `source` describes the binlogs

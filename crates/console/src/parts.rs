@@ -1,4 +1,4 @@
-//! Parts that several pages use: notices, commands and the fields of forms.
+//! Components that several pages share: notices, commands and form fields.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,5 +1,5 @@
-//! Runs the query of a page: only a few at once, with progress, and no longer than the browser
-//! waits.
+//! Runs a page's query with limited concurrency and progress reporting, and cancels it when the
+//! browser disconnects.
 
 use std::convert::Infallible;
 use std::sync::Arc;

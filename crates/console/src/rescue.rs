@@ -1,4 +1,4 @@
-//! The page Rescue: the list of `reparo rescue`, and the plan for one of its entries.
+//! The "Rescue" page: the incident list of `reparo rescue`, and the plan for one of its entries.
 
 mod groups;
 

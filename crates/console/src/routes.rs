@@ -1,4 +1,4 @@
-//! The addresses of all pages.
+//! The URL routes of all pages.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The page This row: all versions of a row, the newest first (`reparo look -key`).
+//! The "This row" page: all versions of a row, newest first (`reparo look -key`).
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The page Take it back: what an undo does, what it cannot do, and how to run it (`reparo undo`).
+//! The undo page ("Take it back"): what an undo does, what it cannot do, and how to run it (`reparo
+//! undo`).
 //!
 //! `cascades` and `ddl` show the parts of an accident that need another undo.
 

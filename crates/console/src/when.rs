@@ -1,4 +1,4 @@
-//! The page When: what stands out, and the changes of each table over time (`reparo activity`).
+//! The "When" page: anomalies, and each table's changes over time (`reparo activity`).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The page How far back: binlogs, gaps and backups on one time line (`reparo window`).
+//! The "How far back" page: binlogs, gaps and backups on one timeline (`reparo window`).
 
 use std::sync::Arc;
 use std::time::Duration;

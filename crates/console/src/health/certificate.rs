@@ -1,4 +1,4 @@
-//! Finds out when certificates expire.
+//! Determines when certificates expire.
 
 use binlog_types::Ts;
 use tokio_rustls::rustls::pki_types::CertificateDer;

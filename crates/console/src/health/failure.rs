@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// The kind of the failure. It determines the advice.
+    /// The kind of failure, which determines the hint.
     pub cause: Cause,
     /// What happened.
     pub message: String,
@@ -22,17 +22,18 @@ pub enum Cause {
     Unreachable,
     /// The server did not answer before the deadline.
     TimedOut,
-    /// The server speaks TLS, and we do not.
+    /// The server uses TLS, but this client does not.
     NeedsTls,
-    /// We speak TLS, and the server does not.
+    /// This client uses TLS, but the server does not.
     HasNoTls,
     /// The server's certificate has expired, or is not valid yet.
     Expired,
-    /// Another authority has signed the server's certificate, or it is for another name.
+    /// The server's certificate is signed by an untrusted CA, or is for a different name.
     Untrusted,
-    /// The server ended a TLS connection without an answer. It probably refuses our certificate.
+    /// The server closed a TLS connection without responding, probably because it rejects our
+    /// certificate.
     NotAdmitted,
-    /// Anything else, for example an answer that makes no sense.
+    /// Any other failure, such as a malformed response.
     Other,
 }
 

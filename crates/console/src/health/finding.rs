@@ -1,4 +1,4 @@
-//! What the doctor has found, and what to do about it.
+//! The findings of the health checks, and their remedies.
 
 use std::fmt;
 
@@ -8,11 +8,11 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Good to know. Nothing is broken.
+    /// Informational. Nothing is broken.
     Note,
-    /// Somebody should look at it soon.
+    /// Needs attention soon.
     Warning,
-    /// Changes are lost, or are not recorded or replicated. Somebody must act now.
+    /// Changes are being lost, or are not being recorded or replicated. Needs immediate action.
     Problem,
 }
 
@@ -26,18 +26,18 @@ impl fmt::Display for Severity {
     }
 }
 
-/// Something that is not as it should be.
+/// An issue found by a health check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// How urgent it is.
     pub severity: Severity,
     /// The name of the check, for scripts. `docs/reference/monitoring.md` lists all.
     pub check: &'static str,
-    /// What it is about, for example `pump p1`.
+    /// The affected component, for example `pump p1`.
     pub subject: String,
-    /// What is wrong, in whole sentences. A list of tables has a line for each.
+    /// What is wrong, in complete sentences. A list of tables has one line per table.
     pub text: String,
-    /// What to do, in whole sentences. Commands are between backticks.
+    /// The remedy, in complete sentences. Commands are enclosed in backticks.
     pub advice: String,
 }
 

@@ -31,7 +31,7 @@ pub struct HttpClient {
     pub token: Option<String>,
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Clone, Debug)]
 pub struct Reply {
     /// The status code.

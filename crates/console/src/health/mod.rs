@@ -1,11 +1,12 @@
-//! The health checks of a cluster, for `binlogctl doctor` and the console.
+//! Cluster health checks, for `binlogctl doctor` and the console. Collecting the state is separate
+//! from evaluating it, so the checks themselves do no I/O.
 //!
-//! - [`Doctor`]: asks PD, TiDB, the pumps and the drainers. It changes nothing, and never fails as
-//!   a whole.
-//! - [`State`]: their answers, and a [`Failure`] for each answer that is missing.
-//! - [`Report`]: the [`Finding`]s, and whether one could [`Restore`] now. It depends only on the
-//!   state.
-//! - [`HttpClient`]: sends a request to a node.
+//! - [`Doctor`] queries PD, TiDB, the pumps and the drainers. It modifies nothing, and never fails
+//!   as a whole.
+//! - [`State`] holds their responses, and a [`Failure`] for each missing one.
+//! - [`Report`] holds the [`Finding`]s, and whether a [`Restore`] is currently possible. It is a
+//!   pure function of the state.
+//! - [`HttpClient`] sends a request to a node.
 
 mod ask;
 mod certificate;

@@ -1,4 +1,4 @@
-//! The doctor's result, as text for people and as JSON for scripts.
+//! The result of the health checks, as human-readable text and as JSON.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -12,14 +12,14 @@ use crate::health::restore::Restore;
 use crate::health::state::State;
 use crate::health::words::counted;
 
-/// The findings about a cluster, and whether one could restore now.
+/// The findings for a cluster, and whether a restore is currently possible.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// When the cluster was asked.
+    /// When the cluster was queried.
     pub time: Ts,
-    /// Whether one could restore now.
+    /// Whether a restore is currently possible.
     pub restore: Restore,
-    /// The findings, the most urgent one first.
+    /// The findings, most urgent first.
     pub findings: Vec<Finding>,
     tidb_count: usize,
     pump_count: usize,
@@ -42,8 +42,8 @@ impl Report {
         }
     }
 
-    /// The exit code, as monitoring plugins use it: 0 if all is well, 1 for warnings, 2 for
-    /// problems.
+    /// The exit code, following the convention of monitoring plugins: 0 if healthy, 1 for warnings,
+    /// 2 for problems.
     pub fn exit_code(&self) -> u8 {
         match self.findings.iter().map(|finding| finding.severity).max() {
             None | Some(Severity::Note) => 0,

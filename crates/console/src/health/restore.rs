@@ -16,13 +16,13 @@ use crate::health::words::{duration_text, first_few, time_text};
 /// A watermark that is older than this does not advance as it should.
 pub(crate) const MAX_WATERMARK_AGE: Duration = Duration::from_secs(60);
 
-/// Whether one could restore now.
+/// Whether a restore is currently possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
-    /// Yes, up to the last seconds.
+    /// Yes, up to the last few seconds.
     Yes,
-    /// Some moments cannot be restored, or some changes are missing.
+    /// Some points in time cannot be restored, or some changes are missing.
     Partly,
     /// No.
     No,
@@ -42,20 +42,20 @@ impl Verdict {
     }
 }
 
-/// Whether one could restore now, and why. It is only about binlogs: a restore also needs a full
-/// backup from the range.
+/// Whether a restore is currently possible, and why. This considers only the binlogs; a restore
+/// also needs a full backup taken within the range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// The short answer.
     pub verdict: Verdict,
-    /// The reason, in whole sentences.
+    /// The reason, in complete sentences.
     pub text: String,
-    /// The newest range in which no binlog is missing. A start of 0 means: not known.
+    /// The newest range in which no binlog is missing. A start of 0 means unknown.
     pub range: Option<Range>,
 }
 
 impl Restore {
-    /// Judges a source that does not grow, such as a directory or an archive.
+    /// Evaluates a static source, such as a directory or an archive.
     pub fn of_source(restorable: &Restorable) -> Self {
         let Some((newest, older)) = restorable.ranges.split_last() else {
             return Self::without_range(

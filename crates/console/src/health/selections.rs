@@ -1,4 +1,4 @@
-//! Decides whether capturing pumps can stand in for each other.
+//! Determines whether pumps in capture mode are redundant, so that others can replace one.
 
 use binlog_catalog::internals::{Coverage, Held};
 use binlog_catalog::{CapturedTables, TableList};

@@ -1,4 +1,4 @@
-//! What the parts of a cluster have answered.
+//! The responses collected from the components of a cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,21 +17,21 @@ use crate::health::failure::Failure;
 /// TiDB has no binlogs from this release on.
 const FIRST_WITHOUT_BINLOG: (u32, u32) = (8, 4);
 
-/// The state of a cluster at one moment.
+/// A snapshot of the state of a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    /// When the nodes were asked, by the oracle's clock. If the oracle does not answer, by this
-    /// machine's clock.
+    /// When the nodes were queried, according to the timestamp oracle, or to the local clock if the
+    /// oracle did not respond.
     pub now: Ts,
-    /// The answer of the oracle.
+    /// The response of the timestamp oracle.
     pub oracle: Answer<ClusterTime>,
-    /// The members of PD that the user has named. Empty for an embedded cluster.
+    /// The PD members that the user specified. Empty for an embedded cluster.
     pub pd: Vec<Server<()>>,
-    /// Why the registry cannot be read. Then no nodes are known.
+    /// Why the registry could not be read, in which case no nodes are known.
     pub registry_failure: Option<Failure>,
     /// The keys of the unreadable entries in the registry, and what is wrong with them.
     pub invalid_entries: Vec<(String, String)>,
-    /// The last hold, which may have ended.
+    /// The most recent GC hold, which may have ended.
     pub hold: Option<Hold>,
     /// This program's own certificate files, and when each expires.
     pub certificate_files: Vec<(String, Ts)>,
@@ -41,13 +41,13 @@ pub struct State {
     pub pumps: Vec<Node<Pump>>,
     /// The drainers that are not offline.
     pub drainers: Vec<Node<Drainer>>,
-    /// The ranges that reparo could restore. `NotAsked` if pumps that reparo needs did not answer.
+    /// The ranges that reparo could restore. `NotAsked` if pumps that reparo needs did not respond.
     pub restorable: Answer<Restorable>,
     /// The cluster's tables.
     pub tables: ExistingTables,
     /// The flags with which binlogctl and reparo reach this cluster, quoted for a shell.
     pub cluster_flags: String,
-    /// The file with the token that drainers want for an order. Empty: none is given.
+    /// The file with the token that drainers require for admin requests. Empty if none was given.
     pub token_file: String,
 }
 
@@ -77,14 +77,14 @@ impl State {
         !self.pumps.is_empty() && self.pumps.iter().all(|pump| pump.entry.captures())
     }
 
-    /// How long it takes until GC may delete the binlogs after a drainer's checkpoint. None: no
-    /// pump names a limit.
+    /// The time until GC may delete the binlogs after a drainer's checkpoint, or `None` if no pump
+    /// reports a limit.
     pub fn time_until_gc(&self, checkpoint: CommitTs) -> Option<Duration> {
         let limit = self.answering_pumps().filter_map(|(_, pump)| pump.retention_limit).min()?;
         Some(limit.saturating_sub(self.age(checkpoint.ts())))
     }
 
-    /// The pumps that have answered.
+    /// The pumps that responded.
     pub fn answering_pumps(&self) -> impl Iterator<Item = (&NodeStatus, &Pump)> {
         self.pumps.iter().filter_map(|node| Some((&node.entry, node.server.answer.given()?)))
     }
@@ -93,11 +93,11 @@ impl State {
 /// The tables of a cluster, without the system tables.
 #[derive(Clone, Debug, Default)]
 pub struct ExistingTables {
-    /// As (database, table), sorted. `NotAsked` if no pump has a selection, or none answers.
+    /// As (database, table), sorted. `NotAsked` if no pump has a selection, or none responds.
     pub names: Answer<Arc<[(String, String)]>>,
-    /// The tables with a TTL. `NotAsked` if the pumps capture, and so record its deletes.
+    /// The tables with a TTL. `NotAsked` in capture mode, where the pumps do record TTL deletes.
     pub with_ttl: Answer<Arc<[(String, String)]>>,
-    /// When a pump was asked for them.
+    /// When they were fetched from a pump.
     pub asked_at: Ts,
 }
 
@@ -107,14 +107,14 @@ pub enum Answer<T> {
     /// No request was sent, for example because the node is paused.
     #[default]
     NotAsked,
-    /// There was no answer.
+    /// The request failed.
     Failed(Failure),
-    /// The answer.
+    /// The response.
     Given(T),
 }
 
 impl<T> Answer<T> {
-    /// The answer, if there is one.
+    /// The response, if there is one.
     pub fn given(&self) -> Option<&T> {
         if let Answer::Given(answer) = self { Some(answer) } else { None }
     }
@@ -131,7 +131,7 @@ impl<T> From<Result<T, Failure>> for Answer<T> {
     }
 }
 
-/// The answer of the timestamp oracle.
+/// The response of the timestamp oracle.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterTime {
     /// The cluster's id.
@@ -145,11 +145,11 @@ pub struct ClusterTime {
 pub struct ClockOffset {
     /// The estimated offset. Negative if the remote clock is behind.
     pub ahead_millis: i64,
-    /// The true value differs by at most this much.
+    /// The error bound of the estimate.
     pub error_millis: i64,
 }
 
-/// A program that listens at an address.
+/// A server and its response.
 #[derive(Clone, Debug)]
 pub struct Server<T> {
     /// Its `host:port`.
@@ -158,7 +158,7 @@ pub struct Server<T> {
     pub clock: Option<ClockOffset>,
     /// When its certificate expires.
     pub certificate_expiry: Option<Ts>,
-    /// What it says about itself.
+    /// Its self-reported status.
     pub answer: Answer<T>,
 }
 
@@ -173,23 +173,24 @@ impl<T> Server<T> {
 pub struct Node<T> {
     /// Its entry in the registry.
     pub entry: NodeStatus,
-    /// The program at the address of the entry.
+    /// The server at the entry's address.
     pub server: Server<T>,
 }
 
 impl<T> Node<T> {
-    /// A pump's watermark or a drainer's checkpoint, as the registry has it. None: it has none yet.
+    /// A pump's watermark or a drainer's checkpoint, as recorded in the registry. `None` if it has
+    /// none yet.
     pub fn position(&self) -> Option<CommitTs> {
         u64::try_from(self.entry.max_commit_ts).ok().filter(|raw| *raw > 0).map(CommitTs::new)
     }
 
-    /// Whether it is a node of the original, the Go version of TiDB Binlog.
+    /// Whether the node runs the Go implementation of TiDB Binlog.
     pub fn is_original(&self) -> bool {
         self.entry.owner().is_none()
     }
 }
 
-/// What a pump reports about itself. A pump of the original Go version fills only some fields.
+/// A pump's self-reported status. A Go pump fills in only some of the fields.
 #[derive(Clone, Debug, Default)]
 pub struct Pump {
     /// The cluster that it belongs to.
@@ -200,7 +201,7 @@ pub struct Pump {
     pub watermark: CommitTs,
     /// The pump has no binlogs at or below this position, not even in its archive.
     pub safe_point: CommitTs,
-    /// When it began to record. For an original pump, when its process started.
+    /// When it started recording. For a Go pump, when its process started.
     pub began_at: Ts,
     /// Which tables it has captured, and when.
     pub captured: CapturedTables,
@@ -210,7 +211,7 @@ pub struct Pump {
     pub oldest_unresolved: Option<Ts>,
     /// The last record whose rows the pump could not decode.
     pub last_undecodable: Option<CommitTs>,
-    /// Why the pump records no changes: the error text of `/health` or `/ready`.
+    /// Why the pump is not recording changes: the error text from `/health` or `/ready`.
     pub refusal: Option<String>,
     /// Its disk.
     pub disk: Option<Disk>,
@@ -220,11 +221,11 @@ pub struct Pump {
     pub retention_limit: Option<Duration>,
     /// How far its archive is behind. 0 without an archive.
     pub archive_lag: Duration,
-    /// The copies that it has saved, or tried to save.
+    /// The saved copies of data removed by DDLs, including failed attempts.
     pub saved_copies: Vec<binlog_saving::SavedCopy>,
     /// Whether it runs with `-save-dropped`.
     pub saves_dropped: bool,
-    /// Why it cannot save any now.
+    /// Why it currently cannot save copies.
     pub saving_problem: Option<String>,
     /// The transactions that it has recorded since its start.
     pub transactions: Option<u64>,
@@ -251,65 +252,67 @@ pub struct Disk {
     pub available: u64,
     /// The size in bytes.
     pub capacity: u64,
-    /// The bytes of the store. 0: not known.
+    /// The size of the store in bytes, or 0 if unknown.
     pub stored: u64,
-    /// The pump refuses prewrites if fewer bytes are free. 0: not known.
+    /// The free space below which the pump rejects prewrites, or 0 if unknown.
     pub reserve: u64,
-    /// When the disk is full if the store keeps growing at its average rate. `None` if GC stops the
-    /// growth first, or if the rate is not known.
+    /// The time until the disk is full, if the store keeps growing at its average rate. `None` if
+    /// GC stops the growth first, or if the rate is not known.
     pub full_in: Option<Duration>,
-    /// Whether the store has binlogs older than the retention. Then it grows only if something
-    /// holds GC back.
+    /// Whether the store has binlogs older than the retention. If so, it grows only while something
+    /// blocks GC.
     pub is_past_retention: bool,
 }
 
-/// What a drainer says about itself.
+/// A drainer's self-reported status.
 #[derive(Clone, Debug, Default)]
 pub struct Drainer {
     /// Its version.
     pub version: Option<String>,
     /// The row changes that it has applied since its start.
     pub rows: Option<u64>,
-    /// The reply to `GET /status`. `None` if the drainer refused the request for lack of the token.
+    /// The reply to `GET /status`. `None` if the drainer rejected the request because the token was
+    /// missing.
     pub status: Option<DrainerStatus>,
 }
 
-/// The parts of a drainer's `GET /status` that the original lacks.
+/// The fields of a drainer's `GET /status` that the Go implementation does not have.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct DrainerStatus {
-    /// What it writes to.
+    /// Its downstream.
     pub destination: String,
-    /// What it waits for.
+    /// What it is currently waiting for.
     pub waits_for: String,
-    /// Whether it writes MySQL's binlog.
+    /// Whether it generates a MySQL binlog.
     pub writes_mysql_binlog: bool,
-    /// The host of a client that has lately failed at the MySQL port's own certificate.
+    /// The host of a client whose TLS handshake recently failed with the MySQL port's
+    /// auto-generated certificate.
     pub failed_handshake: Option<String>,
-    /// Why that binlog has halted, and how it can go on.
+    /// Why the MySQL binlog has halted, and how to resume it.
     pub halt: Option<String>,
     /// The pumps that it cannot reach, and for how many seconds.
     pub unreachable: BTreeMap<String, u64>,
-    /// The gaps that it has passed on an operator's order.
+    /// The gaps that it has accepted on an operator's instruction.
     pub accepted_gaps: Vec<SourceGap>,
-    /// The transactions that it has skipped on an operator's order.
+    /// The transactions that it has skipped on an operator's instruction.
     pub skips: Vec<IgnoredAny>,
-    /// The tables of its destination that may differ from the source. A table appears once for each
-    /// cause.
+    /// The suspect tables, which may be inconsistent with the upstream. A table appears once for
+    /// each cause.
     pub tables_in_doubt: Vec<TableInDoubt>,
     /// The tables that it has copied or compared.
     pub tables: Vec<binlog_monitor::TableReport>,
-    /// Its checkpoint. During a copy, the registry has the copy's snapshot instead.
+    /// Its checkpoint. During a copy, the registry holds the copy's snapshot timestamp instead.
     #[serde(rename = "LastTS")]
     pub checkpoint: CommitTs,
 }
 
-/// A table that may differ from the source.
+/// A suspect table: a downstream table that may be inconsistent with the upstream.
 #[derive(Clone, Debug, Deserialize)]
 pub struct TableInDoubt {
     /// `DATABASE.TABLE`.
     pub table: String,
-    /// The kind of the reason.
+    /// The category of the reason.
     pub cause: binlog_types::DoubtCause,
     /// What happened.
     pub reason: String,
@@ -324,19 +327,21 @@ pub struct TidbNode {
     pub server: Server<Tidb>,
 }
 
-/// What a TiDB server says at its status port.
+/// What a TiDB server reports on its status port.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tidb {
     /// The setting `binlog.enable`.
     pub has_binlog: bool,
     /// The setting `binlog.ignore-error`.
     pub ignores_errors: bool,
-    /// The binlogs that it has skipped since its start, because it ignores errors. None: not known.
+    /// The binlogs that it has skipped since its start, because it ignores errors. `None` if
+    /// unknown.
     pub skipped: Option<u64>,
 }
 
 impl TidbNode {
-    /// Whether it is set to send binlogs. None: neither etcd nor its status port says so.
+    /// Whether it is configured to send binlogs. `None` if neither etcd nor its status port reports
+    /// this.
     pub fn has_binlog(&self) -> Option<bool> {
         match self.entry.binlog_status {
             BinlogStatus::On | BinlogStatus::Skipping => Some(true),
@@ -362,14 +367,15 @@ const MAX_GAPS: usize = 500;
 /// The ranges of a source that reparo can restore.
 #[derive(Clone, Debug, Default)]
 pub struct Restorable {
-    /// The ranges in which no binlog is missing, in order. A start of 0 means: not known.
+    /// The ranges in which no binlog is missing, in order. A start of 0 means unknown.
     pub ranges: Vec<Range>,
     /// Whether older ranges are left out, because there are too many gaps.
     pub omits_older_ranges: bool,
     /// The offline pump that limits how far back `ranges` reach. The other pumps have older
     /// binlogs, but restoring these binlogs needs this pump's store, too.
     pub offline_pump: Option<NodeId>,
-    /// The doubts of the imports in and after the newest range, each with the end of its import.
+    /// The suspect flags raised by imports in and after the newest range, each with the end of its
+    /// import.
     pub imports: Vec<(Doubt, CommitTs)>,
 }
 

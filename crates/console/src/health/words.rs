@@ -1,4 +1,4 @@
-//! Writes durations, times and numbers for people.
+//! Formats durations, times and numbers for display.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub fn duration_text(duration: Duration) -> String {
     }
 }
 
-/// A time to the second, in the zone of the program's output: `2026-11-22 13:57:55 CET`.
+/// A time to the second, in the output time zone: `2026-11-22 13:57:55 CET`.
 pub fn time_text(ts: Ts) -> String {
     let time = Timestamp::from_millisecond(i64::try_from(ts.physical()).unwrap_or(i64::MAX));
     time.unwrap_or(Timestamp::MAX)

@@ -1,4 +1,4 @@
-//! The flow of the changes: TiDB, pumps, drainers and their destinations.
+//! The replication topology: TiDB, pumps, drainers and their downstreams.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The top of the page: whether one could restore, and the findings.
+//! The top of the page: whether a restore is possible, and the findings.
 
 use binlog_monitor::page::{Tone, badge};
 use maud::{Markup, html};

@@ -1,4 +1,5 @@
-//! The page Now for `-from tikv://`. What can come back then depends on TiKV, not on any pump.
+//! The "Now" page for `-from tikv://`, where what is recoverable depends on TiKV and not on any
+//! pump.
 
 use binlog_monitor::page::Tone;
 use binlog_range::{Error, RangeFeed};

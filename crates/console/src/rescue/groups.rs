@@ -1,4 +1,4 @@
-//! The table of a plan's groups. `console.js` makes the command of its check boxes.
+//! The table of a plan's groups. `console.js` builds the command from its checkboxes.
 
 use binlog_groups::{Group, Label, Reason};
 use binlog_inspect::incidents::{sample_text, summary_of};

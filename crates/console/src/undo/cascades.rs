@@ -1,4 +1,4 @@
-//! The rows that foreign keys changed together with the selected ones, if the undo leaves them out.
+//! The rows that foreign key cascades changed along with the selected ones, if the undo omits them.
 
 use binlog_monitor::page::Tone;
 use binlog_task::advice::common_flags::table_argument;

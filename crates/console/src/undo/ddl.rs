@@ -1,4 +1,4 @@
-//! What DDLs have removed, and the commands that bring it back (`reparo undo -with-ddl`).
+//! The data that DDLs have removed, and the commands that recover it (`reparo undo -with-ddl`).
 
 use std::path::Path;
 

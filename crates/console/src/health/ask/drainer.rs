@@ -1,4 +1,4 @@
-//! Asks a drainer, ours or the original's.
+//! Queries a drainer of this or the Go implementation.
 
 use hyper::{Method, StatusCode};
 

@@ -31,20 +31,20 @@ use crate::health::state::{
     Answer, ClusterTime, ExistingTables, Node, Restorable, Server, State, TidbNode,
 };
 
-/// How long each step may take. It leaves time to try a second member of PD if the first one is
-/// silent.
+/// The default timeout for each step. It leaves time to try a second PD member if the first does
+/// not respond.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many servers are asked at once. Each needs up to two connections.
 const MAX_SERVERS: usize = 256;
 
-/// Asks a cluster for its state. It only reads.
+/// Collects the state of a cluster, using only read-only requests.
 #[derive(Clone, Debug)]
 pub struct Doctor {
     /// The cluster.
     pub cluster: ClusterAccess,
     /// The token in the nodes' `http-token-file`. Only drainers with `-http-guard-all` need it.
     pub token: Option<String>,
-    /// How long each of the three steps may take.
+    /// The timeout for each of the three steps.
     pub timeout: Duration,
     /// This machine's clock.
     pub clock: ClockHandle,
@@ -59,8 +59,8 @@ struct Entries {
 }
 
 impl Doctor {
-    /// Asks all nodes and servers. The [`State`] records a failure for each one that does not
-    /// answer in time.
+    /// Queries all nodes and servers. The [`State`] records a failure for each one that does not
+    /// respond in time.
     pub async fn ask(&self) -> State {
         self.ask_again(ExistingTables::default()).await
     }

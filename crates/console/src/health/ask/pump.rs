@@ -1,4 +1,4 @@
-//! Asks a pump, ours or the original's.
+//! Queries a pump of this or the Go implementation.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Asks one server. Its first answer also shows its clock and its certificate.
+//! Queries one server. Its first response also reveals its clock and its certificate.
 
 use std::ops::Range;
 

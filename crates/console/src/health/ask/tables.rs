@@ -1,4 +1,4 @@
-//! Asks a pump which tables exist. Each of our pumps has the whole schema.
+//! Queries a pump for the existing tables. Every pump of this implementation has the full schema.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Asks a TiDB server at its status port.
+//! Queries a TiDB server on its status port.
 //!
-//! Never ask for `/binlog/recover`: older versions ignore `op=status` there, and end the skipping
-//! of binlogs.
+//! Never request `/binlog/recover`: older versions ignore `op=status` on that endpoint, and stop
+//! skipping binlogs.
 
 use super::server::{Asker, read_metrics};
 use crate::health::failure::Failure;

@@ -1,4 +1,4 @@
-//! Checks that a drainer keeps up, and that the pumps keep what it needs.
+//! Checks that a drainer is keeping up, and that the pumps retain the binlogs it needs.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Derives findings from a [`State`]. The checks do no I/O, and read no clock.
 //!
 //! `cluster` checks the cluster as a whole. `tidb`, `pump` and `drainer` each check one node. All
-//! four use `server` for connections, clocks and certificates. `tables` checks who captures each
-//! table.
+//! four use `server` for connections, clocks and certificates. `tables` checks which pumps capture
+//! each table.
 
 mod cluster;
 mod drainer;

@@ -1,4 +1,5 @@
-//! Checks that a pump records, that its binlogs can be read, and that it has space.
+//! Checks that a pump is recording changes, that its binlogs are readable, and that it has disk
+//! space.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Checks that a pump saves what DDLs remove.
+//! Checks that a pump saves copies of the data that DDLs remove.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Checks what all servers have: a connection, a clock and a certificate.
+//! Checks common to all servers: connectivity, clock skew and certificate expiry.
 
 use std::time::Duration;
 

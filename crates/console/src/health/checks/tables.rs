@@ -1,5 +1,5 @@
-//! Names the existing tables that no pump captures, or only one, and the tables whose deletes no
-//! binlog has.
+//! Reports the existing tables that are captured by no pump or by only one, and the tables whose
+//! deletes are missing from the binlogs.
 
 use std::collections::BTreeMap;
 
