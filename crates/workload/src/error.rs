@@ -9,7 +9,7 @@ pub enum Error {
     /// No pump in the registry is online.
     #[error("the registry has no online pump; start one first")]
     NoPump,
-    /// The registry or the oracle failed.
+    /// The registry or the timestamp oracle failed.
     #[error("cannot reach the registry or the oracle")]
     Cluster(#[from] binlog_cluster::Error),
     /// A pump cannot be reached.

@@ -1,4 +1,5 @@
-//! Writes the binlogs of a small bank to the pumps of an embedded cluster, as TiDB would.
+//! A synthetic banking workload that writes binlogs to the pumps of an embedded cluster as TiDB
+//! would, so that pumps and their consumers can be exercised without a TiDB cluster.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -7,9 +8,9 @@
 //! TiDB's order: the prewrite binlog, the commit timestamp, the commit binlog. Some transactions
 //! roll back.
 //!
-//! A model keeps the rows that a destination of the binlogs must have in the end, with a digest of
-//! each table ([`Snapshot`]). What a session writes depends only on the seed, not on the other
-//! sessions.
+//! An in-memory model tracks the rows that a downstream must contain after applying the binlogs,
+//! with a digest of each table ([`Snapshot`]). What a session writes depends only on the seed, not
+//! on the other sessions.
 //!
 //! ```text
 //! Workload ── create_schema, run, delete_all, drop_database, snapshot

@@ -1,4 +1,4 @@
-//! Keeps the rows that a destination must have once it has applied all binlogs.
+//! Tracks the rows that a downstream must contain once it has applied all binlogs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use binlog_types::Ts;
 
 use crate::{RowHasher, TableDigest};
 
-/// The number of rows and the digest of each table at one time. The keys are `database.table`.
+/// The number of rows and the digest of each table at one timestamp. The keys are `database.table`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
     /// The snapshot includes all transactions with a commit_ts up to `ts`, and no others.

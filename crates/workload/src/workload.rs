@@ -113,7 +113,7 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Connects to the oracle, and to the pumps that are online now.
+    /// Connects to the timestamp oracle and to the pumps that are currently online.
     ///
     /// # Errors
     /// If no pump is online, or a pump or the oracle cannot be reached.
@@ -280,7 +280,7 @@ impl Workload {
         Ok(CommitTs::from(self.executor.oracle.now().await?))
     }
 
-    /// Describes the rows that all tables must have now.
+    /// Returns the current expected row count and digest of each table.
     ///
     /// # Errors
     /// If the oracle fails.
