@@ -1,4 +1,4 @@
-//! File operations that all binlog formats share: buffered appends, syncs, truncating a torn end,
+//! File operations that all binlog formats share: buffered appends, fsync, truncating a torn write,
 //! and deleting old files.
 
 use std::fs::{self, File, OpenOptions};

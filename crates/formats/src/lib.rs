@@ -1,6 +1,8 @@
-//! The formats in which binlogs and rows leave TiDB Binlog, and come back. Each module is one
-//! format. The relay log stores [`messages`] in the record framing of [`files`]. All writers buffer
-//! and sync through `append_file.rs`.
+//! The external formats in which TiDB Binlog writes and reads binlogs and rows, one per module.
+//! Binlog files, the relay log and Kafka messages must remain compatible with PingCAP's TiDB Binlog
+//! (the Go implementation), so our additions go into fields and files that it ignores. The relay
+//! log stores [`messages`] in the record framing of [`files`]. All writers buffer and fsync through
+//! `append_file.rs`.
 //!
 //! This crate is internal: its items may change in any release.
 //!

@@ -15,10 +15,10 @@ use crate::backup::sql_rows::SqlRows;
 /// batch number.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Some rows of a table, as SQL.
+/// A batch of a table's rows, as SQL.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// The columns, as `(a, b)`. Empty: all columns.
+    /// The columns, as `(a, b)`. Empty means all columns.
     pub columns: String,
     /// The rows, as `(1,'x'),(2,'y')`.
     pub values: String,
@@ -63,7 +63,7 @@ impl BatchReader {
         Ok(BatchReader { path: file.location.path().to_owned(), rows, next_row: None })
     }
 
-    /// Reads the next batch. None: the file has no more rows.
+    /// Reads the next batch, or returns `None` at the end of the file.
     ///
     /// # Errors
     /// [`Error::Read`] if the file is corrupt or malformed.

@@ -33,7 +33,7 @@ pub struct BackupFiles {
 pub struct BackupDatabase {
     /// Its name.
     pub name: String,
-    /// The CREATE DATABASE. Empty: the backup has none.
+    /// The CREATE DATABASE statement. Empty if the backup has none.
     pub statement: String,
 }
 
@@ -46,9 +46,9 @@ pub struct BackupTable {
     pub name: String,
     /// The CREATE TABLE statement. The table name may be unqualified.
     pub statement: String,
-    /// The files with its rows. Empty: the table had no rows.
+    /// Its data files. Empty if the table had no rows.
     pub files: Vec<DataFile>,
-    /// The number of its rows. None: the backup does not tell.
+    /// Its row count, or `None` if the backup does not record it.
     pub rows: Option<u64>,
 }
 
@@ -72,11 +72,11 @@ pub struct OtherObject {
 pub struct DataFile {
     /// Where it is.
     pub location: Location,
-    /// Its size on the disk.
+    /// Its size on disk.
     pub bytes: u64,
     /// Whether it is CSV. Otherwise, it has INSERT statements.
     pub is_csv: bool,
-    /// The SHA-256 that it should have, in hexadecimal digits.
+    /// Its expected SHA-256, in hexadecimal.
     pub sha256: Option<String>,
 }
 

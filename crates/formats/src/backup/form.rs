@@ -1,4 +1,4 @@
-//! Detects how the files of a dump write backslashes and NULL. Dumpling has options for both, and
+//! Detects how a dump escapes backslashes and represents NULL. Dumpling has options for both, but
 //! does not record them.
 //!
 //! By default, Dumpling never writes a raw newline or a doubled quote in a string, and uses only a
@@ -23,14 +23,15 @@ const MAX_NULL_BYTES: usize = 64;
 const CSV_ESCAPES: &[u8] = b"0rn\\\"";
 const SQL_ESCAPES: &[u8] = b"0rn\\'\"Z";
 
-/// The form of a dump's values.
+/// How the values in a dump are encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DumpForm {
-    /// Whether a backslash begins an escape. `None`: not known, which counts as Dumpling's default.
+    /// Whether a backslash starts an escape sequence. If `None` (unknown), Dumpling's default is
+    /// assumed.
     pub has_escapes: Option<bool>,
-    /// What stands for NULL in CSV. `None`: not known, which counts as `\N`.
+    /// The representation of NULL in CSV. If `None` (unknown), `\N` is assumed.
     pub null: Option<Vec<u8>>,
-    /// A longer row is an error.
+    /// The maximum row size. A longer row is an error.
     pub max_row_bytes: usize,
 }
 
@@ -54,7 +55,7 @@ impl DumpForm {
     /// it needs, and adds that amount to `bytes_read`.
     ///
     /// # Errors
-    /// If a file cannot be read, or if the files do not tell how they write NULL.
+    /// If a file cannot be read, or if the representation of NULL cannot be determined.
     pub fn complete<'a>(
         mut self,
         files: impl IntoIterator<Item = &'a DataFile>,

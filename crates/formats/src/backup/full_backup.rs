@@ -1,4 +1,4 @@
-//! What the metadata of a full backup says.
+//! The metadata of a full backup.
 
 use std::path::PathBuf;
 
@@ -11,12 +11,12 @@ const PLAUSIBLE_MILLIS: std::ops::Range<u64> = 1_262_304_000_000..4_102_444_800_
 /// A database and a table.
 pub type TableName = (String, String);
 
-/// What the metadata of a backup says.
+/// The metadata of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Backup {
     /// The backup has every commit at or below this TSO.
     pub tso: CommitTs,
-    /// The cluster that was backed up. None: the metadata does not name it.
+    /// The cluster that was backed up. `None` if the metadata does not record it.
     pub cluster: Option<ClusterId>,
     /// Describes the backup to the user.
     pub description: String,
@@ -34,7 +34,7 @@ pub enum BackupKind {
     OneFile,
     /// A backup by BR. Only BR can restore it.
     Br {
-        /// Its tables. Empty: not known.
+        /// Its tables. Empty if unknown.
         tables: Vec<TableName>,
         /// Whether it only has the changes since an earlier backup.
         is_incremental: bool,

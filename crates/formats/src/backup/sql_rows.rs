@@ -1,4 +1,5 @@
-//! Reads the rows of INSERT statements. Only one row is in memory, however long the statement is.
+//! Streams the rows of INSERT statements. Only one row is held in memory, however long the
+//! statement is.
 
 use std::io::{self, BufRead as _};
 

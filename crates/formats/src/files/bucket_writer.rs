@@ -1,8 +1,8 @@
 //! Writes events to binlog files in a bucket.
 //!
 //! A [`Writer`] fills a local file. When the file is large or old enough, it is closed and
-//! uploaded, and never changes again. A file is closed only between two commit_ts, so the last
-//! object alone tells where to continue after a crash.
+//! uploaded, and never changes again. A file is closed only at a commit_ts boundary, so the last
+//! object alone determines where to resume after a crash.
 
 use std::fs;
 use std::time::Duration;
@@ -26,9 +26,9 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct UploadOptions {
     /// The bucket and the prefix.
     pub url: BucketUrl,
-    /// Names the writer in the lock of the prefix. It must be the same after a restart.
+    /// Identifies the writer in the lock on the prefix. It must be stable across restarts.
     pub owner: String,
-    /// A file is uploaded when it has this size. A transaction is never divided between files.
+    /// A file is uploaded when it reaches this size. A transaction is never split across files.
     pub object_bytes: u64,
     /// A file is uploaded when its first record was written this long ago.
     pub object_age: Duration,
@@ -57,7 +57,7 @@ struct FirstRecord {
 }
 
 impl BucketWriter {
-    /// Locks the prefix, and continues after its last object. Nothing else may use `spool.dir`.
+    /// Locks the prefix, and resumes after its last object. Nothing else may use `spool.dir`.
     /// `spool.max_file_bytes` is ignored.
     ///
     /// # Errors
@@ -110,7 +110,8 @@ impl BucketWriter {
         self.writer.set_cluster(cluster);
     }
 
-    /// Whether the caller should append more events. False while the uploads are far behind.
+    /// Whether the caller should append more events. Returns false as backpressure while uploads
+    /// are far behind.
     pub fn has_room(&self) -> bool {
         self.uploader.waiting() < MAX_WAITING_FILES
     }
@@ -123,7 +124,7 @@ impl BucketWriter {
         self.append_with(event.commit_ts(), |writer| writer.append(event))
     }
 
-    /// Appends a record without rows that tells readers of a doubt. No later event may have this
+    /// Appends a record without rows that flags a table as suspect. No later event may have this
     /// commit_ts.
     ///
     /// # Errors
@@ -154,7 +155,7 @@ impl BucketWriter {
     /// Call this regularly, because it also closes a file that has reached its maximum age.
     ///
     /// # Errors
-    /// When the local file cannot be written, or an upload has failed for good.
+    /// When the local file cannot be written, or an upload has failed permanently.
     pub fn complete(&mut self, complete_through: CommitTs) -> Result<u64, Error> {
         self.uploader.check()?;
         if self.last_commit_ts <= complete_through && self.is_due() {
@@ -171,7 +172,7 @@ impl BucketWriter {
     }
 
     /// Uploads the events up to `complete_through` now, unless the current file also has later
-    /// ones. Waits some seconds for the uploads, but not for the end of an outage.
+    /// ones. Waits a few seconds for the uploads, but does not wait out an outage.
     ///
     /// # Errors
     /// When the local file cannot be written.
@@ -183,8 +184,8 @@ impl BucketWriter {
         Ok(())
     }
 
-    /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the
-    /// newest one, and the objects from the number `keep_from` on.
+    /// Starts deleting the oldest objects that are at least `retention` old. Keeps the newest
+    /// object, and those numbered `keep_from` or higher.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) {
         let limit = Duration::from_millis(self.clock.unix_millis()).saturating_sub(retention);
         self.uploader.delete(OldObjects { through_millis: limit.as_millis() as u64, keep_from });

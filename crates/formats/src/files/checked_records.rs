@@ -1,4 +1,4 @@
-//! Reads the records of one uncompressed file, with little memory.
+//! Reads the records of one uncompressed file in bounded memory.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Take};
@@ -14,18 +14,19 @@ use crate::files::tail::{Record, check_record, is_interrupted, next_record};
 /// What [`CheckedRecords::advance`] has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckedRecord {
-    /// A record with the right checksum.
+    /// A record with a valid checksum.
     Intact {
         /// The record's commit_ts.
         commit_ts: CommitTs,
         /// The offset after the record.
         end: u64,
     },
-    /// Damaged or incomplete records, up to the next intact one or to the end of the file.
+    /// Corrupt or incomplete records, up to the next intact one or to the end of the file.
     Damaged {
-        /// Where the damage begins.
+        /// Where the corruption begins.
         offset: u64,
-        /// A crash has interrupted the write of the last record. Nothing follows it.
+        /// Whether this is a torn write: a crash interrupted the last record, and nothing follows
+        /// it.
         is_interrupted: bool,
     },
 }
@@ -57,7 +58,7 @@ impl Seek for SharedFile {
     }
 }
 
-/// Reads each record twice: first to check it, then as a stream. So a record can be larger than
+/// Reads each record twice, first to verify it and then as a stream, so a record can be larger than
 /// memory.
 #[derive(Debug)]
 pub struct CheckedRecords {
@@ -77,7 +78,7 @@ impl CheckedRecords {
         Self::of_file(Arc::new(File::open(path)?), offset)
     }
 
-    /// Like [`CheckedRecords::open`], for a file that others may read, too.
+    /// Like [`CheckedRecords::open`], for a file handle that is shared with other readers.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -87,7 +88,7 @@ impl CheckedRecords {
         Ok(CheckedRecords { payload, payload_end: 0, next_offset: offset, file_len })
     }
 
-    /// Checks the next record. `None`: the file ends.
+    /// Verifies the next record, or returns `None` at the end of the file.
     ///
     /// # Errors
     /// When the file cannot be read.

@@ -43,8 +43,8 @@ pub fn column_of_type(offset: usize, name: &str, mysql_type: &str) -> Result<Col
     Ok(column(offset, name, tp, mysql_type))
 }
 
-/// Converts a value that the Go version writes as text or bytes. A TIMESTAMP is a local time in
-/// `zone`.
+/// Converts a value that the Go implementation writes as text or bytes. A TIMESTAMP is a local time
+/// in `zone`.
 pub fn typed_value(column: &Column, bytes: Bytes, zone: &TimeZone) -> Result<Value, String> {
     ValueFormat::Typed(zone.clone()).bytes(column, bytes)
 }

@@ -1,11 +1,12 @@
-//! Makes the text that a binlog file has for a DDL.
+//! Builds the statement text that a binlog file stores for a DDL.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::meta::job_type;
 use binlog_catalog::sql::backtick;
 use binlog_catalog::{Ddl, SchemaChange, TableKind};
 
-/// The text that a binlog file has for a DDL. None: the DDL gets no record of its own.
+/// Returns the text that a binlog file stores for a DDL, or `None` if the DDL gets no record of its
+/// own.
 pub fn ddl_query(ddl: &Ddl) -> Option<String> {
     let DdlText { database, query, .. } = ddl_text(ddl)?;
     if ddl.job_type == job_type::CREATE_SCHEMA {
@@ -17,7 +18,7 @@ pub fn ddl_query(ddl: &Ddl) -> Option<String> {
     Some(format!("use {}; {query};", backtick(database)))
 }
 
-/// A DDL as the Go version executes it.
+/// A DDL as the Go implementation executes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DdlText<'a> {
     /// The default database for the names in `query`.
@@ -28,7 +29,7 @@ pub struct DdlText<'a> {
     pub query: String,
 }
 
-/// Returns the DDL's text, or `None` if the Go version must not execute the DDL.
+/// Returns the DDL's text, or `None` if the Go implementation must not execute the DDL.
 pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
     // A DDL that was skipped or filtered has no changes. The real DDL of an early index drop
     // follows later.

@@ -18,8 +18,8 @@ use prost::Message as _;
 use crate::files::column::{ValueFormat, column, is_virtual, to_column_type};
 use crate::files::{Error, Part};
 
-/// Converts records of binlog files to events. The records of our drainer give the same events as a
-/// pump. The records of the Go version carry less information:
+/// Converts records of binlog files to events. Records written by our drainer yield the same events
+/// as a pump. Those written by the Go drainer carry less information:
 ///
 /// - A table has only the columns that are in the row, and no key. See [`has_definition`].
 /// - The schema version is 0.
@@ -36,13 +36,13 @@ pub struct Decoder {
 const MAX_COLUMN_SETS: usize = 8;
 
 impl Decoder {
-    /// Creates a decoder that keeps the values of the Go version as stored, to match the output of
-    /// the original reparo.
+    /// Creates a decoder that keeps the Go drainer's values as stored, to match the output of the
+    /// Go reparo.
     pub fn as_written() -> Self {
         Self::new(ValueFormat::Text)
     }
 
-    /// Makes a decoder that returns values as pumps send them. TIMESTAMPs in the files are in
+    /// Creates a decoder that returns values as pumps send them. TIMESTAMPs in the files are in
     /// `zone`, the time zone of the drainer's host, and are converted to UTC. Records of our
     /// drainer need no `zone`.
     pub fn typed(zone: TimeZone) -> Self {
@@ -273,8 +273,8 @@ impl Decoder {
     }
 }
 
-/// Whether a row of binlog files has the whole definition of its table, and not only the columns
-/// that are in the row.
+/// Whether a row from a binlog file carries the full definition of its table, rather than only the
+/// columns present in the row.
 pub fn has_definition(change: &RowChange) -> bool {
     change.table.table.id != TableId(0)
 }

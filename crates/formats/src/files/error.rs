@@ -28,7 +28,7 @@ pub enum Error {
     /// The bucket cannot be read or written.
     #[error(transparent)]
     Bucket(#[from] binlog_bucket::Error),
-    /// The thread that uploads has panicked, or has reported its error before.
+    /// The upload thread has panicked, or has already reported its error.
     #[error(
         "the upload of the binlog files has failed; start again to continue from the checkpoint"
     )]
@@ -82,7 +82,7 @@ pub enum Error {
         /// All records at or below this commit_ts have been read.
         last: CommitTs,
     },
-    /// A record has the right checksum, but its contents cannot be decoded.
+    /// A record has a valid checksum, but its contents cannot be decoded.
     #[error("{path}: cannot decode the record at offset {offset} (commit_ts {commit_ts}): {what}")]
     Unreadable {
         /// The file.

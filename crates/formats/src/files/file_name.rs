@@ -1,4 +1,4 @@
-//! Makes and parses the names of binlog files.
+//! Formats and parses the names of binlog files.
 
 use std::fmt;
 
@@ -31,7 +31,7 @@ impl FileName {
         FileName { index, first: None, text }
     }
 
-    /// Parses a name as the original drainer (the Go version) does.
+    /// Parses a name as the Go drainer does.
     ///
     /// # Errors
     /// [`InvalidFileName`].

@@ -1,5 +1,5 @@
-//! Reads and writes the binlog files of the drainer's destination `file`. The format is the same as
-//! in the original, the Go version.
+//! Reads and writes the binlog files of the drainer's `file` downstream. The format is that of
+//! PingCAP's TiDB Binlog (the Go implementation).
 //!
 //! ```text
 //! DIR/binlog-0000000000000000-20190101010101      record record record …
@@ -13,8 +13,8 @@
 //! cluster id.
 //!
 //! To write, `encode.rs` turns events into payloads, and `record_file.rs` frames them. `tail.rs`
-//! finds where to continue after a crash, and `uploader.rs` moves closed files to a bucket. To
-//! read, `byte_stream.rs` decompresses a file, `record.rs` verifies its records, `splitter.rs` cuts
+//! finds where to resume after a crash, and `uploader.rs` moves closed files to a bucket. To read,
+//! `byte_stream.rs` decompresses a file, `record.rs` verifies its records, `splitter.rs` splits
 //! large ones into parts, and `decode.rs` turns the parts into events.
 //!
 //! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to the files in a
@@ -23,8 +23,8 @@
 //! - [`Records`] reads the records of a range in order, as [`Part`]s.
 //! - [`Decoder`] converts records to events.
 //! - [`TableDetails`] and [`DdlDetails`] are what our drainer adds to the records.
-//! - [`complete_row`] gives a row a definition that comes from the texts of DDLs.
-//! - [`framing`] and [`conventions`] are the parts that the relay log uses, too.
+//! - [`complete_row`] attaches a table definition derived from DDL text to a row.
+//! - [`framing`] and [`conventions`] are the parts shared with the relay log.
 
 mod bucket_writer;
 mod byte_stream;
@@ -50,7 +50,7 @@ mod upload_dir;
 mod uploader;
 mod writer;
 
-/// Files and records, whatever their payloads.
+/// File naming and record framing, independent of the payload.
 pub mod framing {
     pub use crate::files::checked_records::{CheckedRecord, CheckedRecords};
     pub use crate::files::directory::list_files;
@@ -59,7 +59,7 @@ pub mod framing {
     pub use crate::files::writer::{new_path, open_file};
 }
 
-/// How the Go version writes columns, values and DDL, in all its formats.
+/// How the Go implementation encodes columns, values and DDL in all of its formats.
 pub mod conventions {
     pub use crate::files::column::{column_of_type, typed_value};
     pub use crate::files::ddl_query::{DdlText, ddl_query, ddl_text};

@@ -16,7 +16,7 @@ use crate::files::splitter::Splitter;
 /// The latest definition of each table in a file, by its id.
 pub(crate) type Definitions = HashMap<i64, TableRef>;
 
-/// A record. A large one comes in several parts, of a few MiB each.
+/// A record, or one part of a large record. Each part is a few MiB.
 #[derive(Clone, Debug)]
 pub struct Part {
     /// The file.
@@ -27,13 +27,13 @@ pub struct Part {
     pub bytes: usize,
     /// The fields that both drainers write.
     pub binlog: pb_binlog::Binlog,
-    /// The record's start_ts. The Go version writes none, so its records with the same commit_ts
-    /// get 0, 1, 2, …, to tell them apart.
+    /// The record's start_ts. The Go drainer does not write one, so its records with the same
+    /// commit_ts are numbered 0, 1, 2, … to distinguish them.
     pub start_ts: StartTs,
-    /// The early index drops before the record, and then its own DDL. Empty in records of the Go
-    /// version.
+    /// The early index drops before the record, and then its own DDL. Empty in records written by
+    /// the Go drainer.
     pub ddls: Vec<Ddl>,
-    /// A table that the drainer has had in doubt from here on.
+    /// A table that the drainer flagged as suspect from this record on.
     pub doubt: Option<Doubt>,
     /// The upstream cluster, if the record names it.
     pub cluster: Option<ClusterId>,

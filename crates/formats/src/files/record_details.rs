@@ -1,8 +1,8 @@
 //! The fields that our drainer adds to `pb_binlog.Binlog`, so that a reader gets the same events as
-//! from a pump. The Go version ignores them.
+//! from a pump. The Go implementation ignores them.
 //!
-//! Each file defines a table before its first row, and again when the table has changed. So a
-//! reader needs no other file.
+//! Each file defines a table before its first row, and again when the table has changed, so every
+//! file is self-contained.
 
 use binlog_catalog::Table;
 use prost::Message;

@@ -55,7 +55,7 @@ impl RecordFile {
         self.file.sync()
     }
 
-    /// Removes the unfinished record, and syncs the others.
+    /// Fsyncs the complete records, and discards the unfinished one.
     pub fn close(self) -> io::Result<()> {
         self.file.close()
     }

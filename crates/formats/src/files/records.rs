@@ -29,7 +29,7 @@ pub struct EarlyEnd {
     pub last_commit_ts: CommitTs,
 }
 
-/// Reads the records of a range, in the order of commit_ts.
+/// Reads the records of a range, in commit_ts order.
 ///
 /// A drainer that was killed leaves an incomplete record. After a restart, it repeats the records
 /// since its last saved position. These duplicates are skipped and counted.
@@ -37,8 +37,8 @@ pub struct EarlyEnd {
 /// An incomplete record at the end of the last file is not an error, because the drainer may still
 /// be writing it. In any other file, an incomplete record is reported as corrupt.
 ///
-/// A large record comes in parts, and only after its checksum is verified. It needs a temporary
-/// file, but little memory.
+/// A large record is returned in parts, and only after its checksum has been verified. This
+/// requires a temporary file, but little memory.
 pub struct Records {
     files: IntoIter<Location>,
     current: Option<(PathBuf, RecordReader<ByteStream>)>,
@@ -114,12 +114,12 @@ impl Records {
         self.early_end.as_ref()
     }
 
-    /// The last commit_ts of which all records are read, including the records before the range.
+    /// The last commit_ts for which all records have been read, including those before the range.
     pub fn complete_through(&self) -> CommitTs {
         self.unfinished.map_or(self.highest_commit_ts, |commit_ts| commit_ts.ts().prev().into())
     }
 
-    /// Whether the last record that was read is from our drainer, and not from the Go version.
+    /// Whether the last record read was written by our drainer rather than the Go drainer.
     pub fn last_has_details(&self) -> bool {
         self.seen.back().is_some_and(|seen| seen.has_details)
     }

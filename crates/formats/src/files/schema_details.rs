@@ -1,5 +1,5 @@
 //! Table definitions and the schema changes of a DDL, as protobuf messages. Records carry them in
-//! fields that the Go version ignores.
+//! fields that the Go implementation ignores.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Finds where a writer continues in a binlog file, and cuts off what a crash has left behind.
+//! Finds the offset at which a writer resumes in a binlog file, and truncates what a crash has left
+//! behind.
 
 use std::cmp::Ordering;
 use std::fs::{File, OpenOptions};

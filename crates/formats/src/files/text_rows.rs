@@ -1,4 +1,4 @@
-//! Gives the rows of binlog files the definitions that a [`TextSchema`] has derived.
+//! Attaches the table definitions that a [`TextSchema`] has derived to rows from binlog files.
 
 use binlog_catalog::ddl::TextSchema;
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table};

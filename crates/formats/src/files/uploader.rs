@@ -1,6 +1,6 @@
 //! Uploads closed binlog files on its own thread, and deletes old objects.
 //!
-//! **Invariant:** an upload begins only after the one before it is complete. So the bucket never
+//! **Invariant:** an upload begins only after the previous one has completed, so the bucket never
 //! has a gap.
 
 use std::collections::VecDeque;

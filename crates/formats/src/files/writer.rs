@@ -1,7 +1,8 @@
 //! Writes events to the binlog files of a directory.
 //!
-//! **Invariant:** the files have each event once. After a crash, the caller appends the events
-//! after its checkpoint again, and the writer skips the events that the files already have.
+//! **Invariant:** the files contain each event exactly once. After a crash, the caller appends the
+//! events after its checkpoint again, and the writer skips the events that the files already
+//! contain.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,9 +28,9 @@ const CHANGES_AT_ONCE: usize = 1024;
 /// The settings of a [`Writer`].
 #[derive(Clone, Debug)]
 pub struct WriterOptions {
-    /// The directory. It must exist, and the caller must keep other writers away from it.
+    /// The directory. It must exist, and the caller must exclude other writers.
     pub dir: PathBuf,
-    /// The next file begins when one has this size. A record is never divided between files.
+    /// A file is rotated when it reaches this size. A record is never split across files.
     pub max_file_bytes: u64,
     /// The time zone of TIMESTAMP values and of the times in file names.
     pub zone: TimeZone,
@@ -65,7 +66,7 @@ struct Unfinished {
 }
 
 impl Writer {
-    /// Continues the last file of the directory. `checkpoint` is the position of the last
+    /// Opens the last file in the directory for appending. `checkpoint` is the position of the last
     /// [`Writer::sync`].
     ///
     /// # Errors
@@ -109,7 +110,7 @@ impl Writer {
         })
     }
 
-    /// Names the upstream cluster in each further record.
+    /// Records the upstream cluster ID in all subsequent records.
     pub fn set_cluster(&mut self, cluster: ClusterId) {
         self.encoder.cluster = cluster;
     }
@@ -170,7 +171,7 @@ impl Writer {
         }
     }
 
-    /// Appends a record without rows that tells readers of a doubt. No later event may have this
+    /// Appends a record without rows that flags a table as suspect. No later event may have this
     /// commit_ts.
     ///
     /// # Errors
@@ -193,8 +194,8 @@ impl Writer {
         self.file.sync().map_err(Error::writing(&self.path))
     }
 
-    /// Deletes the oldest files, as long as their last write is at least `retention` ago. Keeps the
-    /// current file, and the files from the number `keep_from` on.
+    /// Deletes the oldest files whose last write was at least `retention` ago. Keeps the current
+    /// file, and those numbered `keep_from` or higher.
     ///
     /// # Errors
     /// When a file cannot be deleted.
@@ -311,7 +312,7 @@ pub fn new_path(options: &WriterOptions, index: u64) -> (u64, PathBuf) {
     (index, options.dir.join(FileName::new(index, options.zone.to_datetime(now)).text))
 }
 
-/// Opens or creates a file, and makes its name durable.
+/// Opens or creates a file, and makes its directory entry durable.
 pub fn open_file(dir: &Path, path: &Path) -> Result<RecordFile, Error> {
     let open = || -> io::Result<RecordFile> {
         let file = RecordFile::open(path)?;

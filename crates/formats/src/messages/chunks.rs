@@ -1,4 +1,5 @@
-//! Decodes a message of Kafka in chunks. Decoded rows take many times the memory of their message.
+//! Decodes a Kafka message in chunks, because decoded rows take many times as much memory as the
+//! encoded message.
 
 use std::collections::VecDeque;
 
@@ -45,7 +46,7 @@ struct TableOutline {
     unique_keys: Vec<Key>,
 }
 
-/// Splits a message into chunks. It reads only the fields that the original writes.
+/// Splits a message into chunks. It reads only the fields that the Go implementation writes.
 #[derive(Debug)]
 pub struct Chunks {
     /// The message without its rows.

@@ -19,11 +19,11 @@ const MAX_TABLES: usize = 4096;
 pub enum Decoded {
     /// The message is from our [`Encoder`](crate::messages::Encoder), so the event is complete.
     Exact(Event),
-    /// The message is the original's, so the event lacks much:
+    /// The message was written by the Go implementation, so the event is incomplete:
     ///
     /// - start_ts and schema version are 0.
-    /// - A table does not tell which columns are generated, nor the collations and prefixes of its
-    ///   keys.
+    /// - A table definition is missing which columns are generated, and the collations and prefix
+    ///   lengths of its keys.
     /// - A DDL has its text and its default database, but no schema changes.
     Partial(Event),
 }
@@ -45,8 +45,7 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// Creates a decoder. `zone` is the time zone of the original drainer's machine. Our messages
-    /// need none.
+    /// Creates a decoder. `zone` is the time zone of the Go drainer's host. Our messages need none.
     pub fn new(zone: TimeZone) -> Self {
         Decoder { zone, tables: HashMap::new() }
     }

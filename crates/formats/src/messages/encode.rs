@@ -27,8 +27,8 @@ impl Encoder {
         Encoder { zone, tables: HashMap::new() }
     }
 
-    /// Returns the message of an event. `None`: the event changes nothing, for example because of a
-    /// filter.
+    /// Returns the message for an event, or `None` if the event changes nothing, for example
+    /// because of a filter.
     pub fn message(&mut self, event: &Event) -> Option<Binlog> {
         match event {
             Event::Transaction(txn) => (!txn.changes.is_empty()).then(|| self.transaction(txn)),

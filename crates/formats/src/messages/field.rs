@@ -1,4 +1,4 @@
-//! A value as the original writes it: one field of a [`message::Column`].
+//! A value as the Go implementation encodes it: one field of a [`message::Column`].
 
 use std::borrow::Cow;
 

@@ -1,6 +1,8 @@
-//! The protobuf package `slave.binlog` of the original. The fields from 100 on are ours.
+//! The Go implementation's protobuf package `slave.binlog`. Fields numbered 100 and above are our
+//! extensions.
 //!
-//! Fields that the original always writes are `required` here, so that both write the same bytes.
+//! Fields that the Go implementation always writes are `required` here, so that both produce the
+//! same bytes.
 
 #![allow(missing_docs, reason = "the names say it")]
 
@@ -33,7 +35,7 @@ impl Binlog {
     /// Append these bytes to an encoded message to set `is_continued`.
     pub const CONTINUED: [u8; 3] = [0xb0, 0x06, 1];
 
-    /// Whether the message is ours, not the original's.
+    /// Whether the message has our extension fields, which the Go implementation does not write.
     pub fn has_details(&self) -> bool {
         self.transaction_details.is_some() || self.ddl_details.is_some()
     }
@@ -62,7 +64,7 @@ pub struct DmlData {
     pub tables: Vec<Table>,
 }
 
-/// The fields of a [`binlog_catalog::Transaction`] that the original does not write.
+/// The fields of a [`binlog_catalog::Transaction`] that the Go implementation does not write.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct TransactionDetails {
     #[prost(uint64, tag = "1")]
@@ -158,8 +160,8 @@ pub struct Column {
     /// Not always UTF-8. A TIMESTAMP is in the writer's time zone.
     #[prost(bytes = "bytes", optional, tag = "6")]
     pub string_value: Option<Bytes>,
-    /// The row has no value for this column. The fields 1 to 6 then hold the substitute that the
-    /// original would write.
+    /// The row has no value for this column. The fields 1 to 6 then hold the substitute that the Go
+    /// implementation would write.
     #[prost(bool, tag = "100")]
     pub is_absent: bool,
     /// A TIMESTAMP in UTC, packed as TiDB does.

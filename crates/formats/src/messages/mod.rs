@@ -1,19 +1,20 @@
-//! Converts between events and *secondary binlogs*: the messages that the original, the Go version,
-//! writes to its relay log and to Kafka. Opens no files.
+//! Converts between events and *secondary binlogs*, the messages that the Go implementation writes
+//! to its relay log and to Kafka. This module does no file I/O.
 //!
-//! A message has the rows of a transaction, with the names, types and keys of their tables, or the
-//! text of a DDL. The messages of our relay log also have *details*, in fields that the original
-//! ignores. The details let a message be decoded to exactly the event that it came from.
+//! A message holds either the rows of a transaction, with the names, types and keys of their
+//! tables, or the text of a DDL. Messages in our relay log also carry *details*: extension fields
+//! that the Go implementation ignores, and that allow a message to be decoded to exactly the event
+//! it came from.
 //!
 //! The encoder and the decoder convert definitions in `table.rs`, and values in `value.rs`. The
-//! packer writes protobuf bytes directly, in `rows.rs`. `field.rs` decides for both writers how the
-//! original represents a value.
+//! packer writes protobuf bytes directly, in `rows.rs`. `field.rs` defines, for both writers, how
+//! the Go implementation represents a value.
 //!
 //! - [`message`] defines the messages.
-//! - [`Packer`] makes the messages for Kafka, which have no details.
-//! - [`Encoder`] makes a message of an event, [`Decoder`] an event of a message.
+//! - [`Packer`] builds the Kafka messages, which have no details.
+//! - [`Encoder`] converts an event to a message, and [`Decoder`] converts it back.
 //! - [`read_message`] reads the messages of a large record one by one.
-//! - [`Chunks`] decodes a large message of Kafka in parts.
+//! - [`Chunks`] decodes a large Kafka message in parts.
 
 mod chunks;
 mod decode;

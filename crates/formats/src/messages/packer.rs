@@ -1,9 +1,9 @@
-//! Makes the messages for Kafka: exactly the original's bytes, without details.
+//! Builds Kafka messages, without details and byte for byte as the Go implementation does.
 //!
-//! Consumers drop a message whose commit_ts is not above the last message's commit_ts. So all
-//! chunks of a transaction, and all transactions with one commit_ts, become one message. A DDL
-//! always needs a message of its own. If it shares its commit_ts with another event, the later
-//! message *states* a commit_ts that is higher by one.
+//! Consumers drop a message whose commit_ts is not greater than that of the previous message. All
+//! chunks of a transaction, and all transactions with the same commit_ts, are therefore merged into
+//! one message. A DDL always needs its own message, so if it shares its commit_ts with another
+//! event, the later message carries a *stated* commit_ts that is higher by one.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -83,8 +83,8 @@ impl Packer {
         }
     }
 
-    /// Returns the finished messages. The caller promises that no more events come at or below
-    /// `complete_through`.
+    /// Returns the finished messages. The caller guarantees that no more events will arrive at or
+    /// below `complete_through`.
     pub fn take_finished(&mut self, complete_through: CommitTs) -> Vec<Packed> {
         self.finish_through(complete_through);
         std::mem::take(&mut self.finished)

@@ -1,4 +1,4 @@
-//! Writes a message with rows piece by piece, so that only its bytes are in memory.
+//! Encodes a row message incrementally, so that only its encoded bytes are held in memory.
 
 use binlog_catalog::{Row, RowChange, TableRef};
 use binlog_types::CommitTs;

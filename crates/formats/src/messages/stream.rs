@@ -1,7 +1,8 @@
-//! Reads messages that follow each other without a separator.
+//! Reads concatenated messages, which have no separator.
 //!
-//! Protobuf merges concatenated messages into one message with all their tables. So a large
-//! transaction can be written and read in chunks, while the original sees a single message.
+//! Protobuf merges concatenated messages into one message with all of their tables. A large
+//! transaction can therefore be written and read in chunks, while the Go implementation sees a
+//! single message.
 
 use std::io::{self, BufRead, Read as _};
 
@@ -14,7 +15,7 @@ use crate::messages::message::Binlog;
 /// The protobuf key of field 1, which marks the start of each message.
 const FIRST_KEY: u8 = 0x08;
 
-/// Reads the next message. `None`: there are no more bytes.
+/// Reads the next message, or returns `None` at the end of the input.
 ///
 /// # Errors
 /// When reading fails, or the bytes are not a message.

@@ -1,4 +1,4 @@
-//! Describes an event in the words of SHOW BINLOG EVENTS.
+//! Describes an event as SHOW BINLOG EVENTS does.
 
 use bytes::Buf as _;
 
@@ -8,7 +8,7 @@ use super::gtid::GtidSet;
 const TABLE_ID_LEN: usize = 6;
 
 impl Event<'_> {
-    /// The column `Event_type`.
+    /// The `Event_type` column.
     pub fn type_name(&self) -> &'static str {
         match self.header.kind {
             kind::QUERY => "Query",
@@ -25,7 +25,7 @@ impl Event<'_> {
         }
     }
 
-    /// The column `Info`. `None`: our writer makes no such event.
+    /// The `Info` column, or `None` for an event that our writer never produces.
     pub fn info(&self) -> Option<String> {
         let text = String::from_utf8_lossy;
         let mut body = self.body();

@@ -64,7 +64,7 @@ pub struct Header {
     pub server_id: u32,
     /// The size of the whole event.
     pub len: u32,
-    /// The file offset after the event, cut to 32 bits (MySQL's `log_pos`). It is 0 for an
+    /// The file offset after the event, truncated to 32 bits (MySQL's `log_pos`). It is 0 for an
     /// artificial event, which is in no file.
     pub end: u32,
     /// MySQL's `LOG_EVENT_*` flags.
@@ -222,7 +222,7 @@ pub struct Query<'a> {
     pub database: &'a str,
     /// The statement. Each table name in it must include the database.
     pub sql: &'a str,
-    /// The session's time zone. `None`: UTC.
+    /// The session's time zone. `None` means UTC.
     pub time_zone: Option<&'a str>,
 }
 

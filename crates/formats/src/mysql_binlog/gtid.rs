@@ -1,4 +1,4 @@
-//! Global transaction ids, and sets of them.
+//! Global transaction identifiers (GTIDs) and GTID sets.
 
 use std::fmt;
 use std::ops::Range;
@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::{Buf as _, BufMut as _};
 pub use uuid::Uuid;
 
-/// The id of a group.
+/// The identifier of an event group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gtid {
     /// The UUID of the server that wrote the group.
@@ -109,7 +109,7 @@ impl GtidSet {
         other.subtract(self).is_empty()
     }
 
-    /// The GTIDs that `other` lacks, [sorted](Self::sorted).
+    /// The GTIDs that are not in `other`, [sorted](Self::sorted).
     #[must_use]
     pub fn subtract(&self, other: &GtidSet) -> GtidSet {
         let holes = other.sorted().0;

@@ -1,7 +1,8 @@
-//! Tells from a client's GTIDs whether it can continue in our files.
+//! Detects from a client's GTID set whether its history diverges from our files.
 //!
-//! MySQL ignores the GTIDs of servers that it does not know. But each drainer numbers the same
-//! transactions of TiDB in its own way, so a client of another one would miss or repeat some.
+//! MySQL ignores GTIDs from servers that it does not know. That is unsafe here, because each
+//! drainer assigns its own GTIDs to the same TiDB transactions, so a client that comes from another
+//! drainer would miss or repeat transactions.
 
 use std::collections::HashSet;
 
@@ -10,16 +11,16 @@ use super::gtid::{GtidSet, Uuid};
 /// Why a client cannot continue.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Mismatch {
-    /// The client has followed a drainer with another start, or with other settings.
+    /// The client has replicated from a drainer with a different start position or configuration.
     #[error(
         "the client has another history: it has GTIDs of {0}, and none of this drainer. Take a \
          new snapshot"
     )]
     OtherHistory(Uuid),
-    /// The client has continued where our files have a skip or a gap.
+    /// The client's history is continuous where our files have a skip or a gap.
     #[error("the client has more GTIDs of {0} than this drainer, which has left out changes")]
     OurBreak(Uuid),
-    /// The client has passed a skip or a gap where our files continue.
+    /// The client's history has a skip or a gap where our files are continuous.
     #[error(
         "the client has another history: its GTIDs of {0} follow a skip or a gap that this \
          drainer does not have. Take a new snapshot"
@@ -27,7 +28,8 @@ pub enum Mismatch {
     ItsBreak(Uuid),
 }
 
-/// Makes a UUID of version 8 from a hash. It gets its first half from the first UUID of the files.
+/// Builds a version 8 UUID from a hash. Its first half comes from `first`, the first UUID in the
+/// files.
 pub fn mark(hash: Uuid, first: Uuid) -> Uuid {
     let halves = Uuid::from_u64_pair(first.as_u64_pair().0, hash.as_u64_pair().1);
     uuid::Builder::from_custom_bytes(halves.into_bytes()).into_uuid()
@@ -45,18 +47,19 @@ fn may_be_of_a_drainer(uuid: Uuid) -> bool {
     !is_made_by_mysql && !is_made_by_hand
 }
 
-/// What a client says about its past.
+/// The replication history that a client reports.
 #[derive(Debug)]
 pub struct ClientHistory {
-    /// The GTIDs that it has.
+    /// Its GTID set.
     pub gtids: GtidSet,
     /// The UUID of its own transactions, if it is a server.
     pub own_uuid: Option<Uuid>,
 }
 
 impl ClientHistory {
-    /// Compares it with files that have `written`, and continue with the UUID `current`. The client
-    /// may come from a faster drainer, so check again whenever the files have grown.
+    /// Checks this history against files that contain `written` and continue under the UUID
+    /// `current`. The client may come from a drainer that is further ahead, so check again whenever
+    /// the files grow.
     pub fn check(&self, written: &GtidSet, current: Uuid) -> Result<(), Mismatch> {
         let is_ours = |uuid: Uuid| uuid == current || written.uuids().any(|ours| ours == uuid);
         let knows_us = self.gtids.uuids().any(is_ours);

@@ -134,7 +134,7 @@ impl FileReader {
         self.position
     }
 
-    /// Makes the error that says that no intact event begins at the current position.
+    /// Returns the error for a corrupt or truncated event at the current position.
     pub fn damage(&self) -> io::Error {
         io::Error::new(
             io::ErrorKind::InvalidData,

@@ -142,8 +142,8 @@ impl TableMap {
         TableMap { id, columns, body }
     }
 
-    /// The table id, by which clients cache the definition. It is a hash of the definition, so
-    /// neither a restart nor a second drainer gives it another meaning, as they would a counter.
+    /// The table ID, by which clients cache the definition. It is a hash of the definition rather
+    /// than a counter, so it has the same meaning after a restart and on a second drainer.
     pub fn id(&self) -> u64 {
         self.id
     }

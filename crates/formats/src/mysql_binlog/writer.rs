@@ -1,8 +1,8 @@
 //! Appends groups to the files of a directory, and assigns their GTIDs.
 //!
-//! **Invariant:** the files have each group once, and a synced group never changes. After a crash,
-//! the caller writes the groups after its checkpoint again, and the writer skips the groups that
-//! are already in the files.
+//! **Invariant:** the files contain each group exactly once, and a synced group never changes.
+//! After a crash, the caller writes the groups after its checkpoint again, and the writer skips the
+//! groups that are already in the files.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -136,7 +136,7 @@ impl Writer {
         })
     }
 
-    /// The end of the last whole group.
+    /// The end of the last complete group.
     pub fn end(&self) -> &Point {
         &self.end
     }
@@ -188,7 +188,7 @@ impl Writer {
         self.end_group()
     }
 
-    /// Makes all whole groups durable. No further group may have a commit_ts at or below
+    /// Makes all complete groups durable. No further group may have a commit_ts at or below
     /// `complete_through`.
     pub fn sync(&mut self, complete_through: CommitTs) -> io::Result<()> {
         self.rotate_if_full(complete_through)?;
@@ -196,7 +196,7 @@ impl Writer {
     }
 
     /// Deletes the oldest files whose last write is at least `retention` ago. Keeps the current
-    /// file, and the files from the number `keep_from` on.
+    /// file, and those numbered `keep_from` or higher.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) -> io::Result<()> {
         for file in file_numbers(&self.options.dir)? {
             let path = self.options.dir.join(file_name(file));
@@ -209,7 +209,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Removes the unfinished group, and syncs the others.
+    /// Fsyncs the complete groups, and discards the unfinished one.
     pub fn close(self) -> io::Result<()> {
         self.file.close()
     }

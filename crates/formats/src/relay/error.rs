@@ -22,15 +22,15 @@ pub enum Error {
     /// The files cannot be listed or created.
     #[error(transparent)]
     Files(#[from] crate::files::Error),
-    /// A record is damaged, and not merely the incomplete last one.
+    /// A record is corrupt, and is not merely a torn write at the end of the log.
     #[error("the relay log is damaged in {} at offset {offset}; it is complete only through \
              commit_ts {through}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where the damage begins.
+        /// Where the corruption begins.
         offset: u64,
-        /// The last commit_ts before the damage.
+        /// The last commit_ts before the corruption.
         through: CommitTs,
     },
     /// A file is missing.
@@ -44,7 +44,7 @@ pub enum Error {
         /// The last commit_ts before the file.
         through: CommitTs,
     },
-    /// A record has the right checksum, but is not a message of a relay log.
+    /// A record has a valid checksum, but is not a relay log message.
     #[error(
         "{} has a record at commit_ts {commit_ts} that does not belong in a relay log: {why}",
         path.display()

@@ -1,4 +1,5 @@
-//! A relay log whose oldest files are open. A running drainer may go on writing and deleting them.
+//! A relay log with open handles to its oldest files, so that a running drainer can continue to
+//! write and delete files.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -24,7 +25,7 @@ const MAX_OPEN_FILES: usize = 256;
 /// How much of a record is read to detect its format.
 const PEEKED_BYTES: u64 = 64 << 20;
 
-/// A relay log as it was when it was opened. Nothing in its directory is changed.
+/// A read-only view of a relay log as of the time it was opened.
 #[derive(Clone, Debug)]
 pub struct OpenLog {
     dir: PathBuf,
@@ -49,7 +50,7 @@ impl OpenLog {
     /// Lists the files, and finds the range that they cover.
     ///
     /// # Errors
-    /// When a file cannot be read, or the first or the last one is damaged.
+    /// When a file cannot be read, or the first or the last one is corrupt.
     pub fn open(dir: &Path) -> Result<Self, Error> {
         let mut result = Self::open_once(dir);
         for _ in 1..ATTEMPTS {
@@ -136,13 +137,13 @@ impl OpenLog {
         self.range
     }
 
-    /// The source of the drainer. `None`: the original has written the log, and does not name it.
+    /// The drainer's upstream cluster. `None` if the log was written by the Go drainer, which does
+    /// not record it.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
 
-    /// Reads the complete commits above `after`. `zone` is the time zone of the original drainer's
-    /// machine.
+    /// Reads the complete commits above `after`. `zone` is the time zone of the Go drainer's host.
     pub fn reader(&self, after: CommitTs, zone: TimeZone) -> Reader {
         let first_file = self.files.first().map_or(0, |file| file.info.name.index);
         let mut reader =

@@ -1,4 +1,4 @@
-//! Reads the relay log, in order and with little memory.
+//! Reads the relay log sequentially, in bounded memory.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -37,8 +37,8 @@ pub(super) struct LogFile {
     pub(super) handle: Option<Arc<File>>,
 }
 
-/// Reads the messages after a bookmark. Skips the messages that the Go version has written again
-/// after a restart.
+/// Reads the messages after a bookmark. Skips the duplicates that the Go drainer writes after a
+/// restart.
 #[derive(Debug)]
 pub struct Reader {
     dir: PathBuf,
@@ -100,7 +100,7 @@ impl Reader {
     /// them.
     ///
     /// Call this before reading, and only for a log of our drainer. The binary search needs sorted
-    /// files, but the Go version repeats earlier events after a restart.
+    /// files, but the Go drainer repeats earlier events after a restart.
     pub fn skip_earlier_files(&mut self) {
         let begins_earlier = |file: &LogFile| {
             first_commit_ts(&file.info.path).is_some_and(|first| first <= self.complete.commit_ts)
@@ -112,7 +112,7 @@ impl Reader {
         }
     }
 
-    /// The end of the last commit_ts that is read completely.
+    /// The boundary after the last commit_ts that has been read completely.
     pub fn complete(&self) -> Bookmark {
         self.complete
     }
@@ -120,7 +120,7 @@ impl Reader {
     /// Returns the next events, or an empty list at the end.
     ///
     /// # Errors
-    /// When a file is damaged or missing.
+    /// When a file is corrupt or missing.
     pub fn next_events(&mut self) -> Result<Vec<Decoded>, Error> {
         let mut events = Vec::new();
         let mut bytes = 0;
@@ -244,7 +244,8 @@ impl Reader {
     }
 }
 
-/// The commit_ts of a file's first record. `None`: the file does not begin with an intact one.
+/// The commit_ts of a file's first record, or `None` if the file does not begin with an intact
+/// record.
 pub fn first_commit_ts(path: &Path) -> Option<CommitTs> {
     match CheckedRecords::open(path, 0).ok()?.advance().ok()?? {
         CheckedRecord::Intact { commit_ts, .. } => Some(commit_ts),
