@@ -1,5 +1,4 @@
-//! Answers the questions about the binlog files: SHOW BINARY LOGS, SHOW BINLOG EVENTS and
-//! `gtid_purged`.
+//! Handles queries about the binlog files: SHOW BINARY LOGS, SHOW BINLOG EVENTS and `gtid_purged`.
 
 use std::fmt::Display;
 use std::io;

@@ -1,4 +1,5 @@
-//! The binary form of values, in which prepared statements take parameters and return rows:
+//! The binary protocol's encoding of values, used for the parameters and rows of prepared
+//! statements:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_binary_resultset.html>.
 
 use binlog_formats::mysql_binlog::event::put_counted;

@@ -1,4 +1,5 @@
-//! The certificate with which the port offers TLS if none is configured, as MySQL does.
+//! The auto-generated certificate with which the port offers TLS when none is configured, as MySQL
+//! does.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Reads the commands of a client that has logged in, and lets its session answer the statements:
+//! Reads the commands of an authenticated client, and passes its statements to the session:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_command_phase.html>.
 
 use std::io;

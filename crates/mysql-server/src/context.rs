@@ -1,4 +1,4 @@
-//! All that the server gets from the drainer.
+//! The configuration and dependencies that the drainer passes to the server.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -14,22 +14,24 @@ use tokio::sync::watch;
 
 use crate::clients::Clients;
 
-/// The operator's settings of the port.
+/// The configuration of the port.
 #[derive(Clone)]
 pub struct PortSettings {
     /// The address to listen on.
     pub addr: HostPort,
-    /// The one account of all clients.
+    /// The single account that all clients use.
     pub user: String,
     /// Its password.
     pub password: String,
     /// If this is on, clients must use TLS.
     pub tls: TlsConfig,
-    /// Whether to offer TLS although `tls` is off. `None`: the operator has not said it.
+    /// Whether to offer TLS with an auto-generated certificate when `tls` is off. `None` if the
+    /// option is not set.
     pub offers_own_certificate: Option<bool>,
-    /// How long a client may keep a snapshot.
+    /// How long a client may hold a snapshot.
     pub max_snapshot_age: Duration,
-    /// Whether a client may get the end of the files while they lack later commits.
+    /// Whether a query for the current position may return the last written position when the files
+    /// have not caught up.
     pub allows_stale_positions: bool,
 }
 
@@ -44,41 +46,41 @@ impl fmt::Debug for PortSettings {
 pub struct BinlogFiles {
     /// Their directory.
     pub dir: PathBuf,
-    /// The size at which the next file begins.
+    /// The size at which a file is rotated.
     pub file_size: ByteSize,
-    /// How long they stay. `None`: forever.
+    /// How long they are retained. `None` means forever.
     pub retention: Option<Duration>,
-    /// Their durable end.
+    /// The end of their durable part.
     pub tail: watch::Sender<Tail>,
-    /// The names that tables have in them.
+    /// The routes that determine the table names in the files.
     pub routes: Routes,
-    /// Whether these tables have their virtual columns.
+    /// Whether the tables in the files include their virtual columns.
     pub virtual_columns: VirtualColumns,
-    /// Whether the source ignores collations.
+    /// Whether the upstream ignores collations.
     pub compares_bytes: bool,
 }
 
-/// The replication that writes the files.
+/// The replication task that writes the files.
 pub trait BinlogWriter: Send + Sync {
-    /// Lets the files reach `wanted` without waiting for idle pumps.
+    /// Asks for the files to advance to `wanted` without waiting for idle pumps.
     fn request_advance(&self, wanted: CommitTs);
 
-    /// What keeps the files from growing, as a text for operators.
+    /// Describes, for operators, what the writer is currently waiting for.
     fn waits_for(&self) -> String;
 }
 
 /// The parts of a running drainer that the server uses.
 pub struct Context {
-    /// What clients read.
+    /// The binlog files that clients read.
     pub files: BinlogFiles,
-    /// What writes it.
+    /// The writer of these files.
     pub writer: Arc<dyn BinlogWriter>,
-    /// Where the server keeps its own certificate.
+    /// Where the server keeps its auto-generated certificate.
     pub data_dir: PathBuf,
     /// The list of clients, which the drainer's page shows.
     pub clients: Arc<Clients>,
-    /// Gives the timestamps of snapshots.
+    /// The source of snapshot timestamps.
     pub oracle: Oracle,
-    /// This machine's time.
+    /// The local clock.
     pub clock: ClockHandle,
 }

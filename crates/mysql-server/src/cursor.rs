@@ -1,8 +1,8 @@
-//! The rows of a prepared statement that the client fetches in portions.
+//! A server-side cursor, from which a client fetches the rows of a prepared statement in batches.
 //!
-//! MySQL first stores the whole result. Here, the statement goes on while the client fetches, so a
-//! result of any size needs one buffer. Only if the client sends another command in between, the
-//! statement runs to its end, and the remaining rows must fit in memory.
+//! MySQL materializes the whole result first. Here, the statement keeps running while the client
+//! fetches, so a result of any size needs only one buffer. If the client sends another command in
+//! between, however, the statement runs to completion and the remaining rows must fit in memory.
 
 use std::collections::VecDeque;
 use std::io;

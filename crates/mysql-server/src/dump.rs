@@ -1,7 +1,8 @@
-//! Sends the events of the files to one client:
+//! Streams binlog events to one client:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_com_binlog_dump.html>.
 //!
-//! Each client reads the files itself, so a slow one holds back neither the writer nor the others.
+//! Each client has its own file reader, so a slow client blocks neither the writer nor other
+//! clients.
 
 use std::io;
 use std::path::{Path, PathBuf};

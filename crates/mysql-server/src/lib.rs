@@ -1,15 +1,21 @@
-//! Acts as a MySQL server, from which replicas and CDC tools read the binlog and their initial
-//! snapshot.
+//! The drainer's MySQL port: acts as a MySQL server from which replicas and CDC tools read the
+//! binlog and their initial snapshot.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! [`run`] accepts the connections, which share a `server`. `wire` frames their packets, and
-//! `login` authenticates the client. Then a `connection` reads each command:
+//! These clients expect a snapshot and a binlog position that match. The server reads rows from
+//! TiDB at a snapshot timestamp, and maps that timestamp to a position in the binlog files that the
+//! drainer generates (`moments`). It implements the protocol itself, because `opensrv-mysql` does
+//! not support binlog dump and pulls in a second version of the TLS stack. See
+//! `docs/design/mysql-binlog.md`.
+//!
+//! [`run`] accepts connections, which share a `server`. `wire` frames their packets, and `login`
+//! authenticates the client. A `connection` then reads each command:
 //!
 //! - `dump` streams the binlog files.
-//! - `binlog_query` parses SQL, and the `session` answers it: from the source, the `catalog`, the
-//!   `binary_logs` or the `processes`. It writes the result to a `reply`.
-//! - `prepared` keeps prepared statements, whose rows a client can fetch from a `cursor`.
+//! - `binlog_query` parses SQL, and the `session` executes it against the upstream, the `catalog`,
+//!   the `binary_logs` or the `processes`, and writes the result to a `reply`.
+//! - `prepared` holds prepared statements, whose rows a client can fetch from a `cursor`.
 //!
 //! `locate` converts positions for the HTTP endpoint `/locate`.
 
@@ -75,7 +81,7 @@ pub struct Port {
     tls: Tls,
 }
 
-/// Creates the server's shared state. Checks the TLS files and the source.
+/// Creates the server's shared state. Checks the TLS files and the upstream.
 pub async fn open(
     context: Context,
     settings: PortSettings,

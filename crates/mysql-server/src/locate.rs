@@ -6,8 +6,8 @@ use binlog_formats::mysql_binlog::{Gtid, Point, Position, find_last};
 use binlog_sink::mysql_binlog::Tail;
 use binlog_types::CommitTs;
 
-/// Finds the last group at or before `place`, which is a commit_ts, a GTID or `FILE:POSITION`.
-/// Returns the end of that group in all three forms. May read one whole file.
+/// Finds the last event group at or before `place`, which is a commit_ts, a GTID or
+/// `FILE:POSITION`. Returns the end of that group in all three forms. May read one whole file.
 pub fn locate(dir: &Path, tail: &Tail, place: &str) -> Result<serde_json::Value, String> {
     let check_written = |is_written: bool| {
         if is_written {

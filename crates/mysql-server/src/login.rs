@@ -1,7 +1,7 @@
-//! Greets a client, and checks its password:
+//! The handshake and authentication of a client:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_connection_phase.html>.
 //!
-//! The drainer knows the password in plain text. So `caching_sha2_password` always uses fast
+//! The drainer knows the password in plaintext, so `caching_sha2_password` always uses fast
 //! authentication, and no client has to send the password itself.
 
 use std::io;

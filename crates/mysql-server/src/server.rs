@@ -1,4 +1,4 @@
-//! The state that all sessions share, and the making of moments.
+//! The state that all sessions share, and the allocation of snapshot timestamps.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A session's connection to TiDB.
 //!
-//! The connection has no state that lasts: each use sets its snapshot. So a broken one is simply
-//! replaced, also within a transaction.
+//! The connection is effectively stateless, because each use sets its snapshot. A broken connection
+//! can therefore be replaced, even within a transaction.
 
 use std::time::Duration;
 

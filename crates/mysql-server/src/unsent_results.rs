@@ -1,4 +1,4 @@
-//! Limits the memory of the results that the drainer has made, and slow clients have not yet read.
+//! Limits the memory held by locally computed results that slow clients have not yet read.
 
 use binlog_query::result::{Relation, Value};
 use binlog_query::{SqlError, SqlResult};

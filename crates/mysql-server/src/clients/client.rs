@@ -1,4 +1,4 @@
-//! What others can see of one connection, and how they interrupt it.
+//! The state of a connection that other sessions can see, and the means to interrupt it.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The one list of the MySQL port's clients. The drainer's page, `/status`, the metrics, SHOW
+//! The central list of the MySQL port's clients. The drainer's page, `/status`, the metrics, SHOW
 //! PROCESSLIST, SHOW REPLICAS and KILL all use it.
 
 mod client;
@@ -33,7 +33,7 @@ const MAX_DEPARTED: usize = 20;
 const MAX_MESSAGE_CHARS: usize = 512;
 const UUID_CHARS: usize = 36;
 
-/// The connected clients, and the recent refusals.
+/// The connected clients, and the recently rejected logins and commands.
 #[derive(Debug)]
 pub struct Clients {
     clock: ClockHandle,
@@ -91,7 +91,7 @@ impl List {
 }
 
 impl Clients {
-    /// Starts an empty list.
+    /// Creates an empty list.
     pub fn new(clock: ClockHandle) -> Self {
         Clients { started_at: clock.monotonic(), clock, list: Mutex::default() }
     }
@@ -130,7 +130,7 @@ impl Clients {
         clients.iter().any(|client| matches!(client.facts().activity, Activity::Dump { .. }))
     }
 
-    /// Closes the connections that have the read lock.
+    /// Closes the connections that hold the global read lock.
     pub fn end_read_locks(&self) {
         for client in self.connected().iter().filter(|client| client.facts().has_read_lock) {
             client.kill(false);
@@ -175,7 +175,8 @@ impl Clients {
         }
     }
 
-    /// The host of a client that has lately failed at the drainer's own certificate.
+    /// The host of a client whose TLS handshake recently failed with the auto-generated
+    /// certificate.
     pub fn failed_handshake(&self) -> Option<IpAddr> {
         let (host, at) = self.list.lock().failed_handshake?;
         (self.clock.monotonic() < at + FAILED_HANDSHAKE_MEMORY).then_some(host)
@@ -216,7 +217,7 @@ impl Clients {
         message
     }
 
-    /// `end` is the end of the binlog.
+    /// Reports the state of the port and its clients. `end` is the end of the binlog.
     pub fn report(&self, end: Position) -> MysqlPortReport {
         let list = self.list.lock();
         let clients = list.connected.values().chain(&list.departed);

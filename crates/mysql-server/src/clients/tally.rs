@@ -1,4 +1,4 @@
-//! Counts errors of clients, and keeps them from flooding the log.
+//! Counts client errors, and rate-limits their logging.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A value that a timer drops, whatever its owner is doing.
+//! A value that is dropped when a timer expires, regardless of what its owner is doing.
 
 use std::sync::Arc;
 

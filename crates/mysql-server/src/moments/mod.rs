@@ -1,8 +1,10 @@
-//! The moments at which clients read, as far as all sessions share them.
+//! The snapshot timestamps (*moments*) at which clients read, and the related state that all
+//! sessions share.
 //!
-//! A `moment` is a timestamp of PD. It costs no wait, because `positions` finds its place in the
-//! files only if somebody asks. `read_lock` gives all sessions the same one. `expiring` ends holds
-//! and locks at the maximum age. Which moment a statement gets is decided in `session::holdings`.
+//! A `moment` is a timestamp from PD. Taking one does not wait for the binlog files to catch up,
+//! because `positions` resolves it to a binlog position only on demand. `read_lock` pins all
+//! sessions to the same timestamp. `expiring` releases GC holds and locks at the maximum snapshot
+//! age. `session::holdings` decides which timestamp a statement uses.
 
 pub(super) mod expiring;
 pub(super) mod moment;

@@ -1,4 +1,4 @@
-//! One commit_ts, with the hold on TiKV's GC that keeps its rows readable.
+//! A snapshot timestamp, together with the hold on TiKV's GC that keeps the snapshot readable.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Finds the place of a commit_ts in the files, once they have reached it.
+//! Resolves a commit_ts to a binlog position, once the files have reached it.
 
 use std::io;
 use std::path::Path;

@@ -1,8 +1,10 @@
-//! The global read lock. TiDB goes on writing, so the lock hides the writes instead: all sessions
-//! get its moment, and the files seem to end there.
+//! Emulates MySQL's global read lock. TiDB continues to accept writes, so the lock hides them
+//! instead of blocking them: all sessions read at the lock's snapshot timestamp, and the binlog
+//! appears to end there.
 //!
-//! **Invariant:** no client has seen anything later than the lock's moment, by a query or as an
-//! event. So the lock first stops the served end and the taking of moments, and then asks PD.
+//! **Invariant:** no client has seen anything later than the lock's timestamp, either through a
+//! query or as a binlog event. The lock therefore first freezes the served end of the binlog and
+//! blocks new snapshots, and only then gets its timestamp from PD.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Weak};

@@ -1,7 +1,8 @@
-//! Keeps statements away from moments in the middle of a DDL.
+//! Prevents statements from reading at a snapshot timestamp in the middle of a DDL.
 //!
-//! A DDL gets its commit_ts at the end of its job, but TiDB shows its effect some steps earlier. A
-//! client that read the table in between would see the DDL twice: there, and in the binlog.
+//! A DDL gets its commit_ts at the end of its job, but its effect becomes visible in TiDB a few
+//! steps earlier. A client that read the table in between would see the DDL twice: in its snapshot,
+//! and again in the binlog.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Asks TiDB for the sizes of tables.
+//! Queries TiDB for table size estimates.
 
 use binlog_catalog::TableRef;
 use binlog_catalog::internals::QualifiedName;

@@ -1,12 +1,12 @@
-//! The transaction and the locks of a session, and the moment that each statement gets from them.
+//! A session's transaction and locks, which determine the snapshot timestamp of each statement.
 //!
-//! A statement takes the first of these that exists:
+//! A statement uses the first of these that exists:
 //!
 //! 1. the snapshot of its transaction;
-//! 2. the moment of its session's lock;
-//! 3. for tables, the moment whose position it was [`Told`];
-//! 4. the moment of another session's lock;
-//! 5. the present.
+//! 2. the timestamp of its session's lock;
+//! 3. for table reads, the timestamp whose binlog position the client was [`Told`];
+//! 4. the timestamp of another session's lock;
+//! 5. the current time.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

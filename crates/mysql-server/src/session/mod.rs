@@ -1,9 +1,9 @@
-//! Answers the statements of one client.
+//! Executes the statements of one client.
 //!
-//! `statements` dispatches them, `queries` answers SELECT and EXPLAIN, and `shows` answers SHOW.
-//! `state` gathers what they need: a moment from `holdings`, which obeys `transaction` and
-//! `ddl_wait`, and the sizes from `estimates`. With that, `evaluation` computes an answer in the
-//! drainer, or `relay` gets it from TiDB.
+//! `statements` dispatches them, `queries` handles SELECT and EXPLAIN, and `shows` handles SHOW.
+//! `state` gathers their inputs: a snapshot timestamp from `holdings`, subject to `transaction` and
+//! `ddl_wait`, and table sizes from `estimates`. Then either `evaluation` computes the result in
+//! the drainer, or `relay` fetches it from TiDB.
 
 mod conditions;
 mod ddl_wait;

@@ -1,4 +1,5 @@
-//! Answers SELECT and EXPLAIN. A query of rows goes to TiDB; the drainer evaluates all others.
+//! Handles SELECT and EXPLAIN. Queries that read table rows go to TiDB; the drainer evaluates all
+//! others.
 
 use std::sync::Arc;
 use std::time::Duration;

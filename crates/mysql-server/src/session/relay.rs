@@ -1,4 +1,4 @@
-//! Passes a query to TiDB, and its rows to the client.
+//! Sends a query to TiDB, and relays the resulting rows to the client.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Answers SHOW.
+//! Handles SHOW statements.
 
 use std::sync::Arc;
 

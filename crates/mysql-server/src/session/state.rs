@@ -1,4 +1,4 @@
-//! The state of a session, and what a statement gets to see of the server.
+//! The state of a session, and a statement's view of the server.
 
 use std::sync::Arc;
 

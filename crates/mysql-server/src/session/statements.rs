@@ -1,4 +1,4 @@
-//! Passes each statement to what answers it.
+//! Dispatches each statement to its handler.
 
 use std::sync::Arc;
 use std::time::Duration;

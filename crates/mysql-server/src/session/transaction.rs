@@ -1,4 +1,5 @@
-//! When a transaction begins and ends, and whether it keeps a snapshot, by the rules of InnoDB.
+//! Tracks when a transaction begins and ends, and whether it keeps a snapshot, following InnoDB's
+//! rules.
 
 use std::sync::Arc;
 
