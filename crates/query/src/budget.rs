@@ -1,4 +1,4 @@
-//! The time and the memory that one statement may use.
+//! The time and memory limits of one statement.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};

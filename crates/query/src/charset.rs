@@ -1,7 +1,7 @@
 //! MySQL's character sets and collations, and the conversion between them and UTF-8.
 //!
-//! All names of MySQL 8.0 are known. In a character set for which we lack MySQL's mapping, only
-//! ASCII converts, so that a replica with any `character_set_server` can connect.
+//! Every name in MySQL 8.0 is recognized, so that a replica with any `character_set_server` can
+//! connect. For a character set whose mapping we do not have, only ASCII can be converted.
 
 mod names;
 
@@ -44,7 +44,7 @@ impl Charset {
         CHARSETS.iter().map(|(name, ..)| Charset(name))
     }
 
-    /// Finds a character set by its name in any letter case. `utf8` is utf8mb3.
+    /// Finds a character set by name, ignoring case. `utf8` is utf8mb3.
     pub fn named(name: &str) -> Option<Self> {
         if name.eq_ignore_ascii_case("utf8") {
             return Some(Self::UTF8MB3);
@@ -67,7 +67,7 @@ impl Charset {
         description
     }
 
-    /// The most bytes that a character takes.
+    /// The maximum number of bytes per character.
     pub fn max_bytes(self) -> u32 {
         let (.., max_bytes) = CHARSETS[self.index()];
         max_bytes
@@ -84,7 +84,7 @@ impl Charset {
         !matches!(self.mapping(), Mapping::Wide)
     }
 
-    /// Whether text has the same bytes in it as in UTF-8.
+    /// Whether text is encoded with the same bytes as in UTF-8.
     pub fn keeps_utf8(self) -> bool {
         matches!(self.mapping(), Mapping::Same)
     }
@@ -105,7 +105,7 @@ impl Charset {
         }
     }
 
-    /// Converts text to this character set. Returns `None` if it lacks a character.
+    /// Converts text to this character set. Returns `None` if a character cannot be represented.
     pub fn encode(self, text: &str) -> Option<Cow<'_, [u8]>> {
         match self.mapping() {
             Mapping::Same => Some(text.as_bytes().into()),
@@ -124,7 +124,8 @@ impl Charset {
         }
     }
 
-    /// Converts text as MySQL converts a result: a character that is lacking becomes `?`.
+    /// Converts text as MySQL converts a result: a character that cannot be represented becomes
+    /// `?`.
     pub fn encode_lossy(self, text: &str) -> Cow<'_, [u8]> {
         self.encode(text).unwrap_or_else(|| {
             let mut bytes = Vec::with_capacity(text.len());
@@ -158,7 +159,7 @@ impl Charset {
         SqlError::new(1300, format!("Invalid {} character string{advice}", self.0))
     }
 
-    /// Whether we know all its characters. If so, bytes that do not convert are not text.
+    /// Whether we have its full mapping. If so, bytes that fail to convert are not valid text.
     pub fn has_mapping(self) -> bool {
         self == Self::ASCII || matches!(self.mapping(), Mapping::Same | Mapping::Table(_))
     }
@@ -194,7 +195,7 @@ impl Collation {
         COLLATIONS.iter().map(Self::from_entry)
     }
 
-    /// Finds a collation by its name in any letter case. `utf8_` is `utf8mb3_`.
+    /// Finds a collation by name, ignoring case. `utf8_` is `utf8mb3_`.
     pub fn named(name: &str) -> Option<Self> {
         let name = name.to_ascii_lowercase().replace("utf8_", "utf8mb3_");
         COLLATIONS.iter().find(|(_, known)| *known == name).map(Self::from_entry)

@@ -1,4 +1,4 @@
-//! What a query needs to know of its session.
+//! The session state that a query depends on.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -31,7 +31,7 @@ pub struct Context<'a> {
     pub variable: &'a dyn Fn(&Variable) -> SqlResult<Constant>,
     /// Looks up a table. Its rows are needed only if the query is evaluated locally.
     pub table: &'a dyn Fn(&TableName) -> SqlResult<Arc<Relation>>,
-    /// Ends the statement with error 1317 when it is set.
+    /// When set, aborts the statement with error 1317.
     pub interrupted: Arc<AtomicBool>,
 }
 
@@ -43,7 +43,7 @@ impl Context<'_> {
     }
 }
 
-/// Returns the zone for a value of `time_zone`. The system's zone is UTC.
+/// Returns the time zone for a value of `time_zone`. The system time zone is UTC.
 pub fn time_zone(name: &str) -> SqlResult<TimeZone> {
     let fixed = |sign: i32, offset: &str| {
         let (hours, minutes) = offset.split_once(':')?;

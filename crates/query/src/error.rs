@@ -1,37 +1,37 @@
-//! An error as a MySQL client gets it.
+//! An error as reported to a MySQL client.
 
 use std::fmt::Display;
 
-/// The result of whatever a client's statement can make fail.
+/// The result of any operation that a client's statement can cause to fail.
 pub type SqlResult<T> = Result<T, SqlError>;
 
-/// Why a statement has failed. The connection goes on.
+/// Why a statement failed. The connection remains usable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("error {code}: {message}")]
 pub struct SqlError {
-    /// MySQL's number for the error.
+    /// The MySQL error code.
     pub code: u16,
     /// The text for the client.
     pub message: String,
 }
 
 impl SqlError {
-    /// Returns the error with MySQL's number `code`.
+    /// Creates an error with the MySQL error code `code`.
     pub fn new(code: u16, message: impl Into<String>) -> Self {
         SqlError { code, message: message.into() }
     }
 
-    /// 1064: the text is not SQL.
+    /// 1064: syntax error.
     pub fn syntax(why: impl Display) -> Self {
         Self::new(1064, format!("You have an error in your SQL syntax: {why}"))
     }
 
-    /// 1235: MySQL could answer, but the drainer cannot.
+    /// 1235: the statement is valid in MySQL, but the drainer does not support it.
     pub fn unsupported(what: impl Display) -> Self {
         Self::new(1235, format!("the drainer does not support {what}"))
     }
 
-    /// 1290: the statement would change something.
+    /// 1290: the statement would write, and the port is read-only.
     pub fn read_only() -> Self {
         Self::new(1290, "the drainer is read-only, so it cannot execute this statement")
     }
@@ -51,7 +51,7 @@ impl SqlError {
         Self::new(1146, format!("Table '{database}.{table}' doesn't exist"))
     }
 
-    /// Returns the SQLSTATE that MySQL sends with this number.
+    /// Returns the SQLSTATE that MySQL sends with this error code.
     pub fn sql_state(&self) -> &'static str {
         match self.code {
             1040 | 1251 => "08004",

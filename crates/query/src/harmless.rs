@@ -1,7 +1,8 @@
-//! The functions that a client may have TiDB evaluate.
+//! The allowlist of functions that a client may have TiDB evaluate.
 //!
-//! A harmless function computes a value from its arguments, the clock or chance. It does not write,
-//! lock, wait, or read a file, a table or a sequence, and tells nothing about TiDB's session.
+//! A *harmless* function computes its value from its arguments, the clock or a random source. It
+//! does not write, lock or sleep, does not read a file, a table or a sequence, and reveals nothing
+//! about the TiDB session.
 
 /// The aggregate functions. All are harmless.
 pub const AGGREGATES: [&str; 18] = [

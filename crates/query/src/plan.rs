@@ -1,4 +1,4 @@
-//! A query whose names are resolved. `typing` makes it, and `local` runs it.
+//! A query whose names are resolved. `typing` builds it, and `local` runs it.
 
 use std::collections::BTreeSet;
 use std::slice::from_ref;

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 pub use binlog_catalog::tp;
 
-/// The bits of [`Type::flags`], as MySQL's protocol has them.
+/// The bits of [`Type::flags`], as defined by the MySQL protocol.
 pub mod flag {
     #![allow(missing_docs, reason = "the names say it")]
     pub const NOT_NULL: u16 = 1;
@@ -45,10 +45,10 @@ pub struct Type {
     pub code: u8,
     /// The id of the column's own collation; [`collation::BINARY`] for all but text.
     pub collation: u16,
-    /// The greatest length in characters. The length that is sent for a text is this times the
-    /// widest character of the character set in which it is sent.
+    /// The maximum length in characters. For text, the length on the wire is this value times the
+    /// maximum bytes per character of the result character set.
     pub length: u32,
-    /// The digits after the point.
+    /// The number of digits after the decimal point.
     pub decimals: u8,
     /// Bits of [`flag`].
     pub flags: u16,
@@ -83,7 +83,7 @@ impl Type {
         Type { flags: self.flags & !flags, ..self }
     }
 
-    /// Sets the digits after the point.
+    /// Sets the number of digits after the decimal point.
     pub const fn with_decimals(self, decimals: u8) -> Self {
         Type { decimals, ..self }
     }
@@ -156,7 +156,7 @@ pub enum Value {
     Decimal(String),
     /// A DOUBLE.
     Double(f64),
-    /// A text, whatever its character set. Also a date or a time, as MySQL prints it.
+    /// A string in any character set, or a date or time as MySQL prints it.
     Text(String),
     /// A binary string.
     Bytes(Vec<u8>),
@@ -168,7 +168,7 @@ impl Value {
         matches!(self, Value::Null)
     }
 
-    /// The value as the text protocol has it, with texts in UTF-8. `None` is NULL.
+    /// The value in the text protocol's encoding, with strings in UTF-8. `None` is NULL.
     pub fn bytes(&self) -> Option<Cow<'_, [u8]>> {
         if let Value::Bytes(bytes) = self {
             return Some(Cow::Borrowed(bytes));
@@ -179,7 +179,7 @@ impl Value {
         })
     }
 
-    /// The value as MySQL prints it. Bytes that are no UTF-8 are replaced. `None` is NULL.
+    /// The value as MySQL prints it. Invalid UTF-8 is replaced. `None` is NULL.
     pub fn text(&self) -> Option<Cow<'_, str>> {
         Some(match self {
             Value::Null => return None,

@@ -1,4 +1,5 @@
-//! A call that is being typed, and the rules by which its arguments find a common type.
+//! A function call during type resolution, and the rules for deriving a common type for its
+//! arguments.
 
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;

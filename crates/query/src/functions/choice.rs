@@ -1,4 +1,4 @@
-//! Functions that return one of their arguments. They evaluate no more than they need.
+//! Functions that return one of their arguments. They evaluate arguments lazily.
 
 use std::cmp::Ordering;
 

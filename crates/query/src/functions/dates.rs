@@ -1,4 +1,4 @@
-//! Functions of dates and times. An invalid date gives NULL.
+//! Date and time functions. An invalid date yields NULL.
 
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};

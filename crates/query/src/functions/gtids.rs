@@ -1,4 +1,4 @@
-//! The functions on sets of GTIDs.
+//! GTID set functions.
 
 use binlog_formats::mysql_binlog::GtidSet;
 

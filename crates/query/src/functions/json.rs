@@ -1,5 +1,6 @@
-//! The type of `JSON_EXTRACT`. Only TiDB reads documents, and the drainer's own tables have none.
-//! But a query of these may name the function, as mysqldump does when it looks for histograms.
+//! The result type of `JSON_EXTRACT`. Only TiDB evaluates JSON documents, and the drainer's system
+//! tables contain none. A query on those tables may still refer to the function, as mysqldump does
+//! when it looks for histograms.
 
 use super::call::{Function, MANY};
 use crate::result::{Type, collation, tp};

@@ -1,4 +1,4 @@
-//! The right side of IN.
+//! The right-hand side of IN.
 
 use std::collections::HashSet;
 

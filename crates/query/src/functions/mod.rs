@@ -1,4 +1,5 @@
-//! MySQL's functions and operators. Each is written once, with its type and its evaluation.
+//! MySQL's functions and operators. Each has a single definition that covers both its result type
+//! and its evaluation.
 
 pub(crate) mod aggregates;
 pub(crate) mod call;

@@ -1,4 +1,4 @@
-//! Comparisons, and the logic of TRUE, FALSE and NULL.
+//! Comparisons and three-valued logic.
 
 use std::cmp::Ordering;
 use std::collections::HashSet;

@@ -1,4 +1,4 @@
-//! Functions that search in strings by their collation.
+//! Collation-aware string search functions.
 
 use std::sync::OnceLock;
 

@@ -1,4 +1,4 @@
-//! Subqueries in expressions. One that reads no outer row runs only once.
+//! Subqueries in expressions. An uncorrelated subquery runs only once.
 
 use std::sync::OnceLock;
 

@@ -1,4 +1,4 @@
-//! `UUID()`, by which some clients name themselves before they ask for the binlog.
+//! `UUID()`, which some clients use to identify themselves before requesting the binlog.
 
 use std::hash::{BuildHasher as _, RandomState};
 

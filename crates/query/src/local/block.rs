@@ -1,4 +1,4 @@
-//! What a SELECT does after WHERE: groups, HAVING, DISTINCT, ORDER BY and LIMIT.
+//! The stages of a SELECT after WHERE: GROUP BY, HAVING, DISTINCT, ORDER BY and LIMIT.
 
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};

@@ -1,5 +1,5 @@
-//! Lets an SQLite in memory find the rows of a join. It gets only integers: equal keys have equal
-//! numbers.
+//! Executes joins in an in-memory SQLite database. SQLite receives only integers, with equal keys
+//! mapped to equal numbers.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock, Weak};

@@ -1,11 +1,11 @@
-//! Writes a join as SQL for SQLite.
+//! Generates the SQLite SQL for a join.
 //!
-//! Cursor 3 becomes the table `t3`, with the numbers of its rows in `r3`, and keys in `k3_0`,
-//! `k3_1` and so on. A condition becomes the first of these that it can:
+//! Cursor 3 becomes the table `t3`, with its row numbers in `r3`, and its keys in `k3_0`, `k3_1`
+//! and so on. Each condition is translated to the first form that applies:
 //!
-//! 1. a filter, if it reads one table: other rows never reach SQLite;
-//! 2. an equation of two keys, or of a key and a parameter, for which SQLite has an index;
-//! 3. `holds(n, r3, r4)`, by which SQLite asks us.
+//! 1. a filter, if it reads only one table, so that other rows never reach SQLite;
+//! 2. an equality between two keys, or a key and a parameter, for which SQLite has an index;
+//! 3. `holds(n, r3, r4)`, a callback from SQLite into our evaluator.
 
 use std::collections::BTreeMap;
 

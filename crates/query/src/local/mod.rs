@@ -1,8 +1,9 @@
-//! Evaluates queries without tables, and queries on tables in memory such as `information_schema`.
+//! Evaluates queries without tables, and queries on in-memory tables such as `information_schema`.
 //!
-//! `typing` makes a plan, in which each expression is a function with MySQL's rules. SQLite joins
-//! the tables (`join.rs`). It sees only row numbers and keys, so none of its own rules can show.
-//! `block.rs` groups and sorts by such keys. `budget` limits the time and the memory.
+//! `typing` produces a plan in which each expression is a function with MySQL's semantics. SQLite
+//! joins the tables (`join.rs`), but sees only row numbers and keys, so its own semantics cannot
+//! affect the result. `block.rs` groups and sorts by the same kind of keys. `budget` limits time
+//! and memory.
 
 mod block;
 mod join;
@@ -28,7 +29,7 @@ use crate::typing::{Binder, Bound};
 pub struct Answer {
     /// The columns and rows.
     pub relation: Relation,
-    /// Says that a value is cut. The client must get it.
+    /// A warning that a value was truncated, which must be passed on to the client.
     pub warning: Option<SqlError>,
 }
 
@@ -88,7 +89,7 @@ pub fn filter(relation: Relation, condition: &Expr, context: &Context<'_>) -> Sq
     Ok(Relation { columns: relation.columns.clone(), rows })
 }
 
-/// Keeps the rows whose value in `column` is LIKE `pattern`, by that column's collation.
+/// Keeps the rows whose value in `column` is LIKE `pattern`, using that column's collation.
 pub fn like(relation: Relation, column: usize, pattern: &str) -> SqlResult<Relation> {
     let ty = relation.columns.get(column).ok_or_else(|| SqlError::syntax("LIKE"))?.ty;
     let pattern = Pattern::new(&pattern.into(), Some('\\'), TextRules::for_type(ty))?;

@@ -1,4 +1,4 @@
-//! One run of a plan.
+//! One execution of a plan.
 
 use std::sync::{Arc, Mutex, Weak};
 

@@ -1,4 +1,4 @@
-//! The tables of a running plan, and the row at which each cursor stands.
+//! The tables of a running plan, and the current row of each cursor.
 
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;

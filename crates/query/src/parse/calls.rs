@@ -1,4 +1,4 @@
-//! Reads the arguments of functions, many of which have a syntax of their own in MySQL.
+//! Parses function arguments. Many functions have special syntax in MySQL.
 
 use sqlparser::parser::Parser;
 

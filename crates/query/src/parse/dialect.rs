@@ -1,8 +1,8 @@
 //! Gives sqlparser MySQL's keywords and precedence.
 //!
 //! To sqlparser, an *operand* is a leaf: a literal, a name, a call, or anything in parentheses. It
-//! is skipped here, and read when the tree is converted. So sqlparser never tries a nested
-//! expression in several ways.
+//! is skipped here and parsed when the tree is converted, so sqlparser never backtracks over nested
+//! expressions.
 
 use std::any::TypeId;
 use std::ops::Range;

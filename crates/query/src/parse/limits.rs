@@ -1,11 +1,11 @@
-//! The limits for the size and the nesting of a statement.
+//! The limits on the size and nesting depth of a statement.
 
 use std::collections::HashMap;
 
 use crate::error::{SqlError, SqlResult};
 use crate::tree::{Node, TableExpr};
 
-/// The most levels of a tree, with each CTE counted where it is used.
+/// The maximum depth of a tree, with each CTE counted where it is used.
 pub const MAX_DEPTH: usize = 100;
 pub(super) const MAX_TOKENS: usize = 65_536;
 /// sqlparser needs several KiB for each SELECT.

@@ -1,8 +1,10 @@
-//! Makes a [tree](crate::tree) of a client's text. `docs/design/mysql-sql.md` has the reasons.
+//! Parses a client's text into a [tree](crate::tree). `docs/design/mysql-sql.md` gives the
+//! rationale.
 //!
-//! `lexer` splits the bytes as MySQL does. sqlparser finds the clauses, joins and operators of a
-//! query, steered by `dialect`. `query`, `tables` and `operators` convert its tree, and refuse
-//! whatever ours has no place for. The other files read the grammar that sqlparser lacks.
+//! `lexer` tokenizes the bytes as MySQL does. sqlparser, configured by `dialect`, recognizes the
+//! clauses, joins and operators of a query. `query`, `tables` and `operators` convert its tree, and
+//! reject anything that ours cannot represent. The other files parse the grammar that sqlparser
+//! does not support.
 
 mod calls;
 mod dialect;
@@ -32,8 +34,8 @@ use self::tokens::Tokens;
 use crate::error::{SqlError, SqlResult};
 use crate::tree::{Literal, Query, Statement};
 
-/// The statements of a packet. Each is parsed after the one before has run, because that one may
-/// change the [`Mode`].
+/// The statements in a packet. Each is parsed only after the previous one has run, because that one
+/// may change the [`Mode`].
 #[derive(Debug)]
 pub struct Statements<'a> {
     rest: &'a [u8],
@@ -46,7 +48,7 @@ impl<'a> Statements<'a> {
         Statements { rest: &packet[..last.map_or(0, |last| last + 1)] }
     }
 
-    /// Whether another statement follows. None follows an error.
+    /// Whether another statement follows. Always false after an error.
     pub fn has_more(&self) -> bool {
         !self.rest.is_empty()
     }
@@ -87,7 +89,7 @@ pub fn query(text: &str) -> SqlResult<Query> {
     }
 }
 
-/// A statement with `?` for its parameters. Their values never become text that is parsed.
+/// A prepared statement with `?` placeholders. Parameter values are never parsed as SQL text.
 #[derive(Clone, Debug)]
 pub struct Prepared {
     /// The text takes far less memory than its tokens, and a client may keep many statements.

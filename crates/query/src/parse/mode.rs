@@ -1,15 +1,15 @@
-//! The settings of a session that change how its text is read.
+//! The session settings that affect parsing.
 
 use crate::charset::Charset;
 
-/// How to read a client's text. The flags are named after their `sql_mode`.
+/// How to parse a client's text. The flags are named after their `sql_mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mode {
     /// `"a"` is a name, not a string.
     pub ansi_quotes: bool,
     /// A backslash is an ordinary character.
     pub no_backslash_escapes: bool,
-    /// `||` joins strings.
+    /// `||` concatenates strings.
     pub pipes_as_concat: bool,
     /// NOT binds as tightly as `!`.
     pub high_not_precedence: bool,

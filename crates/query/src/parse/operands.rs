@@ -1,4 +1,4 @@
-//! Reads what stands between operators: literals, names, and parentheses.
+//! Parses operands: literals, names and parenthesized expressions.
 
 use super::calls::call;
 use super::reader::Reader;

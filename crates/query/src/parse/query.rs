@@ -1,7 +1,7 @@
 //! Converts sqlparser's queries.
 //!
-//! The patterns name every field, so a clause that a new sqlparser learns stops the build, and is
-//! not dropped in silence.
+//! The patterns match every field, so a clause added in a new version of sqlparser breaks the build
+//! instead of being silently ignored.
 
 use std::ops::Range;
 

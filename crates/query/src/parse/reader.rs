@@ -1,4 +1,4 @@
-//! The position in a statement, and the small steps that all parts of the grammar take.
+//! The position in a statement, and the parsing primitives that all parts of the grammar share.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Reads SET.
+//! Parses SET.
 
 use super::reader::Reader;
 use super::tokens::Kind;

@@ -1,4 +1,4 @@
-//! Reads SHOW and DESCRIBE.
+//! Parses SHOW and DESCRIBE.
 
 use super::reader::Reader;
 use super::tokens::Kind;

@@ -1,4 +1,4 @@
-//! Finds the kind of a statement, and reads the statements about transactions and locks.
+//! Classifies a statement, and parses transaction and locking statements.
 
 use super::limits::{self, MAX_SELECTS};
 use super::reader::Reader;

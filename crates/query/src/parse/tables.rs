@@ -1,4 +1,4 @@
-//! Converts sqlparser's FROM clauses, and tells CTEs from real tables.
+//! Converts sqlparser's FROM clauses, and distinguishes CTEs from real tables.
 
 use binlog_catalog::internals::SqlName as _;
 use sqlparser::ast;

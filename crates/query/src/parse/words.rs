@@ -1,4 +1,4 @@
-//! The words that have a meaning in MySQL 8.0's grammar.
+//! The keywords of MySQL 8.0's grammar.
 
 use std::collections::HashSet;
 use std::sync::LazyLock;

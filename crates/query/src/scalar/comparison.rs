@@ -1,4 +1,4 @@
-//! Turns values into keys. All comparing, joining, grouping and sorting is done on these.
+//! Converts values to sort keys, on which all comparisons, joins, grouping and sorting operate.
 
 use super::decimal::Decimal;
 use super::temporal;

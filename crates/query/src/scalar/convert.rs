@@ -1,4 +1,4 @@
-//! Converts values between types. A string counts as the number with which it begins.
+//! Converts values between types. A string converts to the number in its numeric prefix.
 
 use super::decimal::Decimal;
 use super::temporal;

@@ -1,4 +1,4 @@
-//! Exact numbers of up to 38 digits. MySQL has 65; a longer number is an error here.
+//! Exact decimals of up to 38 digits. MySQL supports 65, but here more than 38 is an error.
 
 use std::fmt;
 

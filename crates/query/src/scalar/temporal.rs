@@ -1,4 +1,4 @@
-//! Reads and prints dates and times. A TIME is a number of microseconds.
+//! Parses and formats dates and times. A TIME is a number of microseconds.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,4 @@
-//! What MySQL 8.0 says about the values that a column gets by itself.
+//! How MySQL 8.0 reports a column's default and automatically assigned values.
 
 use binlog_catalog::{Column, TimeDefault, Value, flag, tp};
 use binlog_database::literal;

@@ -1,4 +1,4 @@
-//! What MySQL 8.0 says about the type of a column, in `information_schema` and in results.
+//! How MySQL 8.0 reports the type of a column, in `information_schema` and in results.
 
 use binlog_catalog::{Column, ColumnType, flag as declared, tp};
 

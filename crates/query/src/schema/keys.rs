@@ -1,4 +1,4 @@
-//! The order that MySQL gives to indexes, and what it says about the columns in them.
+//! How MySQL orders indexes and reports their columns.
 
 use binlog_catalog::{Column, Index, Table};
 

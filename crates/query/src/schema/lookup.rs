@@ -1,4 +1,4 @@
-//! Makes the rows of a system table that a statement needs.
+//! Builds the rows of a system table that a statement needs.
 
 use super::needs::RequiredMetadata;
 use super::server_rows::server_rows;
@@ -12,10 +12,10 @@ use crate::variables::Variables;
 /// The memory for the rows of one system table.
 const MAX_BYTES: usize = 256 << 20;
 
-/// All from which the answers about definitions are made.
+/// The inputs for answering metadata queries.
 #[derive(Clone, Copy, Debug)]
 pub struct Lookup<'a> {
-    /// Has the source's tables if [`RequiredMetadata::source`] asks for them.
+    /// Contains the upstream tables if [`RequiredMetadata::source`] asks for them.
     pub schema: &'a Schema,
     /// Has the sizes of [`RequiredMetadata::tables`] if [`RequiredMetadata::estimates`] asks for
     /// them.
@@ -27,8 +27,8 @@ pub struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    /// Returns a table for the statement that has `needs`. A table of the source has no rows here.
-    /// A system table may lack the rows and columns that the statement cannot use.
+    /// Returns a table for a statement with the requirements `needs`. An upstream table is returned
+    /// without rows. A system table may omit the rows and columns that the statement cannot use.
     pub fn relation(&self, name: &TableName, needs: &RequiredMetadata) -> SqlResult<Relation> {
         let entry = self.entry(name)?;
         let mut columns = entry.columns();

@@ -1,7 +1,7 @@
 //! `information_schema`, and the SHOW statements that derive from it.
 //!
-//! A [`Schema`] has the tables of one moment. [`RequiredMetadata`] says which of them a statement
-//! concerns, and a [`Lookup`] makes the rows about these tables. No other table is described.
+//! A [`Schema`] holds the tables at one snapshot timestamp. [`RequiredMetadata`] determines which
+//! of them a statement refers to, and a [`Lookup`] builds metadata rows for those tables only.
 
 mod column_default;
 mod column_type;

@@ -1,4 +1,4 @@
-//! What a statement needs to know about the source's tables.
+//! Determines which metadata about upstream tables a statement requires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +15,11 @@ use crate::tree::{
 /// A view that a query uses more often gets all its rows. That is faster than many searches.
 const MAX_SELECTIONS: usize = 16;
 
-/// What a statement needs. Unknown names are no error here.
+/// The metadata that a statement requires. Unknown names are not an error at this stage.
 #[derive(Clone, Debug, Default)]
 pub struct RequiredMetadata {
-    /// Whether it needs the source's databases or tables. If not, [`Schema::default`] serves.
+    /// Whether it needs the upstream databases or tables. If not, [`Schema::default`] is
+    /// sufficient.
     pub source: bool,
     /// Whether it shows the sizes of its tables.
     pub estimates: bool,
@@ -31,12 +32,12 @@ pub struct RequiredMetadata {
 }
 
 impl RequiredMetadata {
-    /// Returns the needs of a query. `database` is the session's.
+    /// Returns the requirements of a query. `database` is the session's current database.
     pub fn for_query(query: &Query, database: Option<&str>) -> Self {
         Self::for_node(Node::Query(query), database)
     }
 
-    /// Returns the needs of all queries in a part of a statement.
+    /// Returns the requirements of all queries in a part of a statement.
     pub fn for_node(root: Node<'_>, database: Option<&str>) -> Self {
         let mut needs =
             RequiredMetadata { columns: named_columns(root), ..RequiredMetadata::default() };
@@ -88,7 +89,7 @@ impl RequiredMetadata {
         }
     }
 
-    /// Returns the needs of a SHOW. `current` is the session's database.
+    /// Returns the requirements of a SHOW. `current` is the session's database.
     pub fn for_show(show: &Show, current: Option<&str>) -> Self {
         let mut needs = Self::for_shown_rows(show, current);
         if let Some(ShowFilter::Where(filter)) = &show.filter {
@@ -128,7 +129,7 @@ impl RequiredMetadata {
         needs
     }
 
-    /// Returns the source's tables that the statement reads or describes.
+    /// Returns the upstream tables that the statement reads or describes.
     pub fn tables<'a>(&self, schema: &'a Schema) -> Vec<&'a Table> {
         let entries = schema.select(self.named.iter().chain(self.described.values().flatten()));
         entries.iter().filter(|entry| entry.definer.is_some()).map(|entry| &*entry.table).collect()

@@ -1,7 +1,8 @@
-//! Reads from the conditions of a query which tables its rows of `information_schema` can be about.
+//! Predicate pushdown for `information_schema`: derives from a query's conditions which tables its
+//! rows can describe.
 //!
-//! **Invariant:** a selection may have too many tables, but never too few. The query still applies
-//! all its conditions.
+//! **Invariant:** a selection may include too many tables, but never too few. The query still
+//! applies all of its conditions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! The SHOW statements that are some columns of a system table under other names.
+//! The SHOW statements that are projections of a system table with renamed columns.
 
 use super::lookup::Lookup;
 use super::needs::RequiredMetadata;
@@ -40,8 +40,8 @@ const PLUGINS: &str = "Name=PLUGIN_NAME, Status=PLUGIN_STATUS, Type=PLUGIN_TYPE,
 const VARIABLES: &str = "Variable_name, Value=VARIABLE_VALUE";
 
 impl Lookup<'_> {
-    /// Answers a SHOW of definitions or variables. The caller must still apply its WHERE, or its
-    /// LIKE to the first column.
+    /// Executes a SHOW statement for definitions or variables. The caller must still apply its
+    /// WHERE, or its LIKE to the first column.
     pub fn show(&self, show: &Show) -> SqlResult<Relation> {
         let needs = RequiredMetadata::for_shown_rows(show, self.database);
         let from = |table, layout| self.project(INFORMATION_SCHEMA, table, layout, &needs);

@@ -1,7 +1,7 @@
 //! The rows of `information_schema` that describe a table, its columns and its indexes.
 //!
-//! A value is computed by the name of its column, so a query pays only for what it names. What the
-//! binlog's tables lack, such as partitions and foreign keys, is NULL.
+//! Values are computed per column, so a query pays only for the columns it refers to. Properties
+//! that the binlog's tables do not have, such as partitions and foreign keys, are NULL.
 
 use std::collections::HashMap;
 
@@ -30,7 +30,7 @@ pub struct Estimate {
     pub index_bytes: u64,
 }
 
-/// By TiDB's id of the table. A table whose size is unknown has no entry.
+/// Size estimates by TiDB table ID. A table whose size is unknown has no entry.
 pub type Estimates = HashMap<i64, Estimate>;
 
 /// A table of unknown size counts as large, because Debezium reads a small one into memory.

@@ -1,4 +1,4 @@
-//! The databases and tables that clients see at one moment.
+//! The databases and tables that clients see at one snapshot timestamp.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -17,7 +17,7 @@ use crate::charset::{Charset, Collation};
 use crate::error::{SqlError, SqlResult};
 use crate::result::Column;
 
-/// Says what the binlog's DDL makes of a table of TiDB.
+/// Maps a TiDB table to the definition that the MySQL binlog's DDL gives it.
 pub trait Definer: Debug + Send + Sync {
     /// Returns the table with only the columns, types, defaults and indexes that MySQL gets.
     fn stored(&self, table: &Table) -> Table;
@@ -74,7 +74,7 @@ pub struct Database {
     tables: BTreeMap<String, Entry>,
 }
 
-/// All that clients see. As in TiDB, a name in any letter case finds its database or table.
+/// All databases and tables that clients see. As in TiDB, names are case-insensitive.
 #[derive(Debug)]
 pub struct Schema {
     /// By the name in lower case.
@@ -98,7 +98,7 @@ impl Default for Schema {
 }
 
 impl Schema {
-    /// Returns a schema to which the source's databases and tables can be added.
+    /// Returns a schema to which upstream databases and tables can be added.
     pub fn new(definer: Arc<dyn Definer>) -> Self {
         Schema { definer: Some(definer), ..Schema::default() }
     }
@@ -109,7 +109,8 @@ impl Schema {
         self.databases.entry(name.folded()).or_insert_with(new)
     }
 
-    /// Adds a table after its database. The system databases take none.
+    /// Adds a table. Add its database first, or it is created with the default collation. Tables in
+    /// system databases are ignored.
     pub fn add_table(&mut self, table: &TableRef) {
         if !is_system_database(&table.schema) {
             self.insert(table);

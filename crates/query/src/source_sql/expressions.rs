@@ -1,4 +1,4 @@
-//! Writes expressions.
+//! Generates the SQL for expressions.
 
 use binlog_catalog::sql::backtick;
 use binlog_database::literal::push_hex_digits;

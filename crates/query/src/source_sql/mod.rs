@@ -1,8 +1,9 @@
-//! Writes a query anew, for TiDB.
+//! Regenerates a query's SQL from its syntax tree, for execution in TiDB.
 //!
 //! **Invariant:** a client's text reaches TiDB only as the content of a quoted name or a string.
-//! Each table is what the caller has returned for it, with its database. Each function is
-//! [harmless](crate::harmless). Each operation has parentheses, so precedence plays no part.
+//! Every table name is the one that the caller resolved it to, qualified with its database. Every
+//! function is [harmless](crate::harmless). Every operation is parenthesized, so operator
+//! precedence is irrelevant.
 //!
 //! The connection must use utf8mb4, and an `sql_mode` without `NO_BACKSLASH_ESCAPES`.
 

@@ -1,4 +1,4 @@
-//! Writes queries, and gives their tables the names that they have in TiDB.
+//! Generates the SQL for queries, mapping their tables to the names in TiDB.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::sql::backtick;
@@ -23,8 +23,8 @@ pub struct SourceTable {
     pub columns: Option<Vec<String>>,
 }
 
-/// Returns the SQL for a query whose variables are replaced by their values. `source_of` gets each
-/// table as the client has named it, and must fail for one that is hidden.
+/// Returns the SQL for a query whose variables have been replaced by their values. `source_of` gets
+/// each table as the client has named it, and must fail for one that is hidden.
 pub fn write(
     query: &Query,
     source_of: &dyn Fn(&TableName) -> SqlResult<SourceTable>,

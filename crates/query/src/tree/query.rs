@@ -2,7 +2,7 @@
 
 use crate::error::{SqlError, SqlResult};
 
-/// The column that TiDB gives a table without a clustered key. `*` leaves it out.
+/// The hidden column that TiDB adds to a table without a clustered key. `*` does not include it.
 pub const ROW_ID: &str = "_tidb_rowid";
 
 /// `[WITH ...] body [ORDER BY ...] [LIMIT ...]`.
@@ -83,7 +83,7 @@ impl TableName {
     }
 }
 
-/// What follows FROM. Index hints change no result, and are not kept.
+/// A table expression in FROM. Index hints do not affect results, and are discarded.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TableExpr {
     /// A real table, never a CTE.
@@ -140,8 +140,8 @@ pub struct Limit {
     pub count: u64,
 }
 
-/// An expression. Parentheses have no node. `a NOT IN b`, `NOT LIKE`, `IS NOT` and their like are
-/// [`UnaryOp::Not`] around the plain form.
+/// An expression. Parentheses have no node. `a NOT IN b`, `NOT LIKE`, `IS NOT` and similar forms
+/// are represented as [`UnaryOp::Not`] around the plain form.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Expr {
     Literal(Literal),
@@ -159,7 +159,7 @@ pub enum Expr {
         op: BinaryOp,
         right: Box<Expr>,
     },
-    /// Two or more operands. A long chain is wide, not deep.
+    /// Two or more operands. A long chain is flattened, so it adds no depth.
     And(Vec<Expr>),
     Or(Vec<Expr>),
     /// `IS TRUE`, `IS FALSE`, or with `None`, `IS NULL`.
@@ -212,7 +212,8 @@ pub enum Expr {
         name: String,
         args: Vec<Expr>,
     },
-    /// A unit of time in upper case, such as `DAY`. Only an argument of a [`Expr::Call`].
+    /// A unit of time in upper case, such as `DAY`. Occurs only as an argument of an
+    /// [`Expr::Call`].
     Unit(&'static str),
     Aggregate(Box<Aggregate>),
     /// `(a, b)`.
@@ -228,14 +229,14 @@ pub enum Literal {
     Integer(i128),
     /// TRUE or FALSE.
     Bool(bool),
-    /// Digits, perhaps with a point and a minus sign.
+    /// Digits, with an optional decimal point and minus sign.
     Decimal(String),
     /// A number with an exponent. It is finite.
     Float(f64),
     Text(String),
     /// `_binary '...'`, or a string that is not valid in its character set.
     Bytes(Vec<u8>),
-    /// `x'41'`, `0x41` or `b'1'`: bytes that are a number where one is needed.
+    /// `x'41'`, `0x41` or `b'1'`: bytes that are treated as a number in a numeric context.
     Hex(Vec<u8>),
 }
 

@@ -49,7 +49,7 @@ pub enum Statement {
 /// An element of a SET. The parser refuses GLOBAL and PERSIST as writes.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Set {
-    /// `None` is DEFAULT. A bare word for a system variable, such as `ON`, is a text.
+    /// `None` is DEFAULT. A bare word for a system variable, such as `ON`, is a string.
     Variable { variable: Variable, value: Option<Expr> },
     /// In lower case. `None` is DEFAULT.
     Names { charset: Option<String>, collation: Option<String> },

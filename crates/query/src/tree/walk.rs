@@ -1,4 +1,4 @@
-//! Walks over all tables and expressions of a tree, also inside subqueries and CTEs.
+//! Walks over all tables and expressions of a tree, including those in subqueries and CTEs.
 
 use super::query::{
     Aggregate, Body, Expr, Item, Join, JoinCondition, Query, Select, TableExpr, TableName, When,
@@ -114,7 +114,7 @@ node! {
 }
 
 impl<'a> Node<'a> {
-    /// Returns this node and all below it, each before its children.
+    /// Returns this node and all of its descendants, in preorder.
     pub fn descendants(self) -> impl Iterator<Item = Node<'a>> {
         let mut pending = vec![self];
         std::iter::from_fn(move || {

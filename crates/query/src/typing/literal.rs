@@ -1,4 +1,4 @@
-//! Literals as constants, and constants as literals.
+//! Converts between literals and constants.
 
 use crate::result::{Type, Value, collation, flag, tp};
 use crate::term::Term;

@@ -1,7 +1,7 @@
 //! Resolves the names in a query, and finds the names and types that MySQL gives its columns.
 //!
-//! The same pass serves a query for TiDB, of which only the columns are used, and a local one,
-//! whose plan then runs.
+//! The same pass handles queries for TiDB, where only the result columns are used, and local
+//! queries, whose plan is then executed.
 
 mod binder;
 mod expression;
@@ -20,7 +20,7 @@ use crate::tree::{Expr, NodeMut, Query};
 /// A column of a query's result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output {
-    /// What MySQL calls it.
+    /// The name that MySQL would give it.
     pub name: String,
     /// Its definition. `None` if only TiDB knows the type.
     pub column: Option<Column>,
@@ -37,7 +37,7 @@ pub fn columns(query: &Query, context: &Context<'_>) -> SqlResult<Vec<Output>> {
 }
 
 /// Replaces variables and functions such as `DATABASE()` and `NOW()` by their values, so that TiDB
-/// does not answer them for its own session. That loses their types: call [`columns`] first.
+/// does not evaluate them in its own session. This loses their types, so call [`columns`] first.
 pub fn fold(query: &mut Query, context: &Context<'_>) -> SqlResult<()> {
     let mut binder = Binder::new(context)?;
     NodeMut::Query(query).change_exprs(|expr| {

@@ -1,4 +1,4 @@
-//! The names that one SELECT can use.
+//! The names that are in scope for one SELECT.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The system variables that the port has. `system.txt` lists them.
+//! The system variables that the port supports. `system.txt` lists them.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

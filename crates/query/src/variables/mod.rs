@@ -1,6 +1,7 @@
 //! The system variables and user variables of a session, and SET.
 //!
-//! **Invariant:** a setting that would change an answer is obeyed or refused, never ignored.
+//! **Invariant:** a setting that would change a result is either honored or rejected, never
+//! silently ignored.
 
 mod kind;
 mod known;
@@ -70,7 +71,7 @@ impl Variables {
         self.server.insert(name, value.into());
     }
 
-    /// Notes the collation of the database that USE has chosen.
+    /// Records the collation of the database that USE has selected.
     pub fn use_database(&mut self, collation: Collation) {
         self.set_pair(&DATABASE, collation);
     }
@@ -111,8 +112,8 @@ impl Variables {
 
 /// SET.
 impl Variables {
-    /// Executes a SET, wholly or not at all. As in MySQL, each expression sees the variables as
-    /// they were before the statement.
+    /// Executes a SET, atomically. As in MySQL, each expression sees the variables as they were
+    /// before the statement.
     pub fn set(
         &mut self,
         elements: &[Set],
@@ -250,12 +251,12 @@ impl Variables {
         Charset::named(self.text("character_set_client")).unwrap_or(Charset::UTF8MB4)
     }
 
-    /// The collation of results. `None`: each column keeps its own.
+    /// The collation of results. If `None`, each column keeps its own.
     pub fn results_collation(&self) -> Option<Collation> {
         self.results_collation
     }
 
-    /// All modes in upper case, with commas between them.
+    /// All modes in upper case, separated by commas.
     pub fn sql_mode(&self) -> &str {
         self.text("sql_mode")
     }
@@ -273,7 +274,7 @@ impl Variables {
         time_zone(self.text("time_zone")).unwrap_or(TimeZone::UTC)
     }
 
-    /// The most rows of a query without LIMIT.
+    /// The maximum number of rows returned by a query without LIMIT.
     pub fn select_limit(&self) -> Option<u64> {
         Some(self.number("sql_select_limit")).filter(|rows| *rows != u64::MAX)
     }
@@ -284,7 +285,7 @@ impl Variables {
             .filter(|time| !time.is_zero())
     }
 
-    /// How long the client may be silent between commands.
+    /// How long the client may be idle between commands.
     pub fn wait_timeout(&self) -> Duration {
         Duration::from_secs(self.number("wait_timeout"))
     }
@@ -294,7 +295,7 @@ impl Variables {
         Duration::from_secs(self.number("net_write_timeout"))
     }
 
-    /// Returns the SET statement after which TiDB evaluates queries as this session wants.
+    /// Returns the SET statement that makes TiDB evaluate queries with this session's settings.
     pub fn for_source(&self) -> String {
         let zone = match self.text("time_zone") {
             "SYSTEM" | "UTC" => "+00:00",
