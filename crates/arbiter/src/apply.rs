@@ -1,4 +1,4 @@
-//! Passes events to the sink, which writes them to the destination, and saves the checkpoint.
+//! Passes events to the sink, which applies them downstream, and saves the checkpoint.
 
 use std::mem;
 use std::sync::Arc;

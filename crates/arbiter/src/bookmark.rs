@@ -1,9 +1,9 @@
-//! Saves how far the topic is applied, as an offset. The checkpoint has only a commit_ts, which
-//! does not tell
+//! Persists the Kafka offset up to which the topic has been applied. The checkpoint holds only a
+//! commit_ts, which is not enough to determine
 //!
-//! - whether the messages that Kafka has deleted were all applied, and
-//! - whether a message with the checkpoint's own commit_ts is applied: several transactions can
-//!   share one.
+//! - whether all messages that Kafka has deleted were applied, or
+//! - whether a message at the checkpoint's own commit_ts was applied, because several transactions
+//!   can share a commit_ts.
 
 use binlog_database::{OwnTable, Session};
 use binlog_sink::Error;

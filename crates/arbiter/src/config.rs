@@ -1,5 +1,5 @@
-//! Declares the arbiter's settings, as the user writes them. The skip lists hold `Value`s, because
-//! their items are numbers in a file, but strings on the command line.
+//! Declares the arbiter's configuration options in their unvalidated form. The skip lists hold
+//! `Value`s, because their items are numbers in a file, but strings on the command line.
 
 use binlog_cli::declare::{dotted_section, in_file, integer, list, listed, shared, switch, text};
 use binlog_cli::shared_flags::{LOG, LOG_LEVEL};

@@ -1,4 +1,4 @@
-//! Why an arbiter does not start, or stops with an error.
+//! The errors that prevent an arbiter from starting, or that stop it.
 
 use std::io;
 

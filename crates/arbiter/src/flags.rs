@@ -1,4 +1,4 @@
-//! The arbiter's help.
+//! The arbiter's help text.
 
 use binlog_cli::Program;
 use binlog_cli::declare::Section as _;

@@ -1,4 +1,4 @@
-//! The groups of the help. They also list the settings that have no field of their own.
+//! The option groups in the help text. They also list the options that have no field of their own.
 
 use binlog_cli::{Flag, FlagKind, Group};
 

@@ -3,16 +3,16 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! ```text
-//! topic ─► reader ─batches of events─► apply ─► sink ─► destination: tables, checkpoint, bookmark
+//! topic ─► reader ─batches of events─► apply ─► sink ─► downstream: tables, checkpoint, bookmark
 //! ```
 //!
-//! `reader` runs in a thread of its own. It finds the checkpoint in the topic, drops the messages
-//! that a drainer has repeated, and decodes the others. `apply` maps their rows to the
-//! destination's tables, and hands them to the same sink that the drainer uses. `run` shows the
-//! order of starting and stopping.
+//! A drainer delivers to Kafka at least once, so the topic can contain duplicates. `reader`, which
+//! runs on a dedicated thread, seeks to the checkpoint, drops the duplicates, and decodes the
+//! remaining messages. `apply` maps their rows to the downstream tables and submits them to the
+//! same sink that the drainer uses. `run` defines the startup and shutdown order.
 //!
-//! **Invariant:** every message at or below a saved checkpoint was applied, or skipped because an
-//! operator says so.
+//! **Invariant:** every message at or below a saved checkpoint has been applied, or skipped on an
+//! operator's instruction.
 
 mod apply;
 mod bookmark;

@@ -1,5 +1,5 @@
-//! Keeps a second arbiter from applying the same topic to the same destination. It would write old
-//! rows over new ones.
+//! Prevents a second arbiter from applying the same topic to the same downstream, where it would
+//! overwrite newer rows with older ones.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The arbiter's metrics. They have the same names as in the Go version of TiDB Binlog.
+//! The arbiter's metrics. They have the same names as in the Go implementation.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! Tells new messages from the messages that are applied already.
+//! Deduplicates messages that have already been applied.
 //!
-//! After a crash, a drainer sends everything after its checkpoint again, byte for byte. So a
-//! message below the highest commit_ts is a repeat. At the highest commit_ts, the bytes decide,
-//! because several transactions can share one.
+//! After a crash, a drainer resends everything after its checkpoint, byte for byte. A message below
+//! the highest commit_ts seen is therefore a duplicate. At the highest commit_ts, the message bytes
+//! are compared, because several transactions can share a commit_ts.
 
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};

@@ -1,4 +1,4 @@
-//! The arbiter's settings, checked and in the form in which it uses them.
+//! The arbiter's validated configuration.
 
 use std::collections::HashSet;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Finds the unique keys that the destination enforces, but the source does not.
+//! Finds the unique keys that the downstream still enforces but the upstream does not.
 //!
-//! TiDB stops enforcing a key before the DDL that drops it arrives. Rows in between may conflict in
-//! the destination, and would replace each other there. Their messages no longer list the key.
+//! TiDB stops enforcing a key before the DDL that drops it arrives. Rows written in between may
+//! conflict downstream, and would replace each other there. Their messages no longer list the key.
 
 use std::collections::HashMap;
 use std::sync::Arc;
