@@ -1,4 +1,5 @@
-//! `tools`: shows what pumps and their stores hold, and plays a demo on one machine.
+//! `tools`: inspects pumps and their stores, and runs a single-machine demo. This crate also builds
+//! `binlogctl` and the multi-call executable in the release packages.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -6,11 +7,11 @@
 //! - [`stat`]: shows what each pump holds;
 //! - [`verify`]: checks stores for corrupt and missing binlogs;
 //! - [`ctl`]: `binlogctl`, which manages pumps and drainers;
-//! - [`playground`]: plays a demo with pumps, a drainer, an accident and a restore;
+//! - [`playground`]: runs a demo with pumps, a drainer, an accident and a restore;
 //! - [`workload`]: writes random transactions to pumps.
 //!
 //! `process` has the entry points, and selects the program. For `tools`, `command` parses the flags
-//! that `flags` declares, and calls the module of the command.
+//! that `flags` declares, and calls the command's module.
 
 pub mod ctl;
 pub mod dump;

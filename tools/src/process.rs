@@ -21,8 +21,8 @@ fn entry_point(name: &str) -> Option<fn(Vec<OsString>) -> ExitCode> {
     }
 }
 
-/// Runs the program under whose name the executable was called. Under any other name, it is
-/// `tools`.
+/// Runs the program that matches the name under which the executable was invoked. Any other name
+/// runs `tools`.
 pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCode {
     if let Some((commit, time)) = option_env!("BINLOG_COMMIT").and_then(|text| text.split_once(' '))
     {
@@ -37,7 +37,7 @@ pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCo
 /// line without the program's name.
 ///
 /// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`.
-/// So the playground needs only one executable, and building it takes only one link step.
+/// The playground therefore needs only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     if let Some(program) = args.first().and_then(|word| entry_point(word.to_str()?)) {

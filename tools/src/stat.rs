@@ -13,7 +13,7 @@ use crate::stdout;
 /// Prints a block for each pump.
 ///
 /// # Errors
-/// If no pump answers. If only some do not answer, the output names them.
+/// If no pump responds. If only some are unreachable, the output lists them.
 pub async fn run(running: &RunningPumps, cluster: &ClusterAccess) -> anyhow::Result<()> {
     let source = Pumps::open(running, &[], cluster, true, &std::env::temp_dir()).await?;
     for pump in &source.running {

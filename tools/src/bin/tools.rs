@@ -1,4 +1,4 @@
-//! The multi-call executable: the name under which it is called selects the program.
+//! The multi-call executable, which selects the program by the name under which it is invoked.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,5 @@
-//! `actions`: shows the action log of the cluster. All commands that change the cluster write into
-//! it.
+//! `actions`: shows the cluster's action log, in which every command that modifies the cluster is
+//! recorded.
 
 use std::io::Write as _;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! `doctor`: checks the cluster, and prints what it finds.
+//! `doctor`: runs the cluster health checks and prints the findings.
 
 use std::time::Duration;
 

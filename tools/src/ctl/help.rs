@@ -1,4 +1,4 @@
-//! The help of one command of `binlogctl`. All commands accept the same flags, and each needs few.
+//! Per-command help for `binlogctl`. All commands accept the same flags, but each uses only a few.
 
 use binlog_cli::Program;
 

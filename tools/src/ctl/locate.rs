@@ -1,4 +1,4 @@
-//! `locate`: asks a drainer where a transaction is in MySQL's binlog.
+//! `locate`: asks a drainer for the position of a transaction in its MySQL binlog.
 
 use std::io::Write as _;
 

@@ -1,10 +1,10 @@
 //! `binlogctl`: lists nodes, pauses them or takes them offline, lets a drainer skip a transaction,
-//! edits the registry, writes a savepoint, encrypts a password, holds everything that a recovery
-//! may need, shows who changed the cluster, and checks its health.
+//! edits the registry, writes a savepoint, encrypts a password, suspends GC for a recovery, shows
+//! who changed the cluster, and checks its health.
 //!
-//! `config` parses the command line, and [`run`] dispatches to the file of the command. `nodes`
-//! sends the HTTP requests to pumps and drainers. `actions` wraps each command that changes the
-//! cluster, to record it in the action log.
+//! `config` parses the command line, and [`run`] dispatches to the command's module. `nodes` sends
+//! the HTTP requests to pumps and drainers. `actions` wraps each command that changes the cluster,
+//! to record it in the action log.
 
 mod actions;
 mod config;

@@ -1,5 +1,5 @@
-//! `copy-table`, `compare` and `cancel`: send the order to a drainer, and poll for the result. The
-//! drainer continues if binlogctl exits.
+//! `copy-table`, `compare` and `cancel`: send the request to a drainer, and poll for the result.
+//! The drainer continues if binlogctl exits.
 
 use std::collections::HashMap;
 use std::io::{self, Write as _};

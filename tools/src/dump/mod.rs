@@ -20,12 +20,12 @@ use binlog_types::{Range, RecordId, utc};
 pub enum Style {
     /// As rows and statements.
     Decoded {
-        /// As JSON, one object a line.
+        /// As JSON, one object per line.
         json: bool,
     },
     /// As they are stored.
     Raw {
-        /// As JSON, one object a line.
+        /// As JSON, one object per line.
         json: bool,
     },
 }

@@ -1,10 +1,11 @@
 //! `tools playground`: runs a demo cluster on one machine, with an accident and a restore.
 //!
-//! 1. Two pumps store the binlogs of a made-up bank. A drainer replicates them to SQLite.
+//! 1. Two pumps store the binlogs of a synthetic banking workload. A drainer replicates them to
+//!    SQLite.
 //! 2. Somebody deletes all accounts, and `reparo` rescues them.
 //! 3. Somebody drops the database, and `reparo` restores it. Row checksums verify each step.
-//! 4. With `-keep`, a second accident happens, and the console starts, so that the user can take it
-//!    back.
+//! 4. With `-keep`, a second accident happens, and the console starts, so that the user can undo
+//!    it.
 //!
 //! The programs run as child processes. They are stopped when the playground exits, unless `-keep`
 //! is given.
@@ -25,7 +26,7 @@ use paths::PlaygroundPaths;
 
 pub use self::options::PlaygroundOptions;
 
-/// Plays the demo, and stops all its programs at the end, also after an error or a signal.
+/// Runs the demo, and stops all of its child processes at the end, even after an error or a signal.
 ///
 /// # Errors
 /// If a program fails, if a step takes too long, or if a restored table differs from the expected

@@ -7,12 +7,12 @@ use serde::Deserialize;
 /// The options of `tools playground`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct PlaygroundOptions {
-    /// The directory for all files. `None`: a new temporary directory.
+    /// The directory for all files. If `None`, a new temporary directory is used.
     pub dir: Option<PathBuf>,
     /// How long the workload runs, in seconds.
     pub seconds: u64,
-    /// How many transactions each session writes, in place of `seconds`. The seed then decides all
-    /// counts that the demo prints.
+    /// How many transactions each session writes, instead of running for `seconds`. The seed then
+    /// determines all counts that the demo prints.
     pub transactions: Option<u64>,
     /// Concurrent connections of the workload.
     pub sessions: usize,
