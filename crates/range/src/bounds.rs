@@ -1,7 +1,7 @@
-//! Turns the start and the end that the user gave into a range.
+//! Converts the user's start and end into a range.
 //!
 //! A range is always `(after, through]`. An inclusive start, such as the value of `-start-tso`,
-//! becomes the TSO before it. Notes tell the user how each bound was understood.
+//! becomes the preceding TSO. Notes tell the user how each bound was interpreted.
 
 use std::path::PathBuf;
 
@@ -11,8 +11,8 @@ use jiff::tz::{Offset, TimeZone};
 
 use crate::error::Error;
 
-/// The start and the end of a range as the user gives them, with flags of these names. Empty texts
-/// and zeros mean that the flag is not set.
+/// The start and the end of a range, as given in the flags of the same names. An empty string or
+/// zero means that the flag is not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BoundsSettings {
     /// Start at this time, inclusive. Takes precedence over `start_tso`.
@@ -59,16 +59,16 @@ pub struct Bounds {
     pub through: Option<CommitTs>,
     /// The cluster of the backup that the range starts from, if the backup names it.
     pub cluster: Option<ClusterId>,
-    /// Tells the user how each bound was understood.
+    /// Messages that tell the user how each bound was interpreted.
     pub notes: Vec<String>,
 }
 
 impl Bounds {
-    /// Turns the settings into TSOs. `zone` is the time zone of times that name none.
+    /// Resolves the settings to TSOs. `zone` is the time zone for times that do not specify one.
     ///
     /// # Errors
-    /// [`Error::InvalidSettings`] for unreadable times, and for a range that stops before it
-    /// starts.
+    /// [`Error::InvalidSettings`] for times that cannot be parsed, and for a range that stops
+    /// before it starts.
     pub fn resolve(settings: &BoundsSettings, zone: &TimeZone) -> Result<Self, Error> {
         let mut notes = Vec::new();
         let start =
@@ -188,7 +188,7 @@ fn parse_tso(flag: &str, number: i64) -> Result<Option<Ts>, Error> {
     }
 }
 
-/// Parses one bound. A datetime takes precedence over a TSO, as in the Go version of TiDB Binlog.
+/// Parses one bound. A datetime takes precedence over a TSO, as in the Go implementation.
 fn parse_bound(
     name: &str,
     datetime: &str,
@@ -216,11 +216,11 @@ enum Before {
     NotSet,
     /// The range ends with the newest binlog.
     Latest,
-    /// The last TSO before the given moment.
+    /// The last TSO before the given time.
     Through(Ts),
 }
 
-/// Parses `-before`, and adds a note on how it was understood.
+/// Parses `-before`, and adds a note on how it was interpreted.
 fn parse_before(text: &str, zone: &TimeZone, notes: &mut Vec<String>) -> Result<Before, Error> {
     let text = text.trim();
     if text.is_empty() {
@@ -238,7 +238,7 @@ fn parse_before(text: &str, zone: &TimeZone, notes: &mut Vec<String>) -> Result<
     Ok(Before::Through(ts.prev()))
 }
 
-/// Tells the user which time zone was assumed for a datetime that names none.
+/// Returns a note on the time zone that was assumed for a datetime without one.
 fn assumed_zone_note(datetime: &str, zone: &TimeZone) -> String {
     if !zone_matters(datetime) {
         return String::new();

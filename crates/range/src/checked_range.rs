@@ -30,28 +30,27 @@ pub struct CheckedRange {
     renames: Renames,
 }
 
-/// What a capture from TiKV does with the rows after the range.
+/// Whether a capture from TiKV keeps the rows after the end of the range.
 enum LaterRows {
     Kept,
     Dropped,
 }
 
 impl CheckedRange {
-    /// Opens the source, logs how the range was understood, and waits until the source has the
+    /// Opens the source, logs how the bounds were interpreted, and waits until the source has the
     /// whole range.
     ///
     /// # Errors
-    /// For a source that cannot be read, and for a range that is not complete, unless `allow_gaps`
-    /// is set.
+    /// If the source cannot be read, or if the range is incomplete and `allow_gaps` is not set.
     pub async fn open(settings: &RangeSettings) -> Result<Self, Error> {
         let mut checked = Self::open_unchecked(settings).await?;
         checked.check_and_wait(checked.requested_range.after, settings.allow_gaps).await?;
         Ok(checked)
     }
 
-    /// Like [`CheckedRange::open`], for an undo, which often follows its mistake at once. Waits for
-    /// capturing pumps to reach the present. `transaction` is the highest TSO in `-txn`. From TiKV,
-    /// also reads the tables that cascades reach from the selected ones.
+    /// Like [`CheckedRange::open`], but for an undo, which often runs right after the mistake.
+    /// Waits for pumps in capture mode to catch up to the present. `transaction` is the highest TSO
+    /// in `-txn`. When reading from TiKV, also reads the tables to which the selected ones cascade.
     ///
     /// # Errors
     /// As [`CheckedRange::open`], and if the pumps do not reach `transaction` in time.
@@ -77,8 +76,8 @@ impl CheckedRange {
         Self::check_feed(feed, settings).await
     }
 
-    /// Like [`CheckedRange::open`], for a caller that reads no rows after the range. From TiKV,
-    /// `feed` lacks these, and so needs less room.
+    /// Like [`CheckedRange::open`], for a caller that reads no rows after the range. When reading
+    /// from TiKV, `feed` omits those rows and needs less space.
     ///
     /// # Errors
     /// As [`CheckedRange::open`].
@@ -88,8 +87,9 @@ impl CheckedRange {
         Self::check_feed(RangeFeed::open_until_stop(settings).await?, settings).await
     }
 
-    /// Reads from TiKV, whatever the source, the rows under some ids of tables or partitions. The
-    /// schema stays as it was at the range's start, so the rows of removed data are there, too.
+    /// Reads the rows of the given table or partition IDs from TiKV, regardless of the configured
+    /// source. The schema is frozen at the start of the range, so writes to data that a DDL has
+    /// removed are included.
     ///
     /// # Errors
     /// As [`CheckedRange::open`], and if PD does not belong to `cluster`.
@@ -115,8 +115,8 @@ impl CheckedRange {
         Ok(checked)
     }
 
-    /// Like [`CheckedRange::open`], for commands that only show binlogs. If binlogs are missing or
-    /// a pump does not answer, logs a warning and continues with the binlogs that are there.
+    /// Like [`CheckedRange::open`], for commands that only display binlogs. If binlogs are missing
+    /// or a pump does not respond, logs a warning and continues with the available binlogs.
     ///
     /// # Errors
     /// When there is nothing to read from.
@@ -160,8 +160,8 @@ impl CheckedRange {
         Ok(checked)
     }
 
-    /// Opens the source and logs how the range was understood. Does not check whether the range is
-    /// complete.
+    /// Opens the source and logs how the bounds were interpreted. Does not check whether the range
+    /// is complete.
     ///
     /// # Errors
     /// When the source cannot be read.
@@ -242,7 +242,7 @@ impl CheckedRange {
     /// that a restore without `allow_gaps` would get.
     ///
     /// # Errors
-    /// When a pump does not answer any more.
+    /// When a pump stops responding.
     pub async fn accept_gaps(&mut self, after: CommitTs) -> Result<Vec<Error>, Error> {
         let through = self.requested_range.through;
         let range = Range { after: after.min(through), through };
@@ -281,8 +281,8 @@ impl CheckedRange {
         self.filter = tables;
     }
 
-    /// Lets the later readers number only the selected rows of a large captured transaction. Its
-    /// chunks are then the same, whichever pumps deliver it.
+    /// Makes subsequent readers number only the selected rows of a large captured transaction, so
+    /// that its chunks are the same regardless of which pumps deliver it.
     #[doc(hidden)]
     pub fn number_selected_rows(&mut self) {
         if let RangeFeed::Pumps(pumps) = &mut self.feed {
@@ -298,8 +298,9 @@ impl CheckedRange {
         }
     }
 
-    /// Lets pumps that divide the selected tables count, too. Returns whether they divide them. A
-    /// transaction then counts once for each pump, and may come without the rows of some pumps.
+    /// Enables counting even if the selected tables are split across pumps, and returns whether
+    /// they are. A transaction is then counted once per pump, and may arrive without the rows of
+    /// some pumps.
     #[doc(hidden)]
     pub fn allow_partial_counts(&mut self) -> bool {
         let RangeFeed::Pumps(pumps) = &mut self.feed else { return false };
@@ -316,10 +317,10 @@ impl CheckedRange {
     }
 
     /// Starts reading `range`, which lies within the checked range, to follow one row. Pumps may
-    /// leave out other rows, but do not have to. `keys` are the keys that the row had. Without
+    /// omit other rows, but are not required to. `keys` are the keys that the row has had. Without
     /// keys, all rows are read.
     ///
-    /// With `counting`, pumps count the changes instead of sending them, as far as they can.
+    /// With `counting`, pumps count the changes instead of sending them where possible.
     /// [`RangeReader::take_counted_intervals`] returns the counts.
     ///
     /// # Errors

@@ -54,7 +54,7 @@ impl RangeFeed {
             starts.extend(pumps.offline.iter().map(|(_, last_seen)| CommitTs::from(*last_seen)));
         }
         if self.is_captured() {
-            // A table may be missing for a while, although no pump has a gap.
+            // A table may be missing for some period even though no pump has a gap.
             let after = starts.iter().copied().min().unwrap_or_default();
             let check = self.completeness(Range { after, through: self.newest_commit_ts() });
             starts

@@ -1,4 +1,4 @@
-//! Finds out which binlogs a directory has.
+//! Detects which kind of binlogs a directory contains.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use binlog_formats::files::FileName;
 
 use crate::error::Error;
 
-/// How many folders of a bucket an error names.
+/// The maximum number of bucket folders to list in an error.
 const MAX_SHOWN_FOLDERS: usize = 10;
 
 /// What a directory contains.
@@ -19,16 +19,16 @@ pub(crate) enum DirectoryContent {
     PumpData,
     /// A cluster without PD: this directory has the registry of its pumps.
     EmbeddedCluster,
-    /// Binlog files that the drainer of TiDB Binlog's Go version wrote.
+    /// Binlog files written by a drainer.
     BinlogFiles,
 }
 
 impl DirectoryContent {
-    /// Finds out what the directory contains. It may be a URL.
+    /// Detects what the directory contains. `dir` may be a URL.
     ///
     /// # Errors
-    /// [`Error::InvalidSettings`] if it has no binlogs. The message names its subdirectories that
-    /// have some.
+    /// [`Error::InvalidSettings`] if it contains no binlogs. The message lists the subdirectories
+    /// that do.
     pub(crate) fn of(dir: &Path) -> Result<Self, Error> {
         let name = dir.display();
         let refuse = |text: String| Err(Error::InvalidSettings(text));
@@ -40,7 +40,7 @@ impl DirectoryContent {
         if !dir.is_dir() {
             return refuse(format!("cannot read from {name}: there is no such directory"));
         }
-        // Without the right to list the directory, it would look empty.
+        // Without permission to list the directory, it would look empty.
         if let Err(error) = fs::read_dir(dir) {
             return refuse(format!("cannot read from {name}: {error}"));
         }

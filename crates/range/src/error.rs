@@ -1,4 +1,4 @@
-//! Errors of reading a range.
+//! Errors from reading a range.
 //!
 //! The messages name the flags of `reparo`. Where the flags of `tools` differ, they name both.
 
@@ -6,11 +6,11 @@ use std::path::PathBuf;
 
 use binlog_types::{CommitTs, NodeId, SourceGap, local_time};
 
-/// An error of reading a range. All events that were returned before it are correct.
+/// An error from reading a range. All events that were returned before it are valid.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The settings contradict each other or cannot be read.
+    /// The settings are contradictory or cannot be parsed.
     #[error("{0}")]
     InvalidSettings(String),
     /// The reader needs tables that none of the pumps has captured.
@@ -62,7 +62,7 @@ pub enum Error {
         /// Its `host:port`.
         host: String,
     },
-    /// A pump does not answer.
+    /// A pump does not respond.
     #[error(
         "cannot read from pump {host}: {message}. A complete range needs all pumps: start this \
          one, or add its data directory (-from DIR). -allow-gaps continues without it"
@@ -86,7 +86,7 @@ pub enum Error {
         /// The cluster of the others.
         expected: u64,
     },
-    /// The range starts before the oldest binlog that a pump or a store still has.
+    /// The range starts before the oldest binlog that a pump or a store retains.
     #[error(
         "{holder} no longer holds all binlogs above {after}: those up to {safe_point} are purged. \
          Start from a newer backup (-after-tso={safe_point} or higher), or add -allow-gaps to \
@@ -100,7 +100,7 @@ pub enum Error {
         /// Binlogs at or below it are deleted.
         safe_point: CommitTs,
     },
-    /// The range starts before the first of the pumps received its first binlog.
+    /// The range starts before any pump received its first binlog.
     #[error(
         "the range starts after {after}, but the pumps have binlogs only since {begins_after} \
          ({time}); earlier ones may be missing. Start there (-after-tso={begins_after}), omit the \
@@ -206,7 +206,7 @@ pub enum Error {
         /// The range.
         requested: binlog_types::Range,
     },
-    /// The texts of the DDLs in binlog files do not tell enough about a table.
+    /// The DDL statements in binlog files are not sufficient to derive a table's definition.
     #[error(
         "the binlog files do not tell SQLite enough at commit_ts {commit_ts}: {why}. Restore into \
          a new file, and stop before it with -before or leave the table out. Or restore into \
@@ -239,7 +239,7 @@ pub enum Error {
         /// What is wrong.
         why: String,
     },
-    /// The thread that reads has panicked.
+    /// The reader thread panicked.
     #[error(
         "a panic ended reading after {position}. This is a bug: please report it with the panic's \
          message"
@@ -248,7 +248,7 @@ pub enum Error {
         /// Everything at or below it was returned.
         position: CommitTs,
     },
-    /// No binlog came for a long time.
+    /// The reader timed out waiting for new binlogs.
     #[error(
         "no new binlogs after {position} for {seconds} s: {waits_for}. Check that the pumps run \
          and can be reached"

@@ -1,12 +1,13 @@
-//! Opens the source of a range, checks it, and reads from it.
+//! Opens the source of a range, checks its completeness, and reads from it.
 //!
-//! [`RangeFeed`] forwards each call to `pumps` or to `files`.
+//! [`RangeFeed`] gives all kinds of sources one interface, and dispatches each call to `pumps` or
+//! `files`.
 //!
-//! `pumps` combines running pumps (`pump_info`) with the `stores` of stopped ones, each a
-//! `store_dir`. `archive_ends` finds out when the pump of an archive stopped. `replicas` checks
-//! pumps that capture, and `duplicates` finds where pumps may share records. `tikv` captures into a
-//! temporary store, which is then read like any other. `imports` has the imports that no record
-//! shows.
+//! `pumps` combines running pumps (`pump_info`) with the `stores` of stopped ones, each of which is
+//! a `store_dir`. `archive_ends` determines when the pump of an archive stopped. `replicas` checks
+//! the coverage of pumps in capture mode, and `duplicates` finds where pumps may hold the same
+//! records. `tikv` captures into a temporary store, which is then read like any other. `imports`
+//! provides the physical imports, which do not appear in any record.
 //!
 //! `files` opens a drainer's `relay_log`, or its `binlog_files`, which `file_reader` decodes.
 
@@ -42,15 +43,15 @@ use crate::settings::{RangeSettings, RunningPumps, Source};
 /// An open source of binlogs. It can be read more than once.
 #[derive(Debug)]
 pub enum RangeFeed {
-    /// Running pumps, and the store directories of pumps that do not run.
+    /// Running pumps, and the store directories of stopped pumps.
     Pumps(Box<Pumps>),
     /// Binlog files of a drainer, or its relay log.
     Files(Box<Files>),
 }
 
 impl RangeFeed {
-    /// Opens the source that the settings name. If its pumps capture only some tables, its end and
-    /// its gaps refer to the tables that the settings name, or else to all captured ones.
+    /// Opens the configured source. If its pumps capture only some tables, its end and its gaps
+    /// refer to the tables named in the settings, or to all captured tables if none are named.
     ///
     /// # Errors
     /// When a pump, store or file cannot be read, because binlogs of the range would then be
@@ -84,7 +85,8 @@ impl RangeFeed {
         }
     }
 
-    /// `reach` matters for TiKV, and for pumps that capture only some tables.
+    /// Opens the source. `reach` only matters for TiKV and for pumps that capture a subset of the
+    /// tables.
     pub(crate) async fn open_reaching(
         settings: &RangeSettings,
         reach: Reach,
@@ -137,14 +139,15 @@ impl RangeFeed {
         RangeFeed::Pumps(Box::new(pumps))
     }
 
-    /// From now on, the source is complete only where it has each table that `tables` can select.
+    /// Makes subsequent completeness checks require every table that `tables` can select.
     pub(crate) fn require_tables(&mut self, tables: &TableFilter) {
         if let RangeFeed::Pumps(pumps) = self {
             pumps.require_tables(tables);
         }
     }
 
-    /// The cluster that the binlogs come from. 0 for binlog files, of which only some name it.
+    /// The cluster that the binlogs come from. Returns 0 for binlog files, which do not always
+    /// record it.
     pub fn cluster(&self) -> ClusterId {
         match self {
             RangeFeed::Pumps(pumps) => pumps.cluster,
@@ -165,32 +168,33 @@ impl RangeFeed {
         Ok(cluster.filter(|cluster| cluster.0 != 0))
     }
 
-    /// Whether the source is the original's binlog files, which have no definitions of tables.
+    /// Whether the source is binlog files written by the Go implementation, which contain no table
+    /// definitions.
     #[doc(hidden)]
     pub fn is_original_files(&self) -> bool {
         matches!(self, RangeFeed::Files(files) if files.are_of_the_original())
     }
 
-    /// Whether the source is a relay log. It has only what its drainer has applied, under the names
-    /// of the destination.
+    /// Whether the source is a relay log, which contains only what its drainer applied, under the
+    /// downstream names.
     pub fn is_relay_log(&self) -> bool {
         matches!(self, RangeFeed::Files(files) if files.is_relay_log())
     }
 
-    /// Whether the changes were captured from TiKV. A transaction then has only the net change of
-    /// each row. False for files, which do not tell.
+    /// Whether the changes were captured from TiKV, in which case a transaction contains only the
+    /// net change of each row. Always false for files, which do not record this.
     pub fn is_captured(&self) -> bool {
         matches!(self, RangeFeed::Pumps(pumps) if pumps.are_replicas())
     }
 
-    /// Whether transactions in `range` may come without their rows of this table.
+    /// Whether transactions in `range` may be missing their rows of this table.
     #[doc(hidden)]
     pub fn lacks_table(&self, database: &str, table: &str, range: Range) -> bool {
         let table = QualifiedName::new(database, table).lists();
         matches!(self, RangeFeed::Pumps(pumps) if pumps.lacks_tables(&table, range))
     }
 
-    /// Says what each pump has captured, if together they lack tables in `range`.
+    /// Describes what each pump captured, if the pumps together do not cover all tables in `range`.
     #[doc(hidden)]
     pub fn notes_on_tables(&self, range: Range) -> Vec<String> {
         match self {
@@ -199,8 +203,8 @@ impl RangeFeed {
         }
     }
 
-    /// The values of `-table` that select what the pumps together have captured throughout `range`.
-    /// Empty if the source has all tables, or a pump that is not read has further ones.
+    /// The values of `-table` that select what the pumps together captured throughout `range`.
+    /// Empty if the source has all tables, or if a pump that is not being read has additional ones.
     ///
     /// # Errors
     /// When the schema history cannot be read.
@@ -225,7 +229,7 @@ impl RangeFeed {
         }
     }
 
-    /// A text that identifies the source.
+    /// A string that identifies the source.
     pub fn source_name(&self) -> String {
         match self {
             RangeFeed::Pumps(_) => format!("cluster {}", self.cluster()),
@@ -241,7 +245,7 @@ impl RangeFeed {
         }
     }
 
-    /// Tells the user which binlogs of `range` the source may not have.
+    /// Returns notes for the user on which binlogs of `range` the source may be missing.
     pub fn notes(&self, range: Range) -> Vec<String> {
         match self {
             RangeFeed::Pumps(pumps) => pumps.notes(range),
@@ -306,8 +310,8 @@ impl RangeFeed {
         }
     }
 
-    /// Waits some seconds for the pumps to name the tables of recent imports in `range`. Until
-    /// then, readers suspect all tables.
+    /// Waits a few seconds for the pumps to identify the tables of recent imports in `range`. Until
+    /// they do, readers treat all tables as suspect.
     ///
     /// # Errors
     /// When the registry cannot be read.
@@ -319,8 +323,9 @@ impl RangeFeed {
         Ok(())
     }
 
-    /// The doubts of the registry's imports in `range`, each with the end of its import. Unlike
-    /// [`RangeFeed::open_doubt_reader`], this reads no binlogs, and does not follow later DDLs.
+    /// The tables that are suspect because of the registry's imports in `range`, each with the end
+    /// of its import. Unlike [`RangeFeed::open_doubt_reader`], this reads no binlogs and does not
+    /// follow later DDLs.
     #[doc(hidden)]
     pub fn noted_imports(&self, range: Range) -> Vec<(Doubt, CommitTs)> {
         match self {
@@ -329,7 +334,8 @@ impl RangeFeed {
         }
     }
 
-    /// Starts reading the DDLs and the doubts of `range`. Pumps with an index skip the rows.
+    /// Starts reading only the DDLs and the suspect-table flags (*doubts*) of `range`. Pumps with
+    /// an index skip the rows.
     ///
     /// # Errors
     /// As [`RangeFeed::open_reader`].
@@ -359,8 +365,8 @@ impl RangeFeed {
         self.open_selective_reader(range, tables, selection).await
     }
 
-    /// Like [`RangeFeed::open_reader`], but pumps may leave out transactions that `selection` does
-    /// not need. Binlog files are read completely.
+    /// Like [`RangeFeed::open_reader`], but pumps may omit transactions that `selection` does not
+    /// need. Binlog files are always read in full.
     ///
     /// # Errors
     /// As [`RangeFeed::open_reader`].

@@ -1,8 +1,8 @@
-//! The binlogs that one part of a source has.
+//! The range of binlogs that one part of a source holds.
 
 use binlog_types::{Gap, Range};
 
-/// The binlogs that a pump, the store of a pump, or a directory of files has.
+/// The binlogs held by a pump, a pump's store, or a directory of files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holding {
     /// The name of the pump, store or directory, such as `pump p1`.

@@ -1,16 +1,21 @@
-//! Reads a range of binlogs from pumps, store directories or binlog files, after checking that none
-//! are missing.
+//! Reads a range of binlogs from pumps, store directories, binlog files or TiKV, after checking
+//! that none are missing.
+//!
+//! A restore or an undo that silently misses binlogs produces wrong data. Binlogs may have been
+//! purged, lie in a gap, or be held by a pump that is down. Opening a range therefore compares it
+//! with what each part of the source holds, and waits for the watermarks to reach its end. Missing
+//! binlogs are an error unless the caller accepts them as gaps.
 //!
 //! - [`RangeSettings`]: the source, the bounds and the tables, from a program's flags.
 //! - [`Bounds`]: the start and the end as TSOs. A [full backup](binlog_formats::backup::Backup) can
 //!   be the start.
-//! - [`CheckedRange`]: the range, after the check. Start here.
+//! - [`CheckedRange`]: the validated range. Start here.
 //! - [`RangeReader`]: reads the events of the range, in order.
-//! - [`Holding`]: what each pump of the source has.
-//! - [`RangeFeed`]: the source: running pumps, store directories, or binlog files of the Go version
-//!   of TiDB Binlog.
+//! - [`Holding`]: the range and the gaps of each pump in the source.
+//! - [`RangeFeed`]: the source: running pumps, store directories, TiKV, or a drainer's binlog files
+//!   or relay log, including those of the Go implementation.
 //!
-//! This crate only reads.
+//! This crate never modifies the binlogs that it reads.
 //!
 //! ```
 //! use binlog_range::{Bounds, CheckedRange, ClusterAccess, RangeSettings, Source};
@@ -32,7 +37,7 @@
 //! # }
 //! ```
 //!
-//! `examples/print_binlogs.rs` is a whole program. It reads the directories of pumps.
+//! `examples/print_binlogs.rs` is a complete program that reads the data directories of pumps.
 
 mod bounds;
 mod checked_range;

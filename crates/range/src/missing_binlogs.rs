@@ -4,10 +4,10 @@ use binlog_types::{CommitTs, Gap, GapReason, NodeId, Range, SourceGap, Ts, local
 
 use crate::error::Error;
 
-/// The reason of the gap of a range that starts too early.
+/// The gap reason for a range that starts too early.
 const BEFORE_THE_PUMPS: &str = "before the first binlog of any pump";
 
-/// Binlogs that a source lacks.
+/// Binlogs that are missing from a source.
 #[derive(Debug)]
 pub(crate) struct MissingBinlogs {
     pub(crate) gap: SourceGap,
@@ -100,8 +100,8 @@ pub(crate) fn unread_pump(
 }
 
 /// Checks whether the range starts before any of the pumps received its first binlog. If so,
-/// earlier pumps may have had binlogs that are missing now. A range without a start begins with the
-/// first binlog there is.
+/// earlier pumps may have had binlogs that are now missing. A range without a start begins at the
+/// first available binlog.
 pub(crate) fn find_unknown_start(
     pumps_begin_after: impl Iterator<Item = CommitTs>,
     range: Range,
@@ -122,7 +122,7 @@ pub(crate) fn find_unknown_start(
     })
 }
 
-/// Warns a user who only looks at binlogs that the output lacks the binlogs of `gap`.
+/// Warns, in a display-only command, that the binlogs of `gap` are missing from the output.
 pub(crate) fn warn_of(gap: &SourceGap) {
     tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
     if gap.gap.reason == GapReason::Other(BEFORE_THE_PUMPS.to_owned()) {

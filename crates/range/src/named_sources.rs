@@ -10,7 +10,7 @@ use crate::error::Error;
 const PD_SCHEME: &str = "pd://";
 const TIKV_SCHEME: &str = "tikv://";
 
-/// What the values of `-from` name.
+/// The sources named by `-from`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamedSources {
     /// Addresses of PD, as `HOST:PORT`.
@@ -21,9 +21,9 @@ pub struct NamedSources {
     pub pumps: Vec<String>,
     /// Directories of embedded clusters.
     pub clusters: Vec<PathBuf>,
-    /// Data directories of pumps that do not run.
+    /// Data directories of stopped pumps.
     pub stores: Vec<PathBuf>,
-    /// Directories with binlog files of the original drainer.
+    /// Directories with a drainer's binlog files.
     pub binlog_files: Vec<PathBuf>,
 }
 
@@ -39,11 +39,11 @@ impl NamedSources {
         let mut follows_pd = false;
         for value in values {
             sources.reads_tikv |= value.starts_with(TIKV_SCHEME);
-            // Refuse `https://`: the user would expect TLS, but get none without certificates.
+            // Reject `https://`: the user would expect TLS, but get none without certificates.
             let schemes = [PD_SCHEME, TIKV_SCHEME, "http://"];
             let mut address = schemes.iter().find_map(|scheme| value.strip_prefix(scheme));
-            // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values
-            // of their own.
+            // The list was split at commas, so the additional addresses of `pd://A:1,B:2` arrive as
+            // separate values.
             if address.is_none() && follows_pd && is_address(value) {
                 address = Some(value.as_str());
             }

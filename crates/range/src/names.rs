@@ -1,5 +1,5 @@
-//! Checks that the databases and tables that the user named occur in the binlogs. So a mistyped
-//! name is an error, not an empty result.
+//! Checks that the databases and tables that the user named occur in the binlogs, so that a
+//! mistyped name is an error instead of an empty result.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -21,9 +21,9 @@ pub(crate) type TableName = (String, String);
 /// How long to wait until the pumps' schema history has all required names. A new table is missing
 /// there for about a second.
 pub(crate) const SCHEMA_TIMEOUT: Duration = Duration::from_secs(3);
-/// How alike two names must be to count as similar, in thousandths.
+/// The minimum similarity for a name to be suggested, in thousandths.
 const MIN_SIMILARITY: u32 = 800;
-/// How many names an error shows.
+/// The maximum number of names to list in an error.
 const MAX_SHOWN_NAMES: usize = 5;
 
 /// The names in the flags `-db` and `-table`, which must occur in the binlogs. A name with
@@ -72,7 +72,7 @@ pub(crate) fn schema_of(filter: &TableFilter) -> Option<TableSelection> {
     let mut tables = to_wire(filter)?;
     if filter.has_undo_marks() {
         tables.do_databases.push(REPARO_SCHEMA.to_owned());
-        // These would win over the line above.
+        // The ignore lists would take precedence over the database added above.
         tables.ignored_databases.clear();
         tables.ignored_tables.clear();
     }
@@ -157,7 +157,7 @@ pub(crate) fn names_in_schema(
     Ok(history_of(objects, complete_version)?.names())
 }
 
-/// Makes a schema history of its objects.
+/// Builds a schema history from its objects.
 pub(crate) fn history_of(
     objects: Vec<SchemaObject>,
     complete_version: SchemaVersion,

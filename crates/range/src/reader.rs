@@ -33,7 +33,7 @@ pub(crate) fn send_messages(
     loop {
         let message = next_message();
         let is_last = message.as_ref().map_or(true, |message| message.batch.is_last);
-        // The receiver is dropped when nobody reads any more.
+        // Sending fails once the reader has been dropped.
         if out.blocking_send(message).is_err() || is_last {
             return;
         }
@@ -50,7 +50,8 @@ pub struct RangeReader {
     idle_time: Duration,
     renames: Renames,
     totals: Arc<ScanTotals>,
-    /// Doubts that come from the registry, not from a record. They are added to the first batch.
+    /// Suspect-table flags that come from the registry rather than from a record. They are added to
+    /// the first batch.
     doubts: Vec<Doubt>,
 }
 
@@ -103,8 +104,8 @@ impl RangeReader {
         RangeReader { renames, ..self }
     }
 
-    /// May leave out the transactions in whose bytes `has_text` finds nothing. Call this before the
-    /// first batch.
+    /// Allows the reader to skip transactions whose raw bytes do not satisfy `has_text`. Call this
+    /// before the first batch.
     #[doc(hidden)]
     pub fn skip_transactions_without(
         &mut self,
@@ -130,7 +131,7 @@ impl RangeReader {
         self.totals.bytes()
     }
 
-    /// Returns the changes that were counted so far, and forgets them. The keys are the starts of
+    /// Returns the change counts accumulated so far, and resets them. The keys are the starts of
     /// the intervals, in milliseconds since 1970.
     pub fn take_counted_intervals(&self) -> BTreeMap<u64, CountedInterval> {
         self.totals.take_intervals()
@@ -192,7 +193,7 @@ impl RangeReader {
         Ok(batch)
     }
 
-    /// Adds or widens the gap of a table, so that every report names the rows that it lacks.
+    /// Adds or extends the gap of a table, so that every report mentions the rows that are missing.
     fn add_undecodable_rows(&mut self, doubt: &Doubt) {
         let holder = format!("table {}", doubt.name());
         let range = Range { after: doubt.since.ts().prev().into(), through: doubt.since };

@@ -1,4 +1,4 @@
-//! Finds the copies that pumps have saved of what DDLs have removed.
+//! Finds the saved copies that pumps have made of data removed by DDLs.
 //!
 //! This module is internal: its items may change in any release.
 
@@ -19,18 +19,18 @@ use crate::feed::store_dir::StoreDir;
 pub struct SavedCopies {
     /// Oldest first.
     pub all: Vec<FoundCopy>,
-    /// The shortest time for which a running pump keeps its binlogs.
+    /// The shortest binlog retention among the running pumps.
     pub retention_millis: Option<u64>,
-    /// Why some may be missing.
+    /// Errors because of which some copies may be missing from `all`.
     pub problems: Vec<String>,
 }
 
 /// A copy in one pump.
 #[derive(Clone, Debug)]
 pub struct FoundCopy {
-    /// What the pump says about it.
+    /// The metadata that the pump reports for it.
     pub header: SavedCopy,
-    /// `None`: the pump does not run, and so deletes nothing.
+    /// When the copy expires. `None` if the pump is stopped, and therefore deletes nothing.
     pub kept_until: Option<Ts>,
     holder: String,
     pages: Pages,
@@ -43,7 +43,7 @@ enum Pages {
 }
 
 impl SavedCopies {
-    /// Asks the running pumps, and looks into the directories of the others.
+    /// Queries the running pumps, and inspects the directories of the stopped ones.
     pub async fn of(feed: &RangeFeed) -> Self {
         let mut found = SavedCopies::default();
         let RangeFeed::Pumps(pumps) = feed else { return found };
@@ -97,7 +97,8 @@ impl SavedCopies {
         }
     }
 
-    /// The copies for one DDL. Its commit_ts is no key, because readers move some DDLs forward.
+    /// The copies for one DDL job. A DDL's commit_ts cannot serve as the key, because readers move
+    /// some DDLs forward.
     pub fn of_job(&self, job: JobId) -> impl Iterator<Item = &FoundCopy> {
         self.all.iter().filter(move |copy| copy.header.job_id == job.0)
     }
@@ -109,12 +110,12 @@ impl FoundCopy {
         self.header.state() == State::Complete
     }
 
-    /// For people.
+    /// A human-readable name.
     pub fn name(&self) -> String {
         format!("the saved copy of {} in {}", self.header.subject, self.holder)
     }
 
-    /// Says what has become of it.
+    /// Describes the copy's state and its expiry.
     pub fn describe(&self) -> String {
         let end = self.kept_until.filter(|_| self.is_complete());
         let end =
@@ -122,10 +123,10 @@ impl FoundCopy {
         format!("{} {}{}", self.name(), describe_state(&self.header), end.unwrap_or_default())
     }
 
-    /// Reads a page, and checks it.
+    /// Reads and verifies a page.
     ///
     /// # Errors
-    /// If the copy is incomplete or damaged, or its pump does not answer.
+    /// If the copy is incomplete or corrupt, or its pump does not respond.
     pub async fn page(&self, number: u64) -> Result<Page, Error> {
         if self.header.format > FORMAT {
             return Err(Error::Unusable("it needs a later release of reparo".to_owned()));

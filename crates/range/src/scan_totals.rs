@@ -1,4 +1,4 @@
-//! Sums up how much the pumps have read and skipped for a reader, and the changes that they have
+//! Accumulates the bytes that the pumps read and skipped for a reader, and the changes that they
 //! counted.
 
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! The settings of a range, which a program makes from its flags: the source, the bounds and the
-//! tables.
+//! The configuration of a range, which a program builds from its flags: the source, the bounds and
+//! the tables.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ pub struct RangeSettings {
     /// Where the binlogs are.
     pub source: Source,
     /// How to reach the cluster that the binlogs come from. Only needed for
-    /// [`RunningPumps::Registered`] and for pumps of the original, the Go version of TiDB Binlog.
+    /// [`RunningPumps::Registered`] and for pumps of the Go implementation.
     pub cluster: ClusterAccess,
     /// Where the range starts and ends.
     pub bounds: Bounds,
@@ -40,7 +40,7 @@ pub struct RangeSettings {
 }
 
 impl RangeSettings {
-    /// Creates settings that read all tables, refuse gaps and rename nothing.
+    /// Creates settings that read all tables, reject gaps and rename nothing.
     pub fn new(source: Source, cluster: ClusterAccess, bounds: Bounds) -> Self {
         RangeSettings {
             source,
@@ -61,30 +61,30 @@ impl RangeSettings {
 pub enum Source {
     /// Pumps: running ones over the network, the others from their directories.
     Pumps {
-        /// The pumps that run.
+        /// The running pumps.
         running: RunningPumps,
-        /// The data directories of pumps that do not run, and URLs of archives.
+        /// The data directories of stopped pumps, and URLs of archives.
         stores: Vec<PathBuf>,
     },
-    /// The old versions of rows that TiKV still has. This needs no pump.
+    /// The old MVCC versions that TiKV still retains. This needs no pump.
     Tikv,
     /// Binlog files of a drainer.
     Files {
         /// The directory that holds them, or its URL.
         dir: PathBuf,
-        /// How to read what the original drainer has written.
+        /// How to decode files written by the Go drainer.
         decoding: FileDecoding,
     },
 }
 
-/// How to decode the records of the original drainer. The records of our drainer need no such
-/// settings.
+/// How to decode the records of the Go implementation's drainer. Records written by our drainer do
+/// not need these options.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileDecoding {
     /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert
     /// them.
     pub time_zone: Option<TimeZone>,
-    /// Derive table definitions from the texts of the DDLs. Then all events have definitions, like
+    /// Derive table definitions from the DDL statements, so that all events have definitions, like
     /// events from pumps.
     pub derives_definitions: bool,
 }
@@ -118,7 +118,7 @@ impl RunningPumps {
 }
 
 impl Source {
-    /// Creates a source of stores only, from the directories of pumps that do not run.
+    /// Creates a source that reads only the directories of stopped pumps.
     pub fn stores(dirs: Vec<PathBuf>) -> Self {
         Source::Pumps { running: RunningPumps::None, stores: dirs }
     }
@@ -128,8 +128,8 @@ impl Source {
         matches!(self, Source::Pumps { stores, .. } if !stores.is_empty())
     }
 
-    /// Whether the source is a directory of binlog files. The files of the original contain neither
-    /// the keys of tables nor the start_ts.
+    /// Whether the source is a directory of binlog files. Files written by the Go implementation
+    /// contain neither the keys of tables nor the start_ts.
     pub fn is_files(&self) -> bool {
         matches!(self, Source::Files { .. })
     }
@@ -160,7 +160,7 @@ impl ClusterAccess {
     /// Connects to PD.
     ///
     /// # Errors
-    /// [`Error::ClusterUnavailable`] if none of the addresses answers.
+    /// [`Error::ClusterUnavailable`] if none of the addresses responds.
     pub async fn pd(&self) -> Result<PdClient, Error> {
         Ok(PdClient::connect(&self.pd_urls, &self.tls).await?)
     }

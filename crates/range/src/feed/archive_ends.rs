@@ -1,7 +1,7 @@
-//! Finds out whether the pump of an archive has stopped for good, and when.
+//! Determines whether the pump of an archive has stopped permanently, and when.
 //!
-//! An archive outlives its pump by months. A range normally ends at the lowest watermark of all
-//! pumps, so no range could pass the last upload of a pump that has left.
+//! An archive can outlive its pump by months. A range normally ends at the lowest watermark of all
+//! pumps, so without this, no range could extend past the last upload of a decommissioned pump.
 
 use std::time::Duration;
 
@@ -40,8 +40,8 @@ impl OtherPumps {
     }
 }
 
-/// Finds out when the pump of `archive` stopped for good. Returns `None` if the pump may still run,
-/// or if no other pump has later binlogs.
+/// Determines when the pump of `archive` stopped permanently. Returns `None` if the pump may still
+/// be running, or if no other pump has later binlogs.
 ///
 /// An archive `is_final` if its pump went offline and uploaded everything.
 pub(super) fn find_end(
@@ -53,8 +53,8 @@ pub(super) fn find_end(
     let store = archive.store();
     let id = store.node_id();
     let watermark = store.watermark();
-    // A replica should have every change of its tables, so its archive is never complete above its
-    // watermark.
+    // A pump in capture mode is expected to have every change of its tables, so its archive is
+    // never complete above its watermark.
     if store.captured_after().is_some()
         || others.registered.iter().any(|node| archive.is_store_of(node))
     {
@@ -65,7 +65,7 @@ pub(super) fn find_end(
         .map(|dir| dir.store().watermark())
         .chain(others.running.iter().map(|pump| pump.watermark));
     let newest = watermarks.max().filter(|newest| *newest > watermark)?;
-    // Two pumps cannot run under one name. So this pump had stopped when a successor began.
+    // Two pumps cannot run under the same name, so this one had stopped when a successor started.
     let starts = dirs
         .iter()
         .filter(|dir| dir.store().uuid() != store.uuid())
@@ -82,7 +82,7 @@ pub(super) fn find_end(
         .find(|(other, _)| *other == id)
         .map(|(_, seen)| CommitTs::from(*seen));
     let last_seen = dirs.iter().filter_map(|dir| seen_by(dir, &id)).max();
-    // Do not trust a final upload alone: the pump may have started again without reaching the
+    // A final upload alone is not enough, because the pump may have restarted without reaching the
     // bucket.
     let stopped_through = later_by(watermark, MAX_STOPPING_TIME);
     if is_final && (successor.is_some() || offline_since.max(last_seen) <= Some(stopped_through)) {

@@ -23,9 +23,10 @@ pub(super) struct BinlogFiles {
     allow_corrupt: bool,
     /// The commit_ts of the last record.
     last_commit_ts: CommitTs,
-    /// Whether the last record has the details that our drainer writes, and the original does not.
+    /// Whether the last record has the extra metadata that our drainer writes and the Go
+    /// implementation does not.
     pub(super) has_details: bool,
-    /// The cluster that the last records name.
+    /// The cluster ID in the last records.
     last_cluster: Option<ClusterId>,
 }
 
@@ -70,12 +71,12 @@ impl BinlogFiles {
         )]
     }
 
-    /// The commit_ts of the first record. It identifies the files, even after they were moved.
+    /// The commit_ts of the first record, which identifies the files even if they are moved.
     pub(super) fn first_commit_ts(&self) -> CommitTs {
         self.archive.first().unwrap_or_default()
     }
 
-    /// Tells the user where the files start and end.
+    /// Returns notes for the user on where the files start and end.
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
         let text = |position: &str, ts: CommitTs, missing: &str| {
             format!(
@@ -108,8 +109,8 @@ impl BinlogFiles {
         self.last_commit_ts
     }
 
-    /// Finds missing binlogs of `range`. The range ends with the last record of the files: nothing
-    /// tells whether later binlogs exist.
+    /// Finds the missing binlogs of `range`. The available range ends at the last record, because
+    /// the files do not indicate whether later binlogs exist.
     pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
         let holder = format!("binlog files in {}", self.archive.dir().display());
         let gaps = self.archive.gaps();
@@ -124,7 +125,7 @@ impl BinlogFiles {
         names::names_in_files(&self.archive, range)
     }
 
-    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This blocks.
+    /// The tables that a RECOVER or FLASHBACK in `range` restores. This blocks.
     pub(super) fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
         let mut tables = Vec::new();
         if !self.has_details {

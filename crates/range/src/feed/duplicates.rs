@@ -7,11 +7,11 @@ use super::pump_info::{PumpInfo, unreachable_error};
 use super::stores::Stores;
 use crate::error::Error;
 
-/// Returns the parts of `range` that may have duplicates, sorted and joined. Returns `None` if a
+/// Returns the parts of `range` that may contain duplicates, sorted and merged. Returns `None` if a
 /// pump does not support the request.
 ///
 /// # Errors
-/// When a pump does not answer.
+/// When a pump does not respond.
 pub(super) async fn find_duplicates(
     running: &[PumpInfo],
     stores: &Stores,

@@ -1,4 +1,4 @@
-//! Reads a range of binlog files, and makes batches of their events.
+//! Reads a range from binlog files, and batches the events.
 
 use binlog_catalog::ddl::{Statement, StatementEffect, Subject, TextSchema};
 use binlog_catalog::{Ddl, Event, TableFilter};
@@ -12,10 +12,11 @@ use crate::error::Error;
 use crate::reader::ReaderMessage;
 use crate::settings::FileDecoding;
 
-/// The payload of a batch has about this size.
+/// The approximate payload size of a batch.
 pub(super) const BATCH_BYTES: usize = 4 << 20;
-/// How far beyond its range a reader looks for doubts. The drainer repeats the doubt of a gap every
-/// 10 seconds, and writes at most 10 seconds beyond an import that it does not know yet.
+/// How far past the end of its range a reader looks for suspect-table flags (doubts). During a gap,
+/// the drainer repeats the flag every 10 seconds, and it writes at most 10 seconds past an import
+/// that it does not know about yet.
 const DOUBT_LOOKAHEAD_MILLIS: u64 = 30_000;
 
 /// Reads and decodes records, with blocking I/O.
@@ -24,19 +25,19 @@ pub(super) struct FileReader {
     pub(super) records: Records,
     decoder: Decoder,
     derives_definitions: bool,
-    /// The table definitions that are derived from the texts of DDLs. They are built only at the
-    /// first event without definitions, because that reads all earlier files.
+    /// The table definitions derived from DDL statements. They are built lazily, at the first event
+    /// without definitions, because that requires reading all earlier files.
     schema: Option<TextSchema>,
     filter: TableFilter,
     allow_corrupt: bool,
     through: CommitTs,
-    /// Whether the files go on after the range, and may have doubts there.
+    /// Whether the files continue past the range, and may contain suspect-table flags there.
     pub(super) looks_ahead: bool,
     /// The cluster of the records so far.
     cluster: Option<ClusterId>,
-    /// A gap because of a corrupt part of a file. It ends before the next record.
+    /// An open gap caused by a corrupt part of a file. It ends before the next record.
     corrupt_gap: Option<SourceGap>,
-    /// An error that waits until the events before it are delivered.
+    /// An error that is deferred until the events before it have been delivered.
     error: Option<Error>,
 }
 
@@ -83,7 +84,7 @@ impl FileReader {
         while bytes < BATCH_BYTES {
             let Some(part) = self.next_part()? else {
                 gaps.extend(self.corrupt_gap.take());
-                // Damage after the range must not keep a user from restoring up to it.
+                // Corruption after the range must not prevent a restore up to that point.
                 if self.looks_ahead
                     && let Err(error) = self.add_later_doubts(&mut batch.remarks.doubts)
                 {
@@ -124,7 +125,7 @@ impl FileReader {
     }
 
     fn select_doubt(&self, mut doubt: Doubt) -> Option<Doubt> {
-        // A restore takes a skip for its user's wish, but this one was the drainer's.
+        // A restore treats a skip as requested by its user, but this one was made by the drainer.
         if doubt.cause == DoubtCause::Skip {
             doubt.cause = DoubtCause::Other;
         }
@@ -132,8 +133,8 @@ impl FileReader {
             .then_some(doubt)
     }
 
-    /// Adds the doubts that concern the range, although their records follow it: the range may end
-    /// in a gap, or before the drainer has learnt of an import.
+    /// Adds the suspect-table flags that apply to the range but are recorded after it. The range
+    /// may end inside a gap, or before the drainer learned of an import.
     fn add_later_doubts(&self, doubts: &mut Vec<Doubt>) -> Result<(), ArchiveError> {
         let end = self.through;
         let mut records = self.archive.records(Range { after: end, through: CommitTs::MAX });
@@ -162,7 +163,7 @@ impl FileReader {
             let bytes = self.records.skip_corrupt()?;
             let reason = format!("skipped {bytes} corrupt bytes at offset {offset}: {corruption}");
             tracing::warn!(file = %path.display(), after = last.raw(), "{reason}");
-            // Corrupt parts without a record between them are one gap.
+            // Consecutive corrupt parts form a single gap.
             self.corrupt_gap.get_or_insert_with(|| SourceGap {
                 holder: path.display().to_string(),
                 gap: Gap::new(Range { after: last, through: self.through }, reason),
@@ -170,7 +171,7 @@ impl FileReader {
         }
     }
 
-    /// Applies the table filter to an event, and adds the definitions that it lacks, if they are
+    /// Applies the table filter to an event, and fills in missing table definitions if they are
     /// needed.
     fn select(&mut self, event: Event) -> Result<Option<Event>, Error> {
         let commit_ts = event.commit_ts();
@@ -208,8 +209,8 @@ impl FileReader {
 
     /// Derives the table definitions from all DDLs before `commit_ts`.
     fn schema_before(&self, commit_ts: CommitTs) -> Result<TextSchema, Error> {
-        // Missing files at the start do no harm: a table is known only if the files have its CREATE
-        // TABLE.
+        // Missing files at the start are harmless, because a table is only known if the files
+        // contain its CREATE TABLE.
         let hides_ddls =
             |gap: &&Gap| gap.range.after > CommitTs::ZERO && gap.range.through < commit_ts;
         if !self.allow_corrupt
@@ -245,7 +246,7 @@ pub(super) fn read_part(
     if allow_corrupt { records.next_intact() } else { records.next() }
 }
 
-/// Whether the filter selects a DDL that has only its text.
+/// Whether the filter selects a DDL for which only the statement text is known.
 pub(super) fn selects_text(filter: &TableFilter, ddl: &Ddl) -> bool {
     let statement = Statement::parse(&ddl.query);
     // Some statements also change rows in tables other than their subject.

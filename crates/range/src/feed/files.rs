@@ -19,7 +19,7 @@ use crate::names::TableName;
 use crate::reader::{RangeReader, send_messages};
 use crate::settings::{FileDecoding, RangeSettings};
 
-/// How many batches may wait for the receiver.
+/// The capacity of the channel to the receiver, in batches.
 const MAX_QUEUED_BATCHES: usize = 4;
 
 /// A directory of binlog files, or a relay log.
@@ -77,7 +77,7 @@ impl Files {
         run_blocking(after, move || files.cluster_after(after)).await
     }
 
-    /// A text that identifies the files, even after they were moved.
+    /// A string that identifies the files, even if they are moved.
     pub(super) fn source_name(&self) -> String {
         match &self.0 {
             Kind::Binlogs(files) => {
@@ -97,7 +97,7 @@ impl Files {
         }
     }
 
-    /// Tells the user where the files start and end.
+    /// Returns notes for the user on where the files start and end.
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
         match &self.0 {
             Kind::Binlogs(files) => files.notes(range),
@@ -140,12 +140,13 @@ impl Files {
         run_blocking(range.after, read).await
     }
 
-    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range,
-    /// unless the Go version has written the files: such files lack this information.
+    /// The tables that a RECOVER or FLASHBACK in `range` restores. This reads the whole range,
+    /// unless the files were written by the Go implementation, which does not record this
+    /// information.
     ///
     /// # Errors
-    /// When the files cannot be read. Corrupt records of binlog files are left to the reader of the
-    /// range.
+    /// When the files cannot be read. Corrupt records in binlog files are skipped here, and
+    /// reported by the reader of the range.
     pub async fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
         let kind = self.0.clone();
         let find = move || match kind {

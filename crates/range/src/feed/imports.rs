@@ -1,4 +1,4 @@
-//! The physical imports that the pumps have noted in the registry.
+//! The physical imports that the pumps have recorded in the registry.
 
 use std::time::Duration;
 
@@ -7,11 +7,12 @@ use binlog_cluster::{Import, Registry};
 use binlog_types::{Doubt, Range};
 use tokio::time::{sleep, timeout};
 
-/// Pumps name the tables of an import once their watermark has passed it, usually within seconds.
+/// Pumps identify the tables of an import once their watermark has passed it, usually within
+/// seconds.
 const NAMING_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Empty for a source without a registry.
+/// The known imports. Empty for a source without a registry.
 #[derive(Debug, Default)]
 pub(crate) struct Imports {
     registry: Option<Registry>,
@@ -30,7 +31,7 @@ impl Imports {
         range: Range,
     ) -> Result<(), binlog_cluster::Error> {
         let Some(registry) = &self.registry else { return Ok(()) };
-        // The range may end after the first read.
+        // Reread the registry, because the range may extend past the time of the first read.
         self.known = registry.imports().await?.into_values().collect();
         let is_awaited =
             |import: &Import| import.touches(range) && import.is_pending(range.through.ts());
@@ -50,7 +51,7 @@ impl Imports {
         self.known.iter().flat_map(|import| import.doubts_in(range, filter)).collect()
     }
 
-    /// Each doubt in `range`, with the end of its import.
+    /// Each suspect table in `range`, with the end of its import.
     pub(super) fn periods(&self, range: Range) -> Vec<(Doubt, binlog_types::CommitTs)> {
         let filter = TableFilter::default();
         let periods = self.known.iter().flat_map(|import| {

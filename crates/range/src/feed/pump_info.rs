@@ -33,12 +33,12 @@ pub struct PumpInfo {
     pub begins_after: CommitTs,
     /// Its gaps.
     pub gaps: Vec<Gap>,
-    /// Whether this is a pump of the original, the Go version of TiDB Binlog. It does not report
-    /// its position, so `watermark` is the time of PD.
+    /// Whether this pump runs the Go implementation. Such a pump does not report its position, so
+    /// `watermark` is PD's current time.
     pub is_original: bool,
-    /// The UUID of the pump's store. None for an original pump.
+    /// The UUID of the pump's store. `None` for a Go pump.
     pub(super) store: Option<StoreUuid>,
-    /// The connection. None for an original pump.
+    /// The connection. `None` for a Go pump.
     pub(crate) client: Option<PumpClient>,
     pub(super) captured: binlog_catalog::CapturedTables,
 }
@@ -67,7 +67,7 @@ impl PumpInfo {
     }
 }
 
-/// A pump that does not answer.
+/// A pump that does not respond.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnreachablePump {
     /// Its `host:port`.
@@ -141,21 +141,21 @@ fn text_without_pump(error: &binlog_pull::Error) -> String {
     }
 }
 
-/// The answer of a pump.
+/// A pump's response to the status request.
 pub(super) enum Answer {
     Ours(Box<PumpResponses>),
-    /// The pump is an original one, which does not report what it has.
+    /// The pump runs the Go implementation, which does not report what it holds.
     Original,
 }
 
-/// The answers of one of our pumps.
+/// The responses of a pump of this implementation.
 pub(super) struct PumpResponses {
     pub(super) client: PumpClient,
     pub(super) hello: HelloResponse,
     pub(super) stats: StatsResponse,
 }
 
-/// Asks all pumps at once. Returns the answers by host, and the pumps that did not answer.
+/// Queries all pumps concurrently. Returns the responses by host, and the unreachable pumps.
 pub(super) async fn ask_pumps(
     hosts: Vec<String>,
     connect: &ConnectOptions,
@@ -172,7 +172,8 @@ pub(super) async fn ask_pumps(
     (answers, unreachable)
 }
 
-/// Like [`ask_pump`]. Tells the user if the pump hangs, because the call then takes long to fail.
+/// Like [`ask_pump`], but logs a warning if the pump hangs, because the call then takes a long time
+/// to fail.
 async fn ask_and_report_wait(host: &str, connect: &ConnectOptions) -> Result<Answer, String> {
     let mut asking = Box::pin(ask_pump(host, connect));
     if let Ok(result) = tokio::time::timeout(SILENT_WAIT, &mut asking).await {
@@ -196,8 +197,8 @@ async fn ask_pump(host: &str, connect: &ConnectOptions) -> Result<Answer, String
     Ok(Answer::Ours(Box::new(PumpResponses { client, hello, stats })))
 }
 
-/// Connects to PD for everything that an original pump does not report: the cluster, the time and
-/// the schema history.
+/// Connects to PD for everything that a Go pump does not report: the cluster ID, the time and the
+/// schema history.
 pub(super) async fn connect_pd_for_original(
     cluster: &ClusterAccess,
     host: &str,
@@ -269,8 +270,8 @@ pub(super) async fn read_pump_info(
         .map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
     let gaps: Vec<Gap> = stats.gaps.iter().map(Gap::from).collect();
     let captured = client.captured_tables(hello).await.map_err(|e| unreachable_error(&host, &e))?;
-    // The oldest record may be in an archive that does not answer. Newer ranges must be readable
-    // even then.
+    // The oldest record may be in an unreachable archive, which must not prevent reading newer
+    // ranges.
     let lookup =
         tokio::time::timeout(OLDEST_RECORD_TIMEOUT, fetch_begins_after(&client, hello, &gaps))
             .await;

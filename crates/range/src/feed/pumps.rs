@@ -1,10 +1,13 @@
-//! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the
-//! others.
+//! Reads a range from the pumps of a cluster: from running pumps over the network, and from stopped
+//! ones by opening their stores.
 //!
-//! `opening` creates [`Pumps`]. `tables` checks that the wanted tables exist and were captured, and
-//! `watermark` waits for the end of the range. `related` follows foreign keys and renames, and
-//! `during_ddl` reads the writes into removed data. This file finds missing binlogs, and opens the
-//! readers.
+//! In binlog mode, each transaction goes to one pump, so a complete range needs every pump. In
+//! capture mode, one pump per table is enough.
+//!
+//! `opening` creates [`Pumps`]. `tables` checks that the requested tables exist and were captured,
+//! and `watermark` waits for the end of the range. `related` follows foreign keys and renames, and
+//! `during_ddl` reads writes to data that a DDL is removing. This file finds missing binlogs and
+//! opens the readers.
 
 mod during_ddl;
 mod opening;
@@ -39,7 +42,7 @@ use crate::names;
 use crate::reader::RangeReader;
 use crate::scan_totals::ScanTotals;
 
-/// Memory for payloads and events in flight, over all pumps.
+/// The memory budget for in-flight payloads and events, across all pumps.
 const MEMORY_BUDGET: usize = 256 << 20;
 
 /// All pumps of one cluster that a range is read from.
@@ -47,18 +50,19 @@ const MEMORY_BUDGET: usize = 256 << 20;
 pub struct Pumps {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The pumps that run.
+    /// The running pumps.
     pub running: Vec<PumpInfo>,
     /// Pumps that are offline in the registry and whose stores were not given, and when each was
     /// last seen (0: not known). Their binlogs are not read.
     pub offline: Vec<(NodeId, Ts)>,
-    /// Pumps that did not answer. Empty unless `allow_gaps` is set, or the pumps are replicas.
+    /// Pumps that did not respond. Empty unless `allow_gaps` is set or the pumps are in capture
+    /// mode.
     pub unreachable: Vec<UnreachablePump>,
     /// What to do with DDL of a kind that this version does not know.
     pub(super) unknown_ddl: UnknownDdlPolicy,
-    /// Whether the command only shows changes, and writes them nowhere.
+    /// Whether the command only displays changes and does not apply them.
     pub(crate) is_display_only: bool,
-    /// Whether the user lets the command go on without tables that no pump has.
+    /// Whether the user allows the command to continue without tables that no pump has.
     pub(crate) allows_missing_tables: bool,
     /// See [`CheckedRange::allow_partial_counts`](crate::CheckedRange::allow_partial_counts).
     pub(crate) allows_partial_counts: bool,
@@ -70,21 +74,20 @@ pub struct Pumps {
     replicas: Replicas,
     /// The tables that must be complete.
     wanted: Wanted,
-    /// Whether the command takes the tables that there are, because the user has named none.
+    /// Whether the command accepts whichever tables are available, because the user named none.
     takes_any_tables: bool,
     /// For an undo: `wanted` with the related tables, if there are any.
     with_related: Option<Wanted>,
     /// The directory for the temporary files of large transactions.
     spool_dir: PathBuf,
-    /// The stores of pumps that do not run.
+    /// The stores of stopped pumps.
     stores: Stores,
     /// Whether a registry lists all pumps. Otherwise the user has named them.
     has_registry: bool,
-    /// The imports that the registry knows.
+    /// The imports recorded in the registry.
     pub(super) imports: Imports,
     connect: ConnectOptions,
-    /// Where to read the schema history if some pumps are of the original, the Go version of TiDB
-    /// Binlog.
+    /// Where to read the schema history if some pumps run the Go implementation.
     schema_source: Option<Arc<dyn SchemaSource>>,
     /// The temporary store with the changes that were read from TiKV. It is deleted on drop.
     pub(super) temporary_store: Option<TempDir>,
@@ -122,7 +125,8 @@ impl Pumps {
         !self.replicas.read.is_empty()
     }
 
-    /// Tells the user which binlogs of `range` may be in none of the pumps and stores.
+    /// Returns notes for the user on which binlogs of `range` may be in none of the pumps and
+    /// stores.
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
         if self.are_replicas() {
             let note = |pump: &UnreachablePump| {
@@ -147,8 +151,8 @@ impl Pumps {
                 local_time(*seen)
             )
         });
-        // A range without a start begins with the first binlog there is, so no pump began too late
-        // for it.
+        // A range without a start begins at the first available binlog, so no pump can have started
+        // too late for it.
         let has_start = range.after != CommitTs::ZERO;
         let begins_inside =
             |pump: &&PumpInfo| range.after < pump.begins_after && pump.begins_after < range.through;
@@ -177,7 +181,7 @@ impl Pumps {
             .collect()
     }
 
-    /// Without `needed_tables`, the stream waits for all that any pump has.
+    /// Without `needed_tables`, the stream waits for every table that any pump has.
     fn stream_options(&self, range: Range, needed_tables: Option<FilterLists>) -> StreamOptions {
         // The caller has already accepted the gaps that the pumps reported, so the stream must not
         // fail at them.
@@ -187,7 +191,7 @@ impl Pumps {
             let missing = if needed_tables.is_some() {
                 self.replicas.incomplete_ranges(&self.wanted, range)
             } else {
-                // Such a stream also meets the gaps of tables that are not wanted.
+                // Such a stream also encounters the gaps of tables that were not requested.
                 self.replicas.incomplete_ranges(&self.replicas.want_any(), range)
             };
             let missing: Vec<Gap> =
@@ -279,7 +283,7 @@ impl Pumps {
             }
         }
         if selection.counting.is_none() && !names::has_names(&selection.tables) {
-            // With the `ignore` lists, the index of an earlier pump would skip the marks of undos.
+            // With the `ignore` lists, the index of an older pump would skip the undo marker rows.
             selection.tables = TableFilter::default();
         }
         let selection = if selection.is_everything() { None } else { Some(Arc::new(selection)) };
@@ -308,7 +312,7 @@ impl Pumps {
         range: Range,
         filter: TableFilter,
     ) -> Result<RangeReader, Error> {
-        // No database has an empty name. DDLs and notices pass every selection.
+        // Select no table: no database has an empty name. DDLs and notices pass every selection.
         let tables = TableFilter::new(&[String::new()], &[], &[], &[])
             .map_err(|error| Error::InvalidSettings(error.to_string()))?;
         let selection = Arc::new(Selection { tables, ..Selection::default() });
@@ -323,13 +327,14 @@ impl Pumps {
         Ok(RangeReader::of_pumps(stream, range.after, Arc::default(), doubts))
     }
 
-    /// Whether no single pump can count the changes of these tables.
+    /// Whether these tables are split across pumps, so that no single pump can count their changes.
     pub(crate) fn divide_tables(&self, tables: &TableFilter, range: Range) -> bool {
         self.replicas.read.len() > 1
             && self.replicas.sufficient_pump(&self.replicas.want(tables.lists()), range).is_none()
     }
 
-    /// Chooses replicas so that each row counts once. If there are none, turns counting off.
+    /// Chooses replicas so that each row is counted once. Disables counting if that is not
+    /// possible.
     fn choose_counting_replicas(
         &self,
         selection: &mut Selection,

@@ -1,4 +1,5 @@
-//! Reads the relay log of a drainer. It has the events after the drainer's filters and routes.
+//! Reads a drainer's relay log, which contains the events after the drainer's filters and routes
+//! have been applied.
 
 use std::collections::BTreeSet;
 
@@ -120,7 +121,7 @@ impl RelayLog {
         Ok(names)
     }
 
-    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This blocks.
+    /// The tables that a RECOVER or FLASHBACK in `range` restores. This blocks.
     pub(super) fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
         let mut tables = Vec::new();
         self.visit(range, |event| {
@@ -135,7 +136,7 @@ impl RelayLog {
     }
 }
 
-/// Makes batches of the events of a range, with blocking I/O.
+/// Reads the events of a range in batches, with blocking I/O.
 pub(super) struct RelayReader {
     reader: Reader,
     through: CommitTs,
@@ -186,7 +187,7 @@ impl RelayReader {
     }
 }
 
-/// Puts `use DATABASE;` before a DDL of the original drainer, as that drainer does in its binlog
+/// Prefixes a DDL from the Go drainer with `use DATABASE;`, as that drainer does in its binlog
 /// files.
 fn with_default_database(ddl: Ddl) -> Ddl {
     let names_database = matches!(Statement::parse(&ddl.query).subject, Subject::Database { .. });

@@ -1,8 +1,9 @@
-//! The pumps that capture from TiKV, and their stores. Each has the schema, and the rows of the
-//! tables that it selects. Rows are missing only if all that selected their table lack them.
+//! Computes the coverage of *replicas*: pumps in capture mode, and their stores. Each replica has
+//! the schema and the rows of the tables that it selects, so rows are missing only if they are
+//! missing from every replica that selected their table.
 //!
-//! `ends` finds where a range begins and ends if the user does not say it, and `missing` what the
-//! replicas lack in a range. No I/O.
+//! `ends` determines the default start and end of a range, and `missing` finds what the replicas do
+//! not cover in a range. This module does no I/O.
 
 mod ends;
 mod missing;
@@ -15,14 +16,14 @@ use binlog_types::{CommitTs, Range};
 
 use crate::holding::Holding;
 
-/// A pump that captures, or its store.
+/// A pump in capture mode, or its store.
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) holding: Holding,
     /// Where the capture began. The `holding` begins later if binlogs are purged.
     pub(super) begins_after: CommitTs,
     pub(super) safe_point: CommitTs,
-    /// Whether its watermark still rises.
+    /// Whether its watermark is still advancing.
     pub(super) is_running: bool,
     pub(super) captured: CapturedTables,
 }
@@ -34,7 +35,7 @@ impl Replica {
         if self.is_running { Range { through: CommitTs::MAX, ..range } } else { range }
     }
 
-    /// The parts of the extent in which the replica lacks no binlogs.
+    /// The parts of the extent in which the replica has no gaps.
     fn complete_ranges(&self) -> Vec<Range> {
         subtract(self.extent(), self.holding.gaps.iter().map(|gap| gap.range).collect())
     }
@@ -44,16 +45,16 @@ impl Replica {
     }
 }
 
-/// A pump of the cluster that does not answer, or that the user has left out.
+/// A pump of the cluster that does not respond, or that the user omitted.
 #[derive(Clone, Debug)]
 pub(super) struct UnreadReplica {
     pub(super) name: String,
-    /// Its present selection. All tables, if that is not known.
+    /// Its current selection, or all tables if that is unknown.
     pub(super) tables: TableList,
 }
 
-/// The tables that a command reads, compared with the selections of [`Replicas`]. It has a coverage
-/// for each set of patterns.
+/// The tables that a command requests, matched against the selections of [`Replicas`]. It holds one
+/// coverage for each set of patterns.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wanted(Vec<Coverage>);
 
@@ -67,13 +68,13 @@ impl Wanted {
         self.0.iter().flat_map(|coverage| coverage.overlaps(pumps, range)).collect()
     }
 
-    /// The first wanted tables that no replica has selected in a part of `range`.
+    /// The first requested tables that no replica selected during some part of `range`.
     pub(super) fn never_captured(&self, range: Range) -> Option<Hole> {
         self.0.iter().find_map(|coverage| coverage.never_captured(range))
     }
 }
 
-/// The replicas of a source. There are none if its pumps receive binlogs.
+/// The replicas of a source. Empty if its pumps are in binlog mode.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replicas {
     /// The running pumps in their order, and then the stores.
@@ -86,13 +87,13 @@ impl Replicas {
         self.read.iter().all(|replica| replica.captured.is_everything())
     }
 
-    /// Wants each table that the lists can select.
+    /// Requests every table that the lists can select.
     pub(super) fn want(&self, tables: &FilterLists) -> Wanted {
         Wanted(vec![self.coverage(tables)])
     }
 
-    /// Wants the tables in the newest selection of any pump, also of one that is not read. Leaves
-    /// out the tables that `filter` ignores.
+    /// Requests the tables in the latest selection of any pump, including pumps that are not being
+    /// read, except for the tables that `filter` ignores.
     pub(super) fn want_captured(&self, filter: &FilterLists) -> Wanted {
         let newest = |replica: &Replica| {
             replica.captured.list_after(replica.holding.range.through).tables.lists()
@@ -106,8 +107,8 @@ impl Replicas {
         Wanted(coverages.collect())
     }
 
-    /// Wants, at each time, the tables that any replica selects then. Before its start, a replica
-    /// counts as selecting all.
+    /// Requests, at each point in time, the tables that any replica selects at that time. Before
+    /// its start, a replica counts as selecting all tables.
     pub(super) fn want_any(&self) -> Wanted {
         Wanted(vec![Coverage::of_captured(&self.selections())])
     }
@@ -132,14 +133,14 @@ impl Replicas {
         hole.pumps.iter().map(|pump| &self.read[*pump])
     }
 
-    /// Finds a replica that has all of `range` now, and to whose rows of the wanted tables no other
-    /// one adds any.
+    /// Finds a replica that already covers all of `range`, and beyond which no other replica has
+    /// rows of the requested tables.
     pub(super) fn sufficient_pump(&self, wanted: &Wanted, range: Range) -> Option<usize> {
         let range = Range { after: range.after.max(self.earliest_start()), ..range };
         self.complete_pumps(range).find(|pump| self.are_sufficient(&[*pump], wanted, range))
     }
 
-    /// Like [`Replicas::sufficient_pump`], for several replicas of which none is needless.
+    /// Like [`Replicas::sufficient_pump`], but finds a minimal set of replicas.
     pub(super) fn sufficient_pumps(&self, wanted: &Wanted, range: Range) -> Option<Vec<usize>> {
         let range = Range { after: range.after.max(self.earliest_start()), ..range };
         let mut pumps: Vec<usize> = self.complete_pumps(range).collect();

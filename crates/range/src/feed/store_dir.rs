@@ -1,4 +1,4 @@
-//! Reads the store of a pump that does not run, or its archive, or both. Writes nothing there.
+//! Provides read-only access to the store of a stopped pump, its archive, or both.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,11 +20,12 @@ use super::tikv;
 use crate::error::Error;
 use crate::holding::Holding;
 
-/// About how many bytes to read from a store at once.
+/// The approximate size of one read from a store.
 const BATCH_BYTES: usize = 1 << 20;
-/// How many batches may wait for the stream.
+/// The capacity of the channel to the stream, in batches.
 const MAX_QUEUED_BATCHES: usize = 2;
-/// How often to repeat a read while the bucket does not answer. Each attempt takes some seconds.
+/// How many times to retry a read while the bucket is unavailable. Each attempt takes several
+/// seconds.
 const MAX_RETRIES: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -40,18 +41,19 @@ pub struct StoreDir {
     /// The other pumps that this pump has seen in the registry, and when it last saw each.
     pub(super) peers: KnownPumps,
     pub(super) captured: binlog_catalog::CapturedTables,
-    /// When the pump last renewed the times in `peers`.
+    /// When the pump last refreshed the times in `peers`.
     pub(super) peers_polled_at: CommitTs,
-    /// Set if the pump is known to have stopped for good.
+    /// Set if the pump is known to have stopped permanently.
     pub(super) end: Option<ArchiveEnd>,
-    /// Keeps a pump from starting on the store. `None` if only the archive is read.
+    /// Prevents a pump from starting on the store. `None` if only the archive is read.
     lock: Option<Arc<ReadLock>>,
 }
 
-/// What is known about the time after the last upload of a pump that has stopped for good.
+/// What is known about the time after the last upload of a pump that has stopped permanently.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ArchiveEnd {
-    /// When the pump stopped, at the latest. Binlogs between its watermark and this time are lost.
+    /// The latest time at which the pump may have stopped. Binlogs between its watermark and this
+    /// time are lost.
     pub(super) stopped_at: CommitTs,
     /// Up to this time, every binlog under the pump's name is in the archive or in one of its gaps.
     pub(super) explains_through: CommitTs,
@@ -59,7 +61,7 @@ pub(super) struct ArchiveEnd {
     pub(super) newest: CommitTs,
 }
 
-/// How to treat the unresolved prewrites in the store of a pump that does not run.
+/// How to treat the unresolved prewrites in the store of a stopped pump.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum OpenMode {
     /// The pump may start again and resolve the prewrites. The store ends at its watermark.
@@ -73,7 +75,7 @@ impl StoreDir {
     /// Opens a store, or the store in a pump's data directory.
     ///
     /// # Errors
-    /// [`Error::UnusableStore`] if a pump is running on it or it is no directory, and
+    /// [`Error::UnusableStore`] if a pump is running on it or it is not a directory, and
     /// [`Error::StoreFailed`].
     pub(super) fn open(dir: &Path, mode: OpenMode) -> Result<Self, Error> {
         let inner = dir.join("binlog");
@@ -164,9 +166,9 @@ impl StoreDir {
         self.lock.is_none()
     }
 
-    /// Whether this is the store of a pump in the registry. A pump that lost its store starts again
-    /// under its name with an empty one. Then the owner in the registry differs from the old store.
-    /// Entries of the Go version of TiDB Binlog have no owner.
+    /// Whether this is the store of a registered pump. A pump that lost its store restarts under
+    /// the same name with an empty one, so the owner in the registry then differs from the old
+    /// store's UUID. Entries written by the Go implementation have no owner.
     pub(super) fn is_store_of(&self, pump: &NodeStatus) -> bool {
         self.store().node_id() == pump.node_id
             && pump.owner().is_none_or(|uuid| uuid == self.store().uuid().to_string())
@@ -202,8 +204,8 @@ impl StoreDir {
         }
     }
 
-    /// Returns all ranges in which a replica's store lacks records. Returns `None` if the pump does
-    /// not capture.
+    /// Returns all ranges for which a replica's store has no records, or `None` if the pump is not
+    /// in capture mode.
     pub(super) fn replica_gaps(&self) -> Option<Vec<Gap>> {
         let store = self.store();
         let snapshot = self.history.snapshot();
@@ -223,7 +225,7 @@ impl StoreDir {
         let dir = self.clone();
         tokio::task::spawn_blocking(move || {
             if let Err(error) = dir.send_records(range, selection, &sender) {
-                // Sending fails if nobody reads any more, which does no harm.
+                // Sending fails if the receiver has been dropped, which is harmless.
                 let _ = sender.blocking_send(Err(error));
             }
         });

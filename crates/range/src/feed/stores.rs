@@ -1,4 +1,4 @@
-//! Reads the stores and archives of pumps that do not run.
+//! Reads the stores and archives of stopped pumps.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,11 +38,11 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Opens directories, each as [`StoreDir::open`] does. Only lists the archives under URLs: see
+    /// Opens each directory with [`StoreDir::open`]. Archives under URLs are only listed: see
     /// [`Stores::open_archives`].
     ///
     /// # Errors
-    /// When one of the directories is no store, is in use, or belongs to another cluster.
+    /// When one of the directories is not a store, is in use, or belongs to another cluster.
     pub(super) async fn open(
         paths: &[PathBuf],
         mode: OpenMode,
@@ -130,7 +130,7 @@ impl Stores {
         self.dirs.iter().map(StoreDir::name)
     }
 
-    /// Tells the user which stores end before the others, and which are corrupt.
+    /// Returns notes for the user on stores that end before the others or are corrupt.
     pub(super) fn notes(&self) -> Vec<String> {
         let newest = self.dirs.iter().map(|dir| dir.store().watermark()).max().unwrap_or_default();
         let shorter_stores =
@@ -146,7 +146,7 @@ impl Stores {
         notes.chain(self.damage_notes()).collect()
     }
 
-    /// Tells the user which stores are corrupt.
+    /// Returns notes for the user on corrupt stores.
     pub(super) fn damage_notes(&self) -> impl Iterator<Item = String> {
         self.dirs.iter().flat_map(|dir| {
             let damage = dir.store().corrupt_ranges().into_iter();
@@ -191,8 +191,9 @@ impl Stores {
         self.holdings().map(|holding| holding.range.through).min().unwrap_or_default()
     }
 
-    /// Finds the binlogs of `range` that are missing in the stores. `is_checked_by_caller` says
-    /// which pumps the caller checks itself, because they run or the registry has them as offline.
+    /// Finds the binlogs of `range` that are missing from the stores. `is_checked_by_caller`
+    /// identifies the pumps that the caller checks itself, because they are running or are
+    /// registered as offline.
     pub(super) fn completeness(
         &self,
         range: Range,
@@ -263,7 +264,7 @@ impl Stores {
     /// When the search panics.
     pub(super) async fn possible_duplicates(&self, range: Range) -> Result<Vec<Range>, Error> {
         let snapshots: Vec<_> = self.dirs.iter().map(|dir| dir.history.snapshot()).collect();
-        // Ends the search if this future is dropped.
+        // Cancels the search if this future is dropped.
         let caller = Arc::new(());
         let waiting = Arc::downgrade(&caller);
         let search = move || {
@@ -309,7 +310,7 @@ impl Stores {
     }
 }
 
-/// A schema history from stores. It does not grow any more.
+/// A fixed schema history that was read from stores.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredSchema {
     pub(super) objects: Vec<SchemaObject>,
@@ -359,7 +360,7 @@ async fn run_blocking<T: Send + 'static>(
         .unwrap_or(Err(Error::ReaderPanicked { position: CommitTs::ZERO }))
 }
 
-/// A pump that one of the stores knows, but whose own store was not given.
+/// A pump that one of the stores lists as a peer, but whose own store was not given.
 struct UnreadPump {
     id: NodeId,
     /// The name of a store that knows the pump.

@@ -1,5 +1,5 @@
-//! Reads a range from TiKV itself, without any pump. The changes go into a temporary store, which
-//! is then read like the store of a stopped pump.
+//! Reads a range directly from TiKV, without a pump. The changes are captured into a temporary
+//! store, which is then read like the store of a stopped pump.
 
 use std::path::Path;
 use std::pin::pin;
@@ -21,11 +21,11 @@ use crate::settings::RangeSettings;
 /// The name of the temporary store's pump.
 pub(super) const NODE_NAME: &str = "reparo-from-tikv";
 const SERVICE: &str = "reparo-tikv";
-/// How long TiKV keeps its old versions after the last renewal. The user's next reparo command
-/// usually reads the same range.
+/// How long TiKV keeps its old MVCC versions after the last renewal of the safe point. The user's
+/// next reparo command usually reads the same range.
 const SAFE_POINT_TTL: Duration = Duration::from_secs(1800);
 const RENEW_INTERVAL: Duration = Duration::from_secs(60);
-/// How often to tell the user how far the capture is.
+/// How often to log the progress of the capture.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Which keys to capture.
@@ -34,15 +34,16 @@ pub(crate) enum Keys {
     Tables(Reach),
     /// The schema, and the rows of the selected tables up to the end of the range.
     TablesUntilStop,
-    /// Only the rows under these ids of tables or partitions. The capture sees no DDL, so it keeps
-    /// the schema of its start. It stops at the end of the range.
+    /// Only the rows of these table or partition IDs. The capture sees no DDLs, so it keeps its
+    /// initial schema. It stops at the end of the range.
     Ids(Vec<i64>),
 }
 
 /// Captures the selected tables from the start of the range until now. Returns the directory of the
 /// store.
 ///
-/// Unless `keys` say so, it does not stop at the end of the range: an undo needs the later changes.
+/// Unless `keys` specifies otherwise, the capture continues past the end of the range, because an
+/// undo needs the later changes.
 pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Result<TempDir, Error> {
     let pd = settings.cluster.pd().await?;
     // Do this first: TiKV's GC may run at any moment.
@@ -83,7 +84,7 @@ pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Resul
     let runtime = Handle::current();
     let settings = settings.clone();
 
-    // The capture blocks its thread. It ends when the caller stops waiting for it.
+    // The capture blocks its thread, and is canceled when the caller's future is dropped.
     let (_cancel_on_drop, cancelled) = tokio::sync::oneshot::channel::<()>();
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
@@ -96,7 +97,7 @@ pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Resul
             }
             renew_safe_point(&pd, range.after).await
         })?;
-        // The thread owns the directory, so that the store closes before its files go.
+        // The thread owns the directory, so that the store is closed before its files are deleted.
         Ok(directory)
     });
     captured.await.unwrap_or(Err(Error::ReaderPanicked { position: range.after }))

@@ -1,4 +1,4 @@
-//! Reads what transactions have committed into the data that a DDL had removed already.
+//! Reads the writes that transactions committed to data that a DDL had already removed.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ impl Pumps {
         tables: TableFilter,
         version: SchemaVersion,
     ) -> Result<RangeReader, Error> {
-        // The pumps get no selection, because they would apply it with the true schema.
+        // Send no selection to the pumps, because they would evaluate it against the actual schema.
         let options = self.options_with_schema(range, self.check_captured(&tables, range)?)?;
         let mut stream =
             EventStream::open(options, self.members(), Start::Version(version), tables);
@@ -50,8 +50,8 @@ impl Pumps {
         Ok(RangeReader::of_pumps(stream, range.after, Arc::default(), Vec::new()))
     }
 
-    /// Lists the transactions whose rows a capture has left out, because no table had their `ids`
-    /// any longer. Only a capture of all tables notes them.
+    /// Lists the transactions whose rows a capture omitted because their `ids` no longer belonged
+    /// to any table. Only a capture of all tables records them.
     ///
     /// # Errors
     /// When the range cannot be read.

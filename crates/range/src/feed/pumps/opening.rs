@@ -26,10 +26,10 @@ impl Pumps {
     /// # Errors
     /// - The registry or a store cannot be read.
     /// - There is neither a pump nor a store.
-    /// - A pump is an original one, and PD is not configured or does not answer.
+    /// - A pump runs the Go implementation, and PD is not configured or does not respond.
     /// - The pumps and stores belong to different clusters.
-    /// - The user named the pumps, but left out one that is in the registry.
-    /// - A pump does not answer. With `allow_gaps`, the range is read without its binlogs.
+    /// - The user named the pumps, but omitted one that is in the registry.
+    /// - A pump does not respond. With `allow_gaps`, the range is read without its binlogs.
     pub async fn open(
         running: &RunningPumps,
         stores: &[PathBuf],
@@ -186,7 +186,7 @@ impl Pumps {
     }
 }
 
-/// The pumps of the registry that are not read, and the other ones that do not answer.
+/// The registered pumps that are not being read, plus any unregistered pumps that do not respond.
 fn unread_replicas(
     nodes: &[NodeStatus],
     running: &[PumpInfo],

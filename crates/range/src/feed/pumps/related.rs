@@ -1,8 +1,8 @@
-//! Finds the tables that an undo reads beside the selected ones: their later names, and the tables
-//! that cascades tie to them.
+//! Finds the tables that an undo reads in addition to the selected ones: their names after later
+//! renames, and the tables linked to them by cascades.
 //!
-//! A pump with all tables sends these rows unasked. If pumps share the cluster, the reader must ask
-//! for them, and wait for their pumps.
+//! A pump that has all tables sends these rows anyway. If the tables are split across pumps, the
+//! reader must request them explicitly and wait for the pumps that capture them.
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::internals::{
@@ -26,7 +26,7 @@ impl Pumps {
         cascades_in(&self.schema_history(range).await?, range).map_err(|error| schema_error(&error))
     }
 
-    /// Returns `None` if a reader of `selected` gets all that it needs anyway.
+    /// Returns `None` if a reader of `selected` already receives everything it needs.
     pub(super) async fn related_tables(
         &self,
         selected: &TableFilter,
@@ -49,7 +49,7 @@ impl Pumps {
         if names::has_names(selected) {
             lists.do_tables.extend(related.iter().flat_map(|name| name.lists().do_tables));
         }
-        // The `ignore` lists would win over the added names.
+        // Drop the `ignore` lists, which would take precedence over the added names.
         let filter = TableFilter::user_tables(&lists.do_dbs, &lists.do_tables, &[], &[])
             .map_err(|error| Error::InvalidSettings(error.to_string()))?;
         Ok(Some(RelatedTables { filter, later_names }))
@@ -67,8 +67,8 @@ impl Pumps {
         Ok(())
     }
 
-    /// Checks that the pumps have the rows under the later names, and returns the accepted gaps.
-    /// A table may leave the capture of the whole cluster by a rename: that is only a warning.
+    /// Checks that the pumps have the rows under the later names, and returns the accepted gaps. A
+    /// rename may move a table out of every pump's selection, which only causes a warning.
     pub(super) fn check_later_names(
         &self,
         related: &RelatedTables,

@@ -14,10 +14,10 @@ use crate::error::Error;
 use crate::names::{self, RequiredNames};
 
 impl Pumps {
-    /// Checks that the schema history knows all required names.
+    /// Checks that the schema history contains all required names.
     ///
     /// A running pump reads the schema from TiKV about once a second. A new table may be missing
-    /// until then, so this tries again for a while.
+    /// until then, so this retries for a short time.
     pub(crate) async fn check_names(&self, required: &RequiredNames) -> Result<(), Error> {
         if self.running.is_empty() {
             let schema = self.stores.schema_history()?;
@@ -52,7 +52,7 @@ impl Pumps {
         }
     }
 
-    /// From now on, the source is complete where it has each table that `tables` can select.
+    /// Makes subsequent completeness checks require every table that `tables` can select.
     pub(crate) fn require_tables(&mut self, tables: &TableFilter) {
         self.takes_any_tables = false;
         self.wanted = self.replicas.want(tables.lists());
@@ -69,7 +69,7 @@ impl Pumps {
         }
     }
 
-    /// Whether transactions in `range` may come without their rows of these tables.
+    /// Whether transactions in `range` may be missing their rows of these tables.
     pub(crate) fn lacks_tables(&self, tables: &FilterLists, range: Range) -> bool {
         !self.replicas.have_all_tables()
             && !self.replicas.missing_tables(&self.replicas.want(tables), range).is_empty()
@@ -83,7 +83,7 @@ impl Pumps {
 
     /// See [`RangeFeed::captured_selection`](crate::RangeFeed::captured_selection).
     pub(crate) async fn captured_selection(&self, range: Range) -> Result<Vec<String>, Error> {
-        // An undo must not leave out the rows of a pump only because that is down.
+        // An undo must not omit the rows of a pump just because that pump is down.
         let mut unread = self.replicas.unread.iter();
         let end = Range { after: range.through.ts().prev().into(), ..range };
         if self.have_selected(&user_tables(), range)
@@ -123,7 +123,7 @@ impl Pumps {
         Ok(values)
     }
 
-    /// Tells the user what each pump and store has captured, if together they lack tables in
+    /// Describes what each pump and store captured, if together they do not cover all tables in
     /// `range`.
     pub(crate) fn notes_on_tables(&self, range: Range) -> Vec<String> {
         if !self.lacks_tables(&user_tables(), range) {
@@ -136,8 +136,8 @@ impl Pumps {
         notes.collect()
     }
 
-    /// Checks that the pumps together have selected `tables` in `range`. Returns the tables that a
-    /// stream must insist on. `None`: it takes what there is.
+    /// Checks that the pumps together selected `tables` throughout `range`. Returns the tables that
+    /// a stream must require, or `None` if it accepts whatever is available.
     pub(crate) fn check_captured(
         &self,
         tables: &TableFilter,

@@ -1,4 +1,5 @@
-//! Finds how far the pumps are complete, and waits until they reach the end of a range.
+//! Determines up to which commit_ts the pumps are complete, and waits until they reach the end of a
+//! range.
 
 use std::time::Duration;
 
@@ -27,15 +28,16 @@ impl Pumps {
         self.with_related.as_ref().unwrap_or(&self.wanted)
     }
 
-    /// Tells the user if `range` is shorter than what some replicas have, because of the others.
+    /// Returns notes for the user if lagging or late-starting replicas make `range` shorter than
+    /// what other replicas hold.
     pub(crate) fn notes_on_ends(&self, range: Range) -> impl Iterator<Item = String> {
         let start = self.replicas.note_on_start(&self.wanted, range);
         start.into_iter().chain(self.replicas.note_on_end(self.awaited(), range))
     }
 
     /// Returns where a range ends if the user gave no stop: at the highest watermark of the running
-    /// pumps. The other pumps reach it soon. If no pump runs, the stores determine the end.
-    /// Replicas end where they have all wanted tables.
+    /// pumps, which the others will reach shortly. If no pump is running, the stores determine the
+    /// end. For replicas, it is the last point at which all requested tables are complete.
     pub(crate) fn newest_watermark(&self) -> CommitTs {
         if self.are_replicas() {
             return self.replicas.end(&self.wanted).min(self.replicas.end(self.awaited()));
@@ -47,13 +49,13 @@ impl Pumps {
     /// Whether `through` is so far in the future that no watermark can reach it before the timeout.
     fn is_in_future(&self, through: CommitTs) -> bool {
         let watermarks = self.running.iter().map(|pump| pump.watermark.ts().physical());
-        // If the clock of this machine is slow, the pumps know the time better.
+        // The local clock may be behind, so also consider the pumps' watermarks.
         let now_millis = watermarks.fold(SystemClock::handle().unix_millis(), u64::max);
         through.ts().physical() > now_millis + WATERMARK_TIMEOUT.as_millis() as u64
     }
 
-    /// Waits until the capture has all that has committed so far. A pump that stays behind
-    /// must not prevent the undo of an older mistake, so that is only a warning.
+    /// Waits until the capture includes everything that has committed so far. A lagging pump must
+    /// not prevent the undo of an older mistake, so a timeout only causes a warning.
     ///
     /// # Errors
     /// [`Error::EndsAboveWatermark`] if the pump does not even reach `transaction`.
@@ -78,12 +80,12 @@ impl Pumps {
         }
     }
 
-    /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only
-    /// the furthest one of each wanted table counts.
+    /// Waits until the watermarks of all running pumps have reached `through`. Among replicas, only
+    /// the most advanced one for each requested table counts.
     ///
     /// # Errors
-    /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends
-    /// in the future, or something holds the watermark back, for example an unresolved prewrite.
+    /// [`Error::EndsAboveWatermark`] on a timeout. Either the range ends in the future, or
+    /// something such as an unresolved prewrite is holding a watermark back.
     pub(crate) async fn wait_for_watermark(&self, through: CommitTs) -> Result<(), Error> {
         let started = Instant::now();
         let is_in_future = self.is_in_future(through);
@@ -99,8 +101,8 @@ impl Pumps {
                 watermark: watermarks[pump],
                 through,
             };
-            // An original pump cannot be polled. Its `watermark` is PD's time when the source was
-            // opened, so a range that ends above it ended in the future.
+            // A Go pump cannot be polled. Its `watermark` is PD's time when the source was opened,
+            // so a range that ends above it ended in the future.
             let original = late.iter().copied().find(|pump| self.running[*pump].is_original);
             if is_in_future || original.is_some() {
                 return Err(ends_too_late(original.unwrap_or(slowest)));
@@ -127,7 +129,7 @@ impl Pumps {
             let pause = backoff.next_pause();
             let polls = late.iter().map(|pump| poll(&self.running[*pump], through, pause));
             let answers = join_all(polls).await;
-            // Another replica may have the tables of one that has stopped answering.
+            // Another replica may cover the tables of one that has stopped responding.
             let may_go_on = self.are_replicas() && answers.iter().any(Result::is_ok);
             for (pump, answer) in late.into_iter().zip(answers) {
                 match answer {
@@ -139,7 +141,7 @@ impl Pumps {
         }
     }
 
-    /// The one of the `late` pumps at whose watermark a range could end now.
+    /// Among the `late` pumps, the one at whose watermark a range could end now.
     fn slowest_pump(&self, watermarks: &[CommitTs], late: &[usize]) -> Option<usize> {
         let is_reached = |pump: &&usize| self.late_pumps(watermarks, watermarks[**pump]).is_empty();
         let slowest = late.iter().filter(is_reached).max_by_key(|pump| watermarks[**pump]);
@@ -172,7 +174,7 @@ async fn poll(pump: &PumpInfo, through: CommitTs, pause: Duration) -> Result<Com
     Ok(CommitTs::new(hello.watermark))
 }
 
-/// The time of PD. If the user has named only pumps, it is the time of this machine.
+/// The current time according to PD, or the local clock if the user named only pumps.
 async fn present(cluster: &ClusterAccess) -> Result<CommitTs, Error> {
     if cluster.pd_urls.is_empty() {
         return Ok(Ts::compose(SystemClock::handle().unix_millis(), 0).into());

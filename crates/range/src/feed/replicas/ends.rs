@@ -1,8 +1,9 @@
-//! Finds where the replicas begin and end for the wanted tables, and whom a reader waits for.
+//! Determines where the replicas' coverage of the requested tables begins and ends, and which
+//! replicas a reader must wait for.
 //!
-//! Pumps that share a cluster never start or stop at the same moment. In between, they have only
-//! parts of transactions. So a range without a start begins with the last of them, and a range
-//! without a stop ends with the first.
+//! Pumps that split the tables of a cluster never start or stop at exactly the same time, and in
+//! between they hold only partial transactions. A range without a start therefore begins when the
+//! last of them started, and a range without a stop ends when the first of them stopped.
 
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use binlog_types::{CommitTs, Range, local_time};
 
 use super::{Replica, Replicas, Wanted, subtract};
 
-/// Pumps have started or stopped together if they did so within this time. Beyond it, a shorter
-/// range would hide too much. The rows then count as missing, and the user decides.
+/// Pumps that start or stop within this interval count as doing so together. Beyond it, shortening
+/// the range would hide too much, so the rows are reported as missing and the user decides.
 const TOGETHER: Duration = Duration::from_secs(15 * 60);
-/// Running pumps may be this far apart without a note.
+/// The lag between running pumps that is tolerated without a note.
 const USUAL_LAG: Duration = Duration::from_secs(30);
 
 fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
@@ -22,7 +23,7 @@ fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
 }
 
 impl Replicas {
-    /// The replicas that have had any wanted table. If none has, returns all.
+    /// The replicas that have ever had a requested table, or all replicas if none has.
     fn useful(&self, wanted: &Wanted) -> Vec<&Replica> {
         let useful = self.read.iter().enumerate().filter(|(pump, replica)| {
             let life = Range { after: replica.begins_after, ..replica.extent() };
@@ -36,7 +37,7 @@ impl Replicas {
         self.read.iter().map(|replica| replica.holding.range.after).min().unwrap_or_default()
     }
 
-    /// The replica with whose oldest binlog a range without a start begins.
+    /// The replica whose oldest binlog is the default start of a range.
     pub(super) fn first(&self, wanted: &Wanted) -> Option<&Replica> {
         let mut replicas = self.useful(wanted);
         replicas.sort_by_key(|replica| replica.holding.range.after);
@@ -46,7 +47,7 @@ impl Replicas {
             !replica.is_purged()
                 && time_between(oldest.begins_after, replica.begins_after) <= TOGETHER
         });
-        // Only pass over the time before a pump's start, never over a gap or complete binlogs.
+        // Skip only the time before a pump started, never a gap or complete binlogs.
         let has_not_begun = |hole: &Hole| {
             !hole.pumps.is_empty()
                 && self.selecting(hole).all(|replica| replica.begins_after >= hole.range.through)
@@ -67,8 +68,8 @@ impl Replicas {
         useful.map(|replica| replica.holding.range.through).max().unwrap_or_default()
     }
 
-    /// Where a range without a stop ends: at the lowest, over the wanted tables, of the furthest
-    /// replica that has the table.
+    /// The default end of a range: the minimum, over the requested tables, of the highest watermark
+    /// among the replicas that have the table.
     pub(in crate::feed) fn end(&self, wanted: &Wanted) -> CommitTs {
         let highest = self.highest_watermark(wanted);
         let mut end = highest;
@@ -97,8 +98,8 @@ impl Replicas {
         held
     }
 
-    /// The replicas that have not reached `through`, and select a wanted table that no other
-    /// replica has there.
+    /// The replicas that have not reached `through`, and that select a requested table that no
+    /// other replica covers at that point.
     pub(in crate::feed) fn behind(&self, wanted: &Wanted, through: CommitTs) -> Vec<usize> {
         let is_behind = |pump: &usize| self.read[*pump].holding.range.through < through;
         let held = self.held_so_far();
@@ -107,7 +108,7 @@ impl Replicas {
         (0..self.read.len()).filter(is_behind).filter(is_needed).collect()
     }
 
-    /// Tells the user why `range` begins later than other replicas do.
+    /// Returns a note on why `range` begins after the start of some replicas.
     pub(in crate::feed) fn note_on_start(&self, wanted: &Wanted, range: Range) -> Option<String> {
         let first = self.first(wanted).filter(|first| first.begins_after == range.after)?;
         (self.earliest_start() < range.after).then(|| {
@@ -119,7 +120,7 @@ impl Replicas {
         })
     }
 
-    /// Tells the user why `range` ends earlier than other replicas do.
+    /// Returns a note on why `range` ends before the watermark of some replicas.
     pub(in crate::feed) fn note_on_end(&self, wanted: &Wanted, range: Range) -> Option<String> {
         let newest = self.read.iter().map(|replica| replica.holding.range.through).max()?;
         let behind = self.behind(wanted, newest).into_iter();

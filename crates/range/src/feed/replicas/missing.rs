@@ -1,4 +1,4 @@
-//! Finds what the replicas lack of the wanted tables, and says why.
+//! Finds where the replicas do not cover the requested tables, and explains why.
 
 use std::cmp::Reverse;
 
@@ -29,14 +29,14 @@ impl Replicas {
         } else if has_earlier && range.after == CommitTs::ZERO {
             available = rest;
         } else if has_earlier && range.after >= self.earliest_start() {
-            // Some tables are there before `start`, so name the others.
+            // Some tables are available before `start`, so report the others by name.
             rest = range;
         } else {
             missing.extend(find_unknown_start([start].into_iter(), range));
         }
         missing.extend(self.in_no_replica(rest).into_iter().map(|part| missing_in_all(last, part)));
         missing.extend(self.missing_tables(wanted, rest));
-        // The user sees the first error. The start or the stop that it suggests should work.
+        // The user sees only the first error, so the start or stop that it suggests should work.
         missing.sort_by_key(|missing| {
             let purged_through = match missing.error {
                 Error::Purged { safe_point, .. } => safe_point,
@@ -47,7 +47,7 @@ impl Replicas {
         CompletenessCheck { available, missing_binlogs: missing }
     }
 
-    /// The parts of `range` in which any wanted table is missing.
+    /// The parts of `range` in which any requested table is missing.
     pub(in crate::feed) fn incomplete_ranges(&self, wanted: &Wanted, range: Range) -> Vec<Range> {
         let holes = wanted.holes(range, &self.held());
         let mut parts = holes.iter().map(|hole| hole.range).collect();
@@ -59,7 +59,8 @@ impl Replicas {
         subtract(range, self.read.iter().flat_map(Replica::complete_ranges).collect())
     }
 
-    /// Finds the wanted tables that are missing while a replica has other ones.
+    /// Finds the requested tables that are missing during periods in which a replica has other
+    /// tables.
     pub(in crate::feed) fn missing_tables(
         &self,
         wanted: &Wanted,
@@ -118,7 +119,8 @@ impl Replicas {
         MissingBinlogs { gap, error: self.not_captured(hole) }
     }
 
-    /// The error for tables that no replica has captured. Says what each had instead.
+    /// The error for tables that no replica captured. It describes what each replica captured
+    /// instead.
     pub(in crate::feed) fn not_captured(&self, hole: &Hole) -> Error {
         let Hole { range, tables, .. } = hole;
         let moment = |ts: CommitTs| format!("{} (TSO {ts})", local_time(ts.ts()));
@@ -153,7 +155,7 @@ fn after_the_end() -> GapReason {
     GapReason::Other("after the end of the store".to_owned())
 }
 
-/// Describes a `part` that no replica has. `last` is the replica that reaches furthest.
+/// Describes a `part` that no replica has. `last` is the replica with the highest watermark.
 fn missing_in_all(last: &Replica, part: Range) -> MissingBinlogs {
     let holder = last.holding.name.clone();
     let watermark = last.holding.range.through;
