@@ -1,4 +1,4 @@
-//! The parts of the planner that the targets of a rescue are made of, too.
+//! The parts of the planner that a rescue reuses to compute the target state of its rows.
 
 pub use crate::planning::conversions::partitions::LostPartitions;
 pub use crate::planning::conversions::successors::successors;

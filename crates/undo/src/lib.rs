@@ -2,14 +2,21 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
+//! An undo has to reverse a mistake in a live database without losing the writes that followed it.
 //! Each affected row is reset to its values before the first selected change. Reparo also reads the
-//! binlogs after the range. A row that changed again there is a conflict: the report lists it, and
-//! by default the row is left unchanged. Every statement is guarded by the row's expected current
-//! values, so it never overwrites a change that the binlogs do not show.
+//! binlogs after the range, and a row that was modified again there is a *conflict*: the report
+//! lists it, and by default the row is left unchanged. Every statement is guarded by the row's
+//! expected current values, like a compare-and-swap, so it never overwrites a change that the
+//! binlogs do not show.
 //!
-//! `reading` feeds the binlogs to `planning`, which decides about each row and each unit. `script`
-//! writes the plan as SQL, and `database` runs it. Both get their statements from `sql`. `cascades`
-//! finds the rows that foreign keys changed together with the selected ones.
+//! The undo works on each row's net change instead of replaying transactions in reverse. Rows that
+//! depend on each other, such as the old and the new row of a key update, form a *unit*, which is
+//! undone completely or not at all. A row or unit that is not undone is *left*.
+//!
+//! `reading` feeds the binlogs to `planning`, which decides what to do with each row and unit.
+//! `script` writes the plan as SQL, and `database` executes it. Both get their statements from
+//! `sql`. `cascades` finds the rows that foreign key actions changed together with the selected
+//! ones.
 
 pub mod building_blocks;
 mod cascades;
@@ -65,12 +72,13 @@ pub async fn plan_undo(
         .plan)
 }
 
-/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or
-/// undoes them in a database. Adds an entry to `log` before it changes the destination.
+/// Reads the selected changes and all later ones, and then either writes a SQL script that undoes
+/// the selected changes or undoes them in a database. Adds an entry to `log` before it modifies the
+/// database.
 ///
 /// # Errors
-/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an
-/// [`UndoError`](binlog_task::error::undo::UndoError) that says what has changed. When writing a
+/// [`Error`] if the binlogs cannot be read. When an undo in a database fails, the error is always
+/// an [`UndoError`](binlog_task::error::undo::UndoError) that says what has changed. When writing a
 /// SQL script, conflicts are not errors: they only appear in the report.
 pub async fn undo(
     settings: &UndoSettings,

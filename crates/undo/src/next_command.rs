@@ -1,4 +1,4 @@
-//! The commands that repeat the running undo with more tables, and that take it back.
+//! Builds the commands that rerun the current undo with more tables, or revert it.
 
 use binlog_database::Destination;
 use binlog_task::advice::common_flags::CommonFlags;
@@ -12,7 +12,7 @@ use binlog_types::CommitTs;
 use super::settings::UndoSettings;
 use crate::planning::plan::UndoPlan;
 
-/// Returns the command that takes back the run `id` of `plan` in the source cluster.
+/// Returns the command that reverts the run `id` of `plan` in the upstream cluster.
 pub(crate) fn take_back_command(
     plan: &UndoPlan,
     id: &str,
@@ -50,8 +50,8 @@ fn take_undo_back(
     shell_command(&Subcommand::Undo(target), &request, common)
 }
 
-/// Returns the command of the running undo, which also selects the tables with the full names
-/// `more_tables`. It has no `-changed`.
+/// Returns the command of the current undo, extended to select `more_tables`, which are qualified
+/// names. The command omits `-changed`.
 pub(crate) fn undo_with_tables(
     common: &CommonFlags,
     settings: &UndoSettings,

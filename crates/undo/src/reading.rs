@@ -81,7 +81,7 @@ pub(super) async fn read_changes(
     let mut builder = stream.collect().await?;
     builder.report.gaps.splice(..0, gaps);
     builder.selector.change_filter.check_changed()?;
-    // An interrupted run must be able to finish, or its rows would stay half done.
+    // An interrupted run must be able to finish, or its rows would remain partly undone.
     if earlier_run.conflicts_through.is_none() {
         builder.named_transactions.check_unambiguous()?;
     }
@@ -107,17 +107,17 @@ struct Stream<'a> {
     compares_bytes: bool,
 }
 
-/// What a reader has found, besides the events.
+/// The results of one read pass, apart from the events.
 struct Pass {
-    /// The gaps that it has accepted.
+    /// The gaps that the reader accepted.
     gaps: Vec<SourceGap>,
     bytes: ReadBytes,
 }
 
 impl Stream<'_> {
-    /// Reads the selected transactions first, to learn their rows. If an index has skipped
-    /// something, reads them again together with the later changes of these rows. A builder needs
-    /// all its events from one reader, in one order.
+    /// Reads the selected transactions first, to learn which rows they changed. If an index skipped
+    /// any data, reads them again together with the later changes of these rows, because a builder
+    /// needs all of its events from one reader, in a single order.
     async fn collect(&self) -> Result<UndoBuilder, Error> {
         let mut lookups = self.selected_transactions();
         let mut builder = self.builder().await?;
@@ -138,7 +138,8 @@ impl Stream<'_> {
         Ok(builder)
     }
 
-    /// Asks for each transaction that may have a selected change. Empty: the undo needs all.
+    /// Returns lookups for all transactions that may have a selected change. An empty result means
+    /// that the undo needs every transaction.
     fn selected_transactions(&self) -> Vec<Lookup> {
         // In an undo of an earlier release, the order of the steps may depend on other rows.
         if self.options.with_dependents || self.earlier_run.planner != PlanVersion::Units {
@@ -197,7 +198,7 @@ impl Stream<'_> {
         if self.compares_bytes {
             builder.tables.ignore_collations();
         }
-        // An undo has its own order of changes, and lets nothing cascade.
+        // An undo orders its changes in its own way, and triggers no cascades.
         if settings.undo_id.is_none() {
             builder.cascades = CascadeCheck::new(Cascades::read(self.source).await?);
             if self.source.feed.is_captured() {
@@ -223,8 +224,8 @@ impl Stream<'_> {
         Ok(builder)
     }
 
-    /// Reads the tables that had one of the selected names at any time, because a table may get
-    /// another name later. With `lookups`, pumps may leave out all other records but DDLs.
+    /// Reads the tables that had one of the selected names at any time, because a table may be
+    /// renamed later. With `lookups`, pumps may omit all other records except DDLs.
     async fn read(
         &self,
         verb: &'static str,
@@ -249,7 +250,7 @@ impl Stream<'_> {
     }
 }
 
-/// Fails if the binlogs lack an undo or a transaction that the user has named.
+/// Fails if an undo or a transaction that the user named is missing from the binlogs.
 fn require_changes(
     report: &UndoReport,
     settings: &UndoSettings,
@@ -265,7 +266,7 @@ fn require_changes(
     }
 }
 
-/// Says how to undo the rows of cascades that the selection leaves out.
+/// Returns a hint on how to undo the cascaded rows that the selection omits.
 fn cascade_advice(
     report: &UndoReport,
     settings: &UndoSettings,

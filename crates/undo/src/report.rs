@@ -19,10 +19,10 @@ use crate::sql::guarded_change::{GuardedChange, Phase};
 
 pub(super) const MAX_LINES: usize = 100;
 
-/// The reason for a row that has no conflict of its own.
+/// The reason given for a row that is skipped only because of another row in its unit.
 pub(super) const LEFT_WITH_UNIT: &str = "it changes only together with another row, which is left";
 
-/// The reason for a row that has got another key, or has none and was updated.
+/// The reason given for a row whose key was changed later, or for a keyless row that was updated.
 pub(super) const MOVED: &str =
     "updated by other transactions since, so that -overwrite cannot find it";
 
@@ -37,7 +37,7 @@ pub struct Conflict {
 }
 
 impl Conflict {
-    /// `history` says why the change of the row is not possible.
+    /// Creates a conflict for the row of `change`. `history` explains why it cannot be applied.
     #[doc(hidden)]
     pub fn from_change(change: &GuardedChange, history: &str, masks: &Masks) -> Self {
         let table = &change.table;
@@ -72,7 +72,7 @@ pub struct UndoReport {
     /// database, the rows that it has changed.
     pub tables: BTreeMap<String, RowCounts>,
     /// The number of rows in `tables` that were skipped before the undo was interrupted, because
-    /// somebody else had changed them.
+    /// another client had changed them.
     pub skipped_before: u64,
     /// The number of rows that already have their earlier values.
     pub unchanged_rows: u64,
@@ -80,13 +80,13 @@ pub struct UndoReport {
     pub conflicts: Vec<Conflict>,
     /// The number of all conflicts. Each copy of a keyless row counts.
     pub conflict_count: u64,
-    /// How many of them an undo by column would not have.
+    /// The number of conflicts that `-by-column` would avoid.
     pub conflicts_in_other_columns: u64,
     /// The first later transactions that changed the same values, and so caused the conflicts.
     pub dependents: BTreeSet<RecordId>,
     /// Whether there are more of them.
     pub has_more_dependents: bool,
-    /// The later transactions that the undo takes back, too, in commit order.
+    /// The later transactions that are also undone, in commit order.
     pub included_dependents: Vec<RecordId>,
     /// The number of rows that cannot be undone, by reason.
     pub impossible_rows: BTreeMap<String, u64>,
@@ -96,17 +96,17 @@ pub struct UndoReport {
     pub ddls: Vec<String>,
     /// Further notes.
     pub notes: Vec<String>,
-    /// Rows that the undo cannot bring back need a restore to just before this TSO. `None` if the
-    /// time of the mistake is unknown.
+    /// Rows that the undo cannot recover need a point-in-time restore to just before this TSO.
+    /// `None` if the time of the mistake is unknown.
     pub restore_before: Option<CommitTs>,
-    /// The command that takes this undo back. Only set after an undo in the source cluster.
+    /// The command that reverts this undo. Only set after an undo in the upstream cluster.
     pub take_back: Option<String>,
     pub(super) common_flags: CommonFlags,
-    /// The columns to hide in the names of rows.
+    /// The columns to mask when a row is named.
     pub(super) masks: Masks,
     /// The rows that foreign keys changed together with selected ones, but that are not selected.
     pub(super) cascades: LeftCascades,
-    /// Says how to undo these rows, too.
+    /// A hint on how to undo these rows as well.
     pub(super) cascade_advice: Option<String>,
     /// The tables whose selected changes were written during a DDL and are not known exactly.
     pub(super) uncertain_tables: BTreeMap<String, Doubt>,
@@ -116,15 +116,16 @@ pub struct UndoReport {
     conflicts_by_table: BTreeMap<String, u64>,
     /// The selected DDLs, and whether `-with-ddl` can bring back what they have removed.
     selected_ddls: BTreeMap<CommitTs, bool>,
-    /// The undo runs with `-overwrite`, so that is no advice.
+    /// The undo already runs with `-overwrite`, so the report must not suggest it.
     pub(super) overwrites: bool,
     /// The rows that `-overwrite` resets although they have later changes.
     pub(super) overwritten_rows: u64,
     /// The rows of `unchanged_rows` that have later changes.
     pub(super) rows_reset_by_others: u64,
-    /// `-overwrite` would leave some conflicts: it frees no unique value, and finds no moved row.
+    /// `-overwrite` would not resolve all conflicts, because it neither frees a unique value nor
+    /// finds a moved row.
     pub(super) resists_overwrite: bool,
-    /// The undo takes another undo back.
+    /// The undo reverts another undo.
     pub(super) is_reversal: bool,
     /// `-txn` names a DDL.
     pub(super) leaves_named_ddl: bool,
@@ -152,7 +153,7 @@ impl UndoReport {
         self.conflict_count += copies;
         self.resists_overwrite |= conflict.history.starts_with(MOVED);
         self.further_copies += copies.saturating_sub(1);
-        // The other rows of a large unit must not crowd out the row that holds it.
+        // The other rows of a large unit must not crowd out the row that blocks it.
         let is_cause = |conflict: &Conflict| conflict.history != LEFT_WITH_UNIT;
         let position = if is_cause(&conflict) {
             self.conflicts.partition_point(is_cause)
@@ -173,7 +174,7 @@ impl UndoReport {
         }
     }
 
-    /// A later DDL matters only if it has taken a row that the undo would change.
+    /// Discards losses from later DDLs, which matter only if they removed a row to be undone.
     pub(super) fn forget_harmless_losses(&mut self) {
         if self.impossible_rows.is_empty() {
             self.losses.retain(|loss| {
@@ -190,7 +191,7 @@ impl UndoReport {
         }
     }
 
-    /// Returns the count of the rows of a table that change in this way.
+    /// Returns the counter for this kind of change in a table.
     pub(super) fn row_count(&mut self, table: &TableRef, phase: Phase) -> &mut u64 {
         let rows =
             self.tables.entry([&*table.schema, ".", &table.table.name].concat()).or_default();
@@ -206,7 +207,7 @@ impl UndoReport {
         self.conflict_count + self.impossible_rows.values().sum::<u64>()
     }
 
-    /// Says how many rows came back, and how many are left.
+    /// Returns the summary line, with the number of rows restored and the number left.
     pub fn outcome(&self) -> String {
         let verb = if self.is_committed { "came" } else { "can come" };
         let rows = self.changed_rows().saturating_sub(self.skipped_before);
@@ -217,7 +218,8 @@ impl UndoReport {
         }
     }
 
-    /// The end of the last line, if something is left that [`UndoReport::left_rows`] lacks.
+    /// The end of the summary line, which lists anything not undone that [`UndoReport::left_rows`]
+    /// does not count.
     pub(super) fn uncounted_text(&self) -> String {
         let mut rest = Vec::new();
         if let Some(first) = self.losses.first() {
@@ -240,26 +242,25 @@ impl UndoReport {
         if rest.is_empty() { String::new() } else { format!("; not undone: {}", rest.join("; ")) }
     }
 
-    /// The values of `-table` that would add the rows of cascades to the undo.
+    /// The values of `-table` that would add the cascaded rows to the undo.
     #[doc(hidden)]
     pub fn cascade_tables(&self) -> Vec<String> {
         self.cascades.tables()
     }
 
-    /// The transactions whose cascades the undo leaves out. `None`: too many to name.
+    /// The transactions whose cascades the undo omits, or `None` if there are too many to list.
     #[doc(hidden)]
     pub fn cascade_transactions(&self) -> Option<Vec<TransactionId>> {
         self.cascades.transactions()
     }
 
-    /// A sentence for each table in which the undo leaves out the rows of cascades.
+    /// A sentence for each table in which the undo omits cascaded rows.
     #[doc(hidden)]
     pub fn cascade_lines(&self) -> Vec<String> {
         self.cascades.lines()
     }
 
-    /// One line for each transaction that the undo takes back because it depends on the selected
-    /// changes.
+    /// One line for each transaction that is undone because it depends on the selected changes.
     pub(super) fn included_lines(&self) -> impl Iterator<Item = String> {
         self.included_dependents
             .iter()
@@ -279,14 +280,16 @@ impl UndoReport {
         self.add_conflict(Conflict::from_change(change, reason, &self.masks), change);
     }
 
-    /// Records that so many rows needed no change, because they have their earlier values.
+    /// Records that this many rows needed no change, because they already have their earlier
+    /// values.
     pub(super) fn add_unchanged(&mut self, table: &TableRef, phase: Phase, rows: u64) {
         let count = self.row_count(table, phase);
         *count = count.saturating_sub(rows);
         self.unchanged_rows += rows;
     }
 
-    /// An earlier run has left so many rows. The rows that this run has not seen count as left.
+    /// Records that an earlier run left this many rows. Those that this run has not seen count as
+    /// left.
     pub(super) fn add_rest_of_unseen_run(&mut self, rows: u64) {
         if let unseen @ 1.. = rows.saturating_sub(self.changed_rows() + self.left_rows()) {
             let reason = "an earlier run has left them, perhaps in a table without a key, and the \
@@ -303,14 +306,14 @@ impl UndoReport {
         self.conflict_count += rows;
     }
 
-    /// Marks the undo as committed. `take_back` is the command that takes it back, or empty if
-    /// there is none.
+    /// Marks the undo as committed. `take_back` is the command that reverts it, or empty if there
+    /// is none.
     pub(super) fn finish(&mut self, take_back: String) {
         self.is_committed = true;
         self.take_back = Some(take_back).filter(|command| !command.is_empty());
     }
 
-    /// Says how the rows of `loss` can come back, and with which command if there is one.
+    /// Returns a hint on how to recover the rows of `loss`, and the command for it if there is one.
     pub fn advice_for(&self, loss: &Loss) -> (String, Option<String>) {
         if !self.can_undo_ddl(loss) {
             return self.restore_advice(loss);
@@ -319,7 +322,7 @@ impl UndoReport {
         ("Undo the DDL".to_owned(), Some(command))
     }
 
-    /// Whether `-with-ddl` takes back the DDL of `loss`.
+    /// Whether `-with-ddl` can undo the DDL of `loss`.
     #[doc(hidden)]
     pub fn can_undo_ddl(&self, loss: &Loss) -> bool {
         self.selected_ddls.get(&loss.commit_ts) == Some(&true)

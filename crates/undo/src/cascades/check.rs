@@ -1,4 +1,4 @@
-//! Finds the changes that an undo does not select, although a cascade ties them to selected ones.
+//! Finds unselected changes that a foreign key cascade links to selected ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::left::LeftCascades;
 use super::links::{Certainty, KeyNumber, Links};
 use super::parents::Parents;
 
-/// Watches the changes of a range for cascades that the selection cuts.
+/// Scans the changes of a range for cascades that are only partly selected.
 #[derive(Debug, Default)]
 pub(crate) struct CascadeCheck {
     cascades: Cascades,
@@ -25,23 +25,23 @@ pub(crate) struct CascadeCheck {
 #[derive(Debug, Default)]
 struct OpenTransaction {
     record: RecordId,
-    /// An undo turns foreign keys off, so nothing cascades in it.
+    /// An undo disables foreign key checks, so its transactions have no cascades.
     is_undo: bool,
     /// The table of the last change.
     table: Option<TableEnds>,
     links: Links,
     parents: Parents,
-    /// The foreign keys whose parent has more than deletes. The update of a key may come as a
-    /// delete and an insert.
+    /// The foreign keys whose parent table has changes other than deletes. A key update may be
+    /// logged as a delete and an insert.
     may_have_updates: BTreeSet<KeyNumber>,
-    /// The foreign keys whose parents have lost values by a selected change.
+    /// The foreign keys for which a selected change removed a referenced value from the parent.
     selected_parents: BTreeSet<KeyNumber>,
-    /// How many unselected changes have dropped a reference, by their first such foreign key.
+    /// The number of unselected changes that dropped a reference, by their first such foreign key.
     unselected_children: BTreeMap<KeyNumber, u64>,
 }
 
 impl CascadeCheck {
-    /// Watches these foreign keys.
+    /// Creates a check for these foreign keys.
     pub(crate) fn new(cascades: Cascades) -> Self {
         CascadeCheck { index: EndIndex::new(&cascades.all), cascades, ..CascadeCheck::default() }
     }
@@ -84,7 +84,7 @@ impl CascadeCheck {
         }
     }
 
-    /// Ends the last transaction, and returns the rows that are left out.
+    /// Ends the last transaction, and returns the cascaded rows that the selection omits.
     pub(crate) fn finish(mut self) -> LeftCascades {
         self.end_transaction();
         self.left
@@ -142,7 +142,8 @@ impl CascadeCheck {
         }
     }
 
-    /// Names all that may have changed below these foreign keys, whose rows cannot be followed.
+    /// Fallback for when individual rows cannot be followed: reports every table that may have
+    /// changed through a cascade from these foreign keys.
     fn add_by_tables(&mut self, open: &OpenTransaction, keys: &BTreeSet<KeyNumber>) {
         let Cascades { all, uncaptured, .. } = &self.cascades;
         let first: Vec<&Cascade> = keys.iter().map(|key| &all[*key as usize]).collect();

@@ -1,4 +1,4 @@
-//! Reads the values at both ends of foreign keys from a change.
+//! Extracts the referenced and the referencing values of foreign keys from a row change.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -26,7 +26,7 @@ pub(super) struct TableEnds {
     as_child: Vec<End>,
 }
 
-/// The columns of a foreign key in its parent or in its child.
+/// One side of a foreign key: its columns in either the parent or the child table.
 #[derive(Debug)]
 struct End {
     key: KeyNumber,
@@ -65,10 +65,10 @@ impl TableEnds {
         self.as_parent.iter().map(|end| end.key)
     }
 
-    /// The values that a change has taken from the row's children.
+    /// The referenced values that a change removed from a parent row.
     ///
-    /// A net change that keeps the values may stand for a REPLACE, or for a row that has taken the
-    /// key of another. Both cascade.
+    /// A net change that keeps the values may hide a REPLACE, or a row that took over the key of
+    /// another. Both trigger a cascade.
     pub(super) fn lost_values(&self, change: &ChangeKind, is_net_change: bool) -> Vec<LostValues> {
         let lost = |end: &End| {
             let certainty = match (end.is_changed(change), is_net_change) {
@@ -90,7 +90,8 @@ impl TableEnds {
 }
 
 impl End {
-    /// Returns `None` if the table lacks a column. TiDB cannot follow such a foreign key either.
+    /// Returns `None` if the table is missing one of the columns. TiDB cannot follow such a foreign
+    /// key either.
     fn new(key: KeyNumber, columns: &[String], table: &Table) -> Option<Self> {
         let offset = |name: &String| {
             let name = name.folded();

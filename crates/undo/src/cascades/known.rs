@@ -1,4 +1,4 @@
-//! The foreign keys with an action that a range has.
+//! The foreign keys with a referential action that exist during a range.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ impl Cascades {
         self.selectable(tables)
     }
 
-    /// The tables that an update of these columns cascades to. A table may refer to itself.
+    /// The tables that an update of these columns cascades to. A table may reference itself.
     pub fn tables_below_update(
         &self,
         table: &QualifiedName,
@@ -74,8 +74,8 @@ impl Cascades {
         self.selectable(first.chain(further).map(|key| &key.child).collect())
     }
 
-    /// The names as `DB.TABLE`. Leaves out the tables that are not captured, because an undo that
-    /// selects them is refused.
+    /// Formats the names as `DB.TABLE`. Omits tables that are not captured, because an undo that
+    /// selects them is rejected.
     fn selectable(&self, tables: BTreeSet<&QualifiedName>) -> Vec<String> {
         let captured = tables.into_iter().filter(|name| !self.uncaptured.contains(name));
         captured.map(|name| full_name(&name.database, &name.table)).collect()

@@ -1,4 +1,4 @@
-//! Describes the rows of cascades that an undo leaves out.
+//! Reports the cascaded rows that an undo omits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,32 +9,32 @@ use binlog_types::RecordId;
 
 use super::links::Certainty;
 
-/// More transactions than this do not fit into a printed command.
+/// The maximum number of transactions to list in a printed command.
 const MAX_TRANSACTIONS: usize = 100;
 
 /// The unselected rows that a cascade has changed together with selected ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LeftCascades {
     tables: BTreeMap<String, LeftRows>,
-    /// The other tables that the cascades of left-out parents can have changed.
+    /// The other tables that cascades from omitted parent rows may have changed.
     pub(super) related: BTreeSet<String>,
-    /// Ends one above [`MAX_TRANSACTIONS`].
+    /// Holds at most [`MAX_TRANSACTIONS`] + 1 entries, so that an overflow can be detected.
     transactions: Vec<RecordId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LeftRows {
-    /// Rows that referred to a value which their parent has lost.
+    /// Rows that referenced a value that was removed from their parent.
     pub(super) certain: u64,
-    /// Rows that the transaction may as well have changed itself.
+    /// Rows that the transaction may also have changed directly.
     pub(super) possible: u64,
     pub(super) is_uncaptured: bool,
-    /// Whether the table has parents of selected rows.
+    /// Whether the table contains parents of selected rows.
     pub(super) has_parents: Option<Certainty>,
 }
 
 impl LeftCascades {
-    /// Notes that the transaction has left-out rows in `table`, and returns the table's counts.
+    /// Records that the transaction has omitted rows in `table`, and returns the table's counts.
     pub(super) fn entry(&mut self, record: RecordId, table: &QualifiedName) -> &mut LeftRows {
         if self.transactions.last() != Some(&record) && self.transactions.len() <= MAX_TRANSACTIONS
         {
@@ -43,17 +43,17 @@ impl LeftCascades {
         self.tables.entry(full_name(&table.database, &table.table)).or_default()
     }
 
-    /// Whether there are no such rows.
+    /// Whether no rows are omitted.
     pub(crate) fn is_empty(&self) -> bool {
         self.tables.is_empty()
     }
 
-    /// The tables with left-out rows, as `DB.TABLE`.
+    /// The tables with omitted rows, as `DB.TABLE`.
     pub(crate) fn names(&self) -> Vec<String> {
         self.tables.keys().cloned().collect()
     }
 
-    /// The tables that an undo from the same source should select, too.
+    /// The additional tables that an undo from the same source should select.
     pub(crate) fn tables(&self) -> Vec<String> {
         let captured = self.tables.iter().filter(|(_, rows)| !rows.is_uncaptured);
         let mut tables = self.related.clone();
@@ -61,13 +61,13 @@ impl LeftCascades {
         tables.into_iter().collect()
     }
 
-    /// The transactions with left-out rows. `None`: too many to name.
+    /// The transactions with omitted rows, or `None` if there are too many to list.
     pub(crate) fn transactions(&self) -> Option<Vec<TransactionId>> {
         let ids = self.transactions.iter().copied().map(TransactionId::Both);
         (self.transactions.len() <= MAX_TRANSACTIONS).then(|| ids.collect())
     }
 
-    /// A sentence for the parents in each table, and one for its children.
+    /// The report lines for each table: one for its omitted parent rows and one for its child rows.
     pub(crate) fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (name, rows) in &self.tables {

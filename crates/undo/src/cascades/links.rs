@@ -1,38 +1,39 @@
-//! Follows the cascades of one transaction from the selected changes to the others.
+//! Follows the cascades within one transaction, from the selected changes to the unselected ones.
 //!
-//! A child may come before its parent in the record. So the links are collected first, and followed
+//! A child row may precede its parent in the record, so the links are collected first and traversed
 //! at the end of the transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most links in memory, of 24 bytes each. Beyond that, only tables are followed, not rows.
+/// The maximum number of links in memory, at 24 bytes each. Beyond this, cascades are tracked per
+/// table instead of per row.
 pub(super) const MAX_LINKS: usize = 1 << 21;
 
 /// The position of a foreign key in `Cascades::all`.
 pub(super) type KeyNumber = u32;
 
-/// The values by which children refer to a parent.
+/// A foreign key, and a hash of the values by which child rows reference a parent row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Reference {
     pub(super) key: KeyNumber,
     pub(super) hash: u64,
 }
 
-/// How sure it is that a cascade has happened.
+/// How certain it is that a cascade occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Certainty {
     Possible,
     Certain,
 }
 
-/// Values that a parent no longer has, which sets off a cascade.
+/// Referenced values that were removed from a parent row, which triggers a cascade.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LostValues {
     pub(super) reference: Reference,
     pub(super) certainty: Certainty,
 }
 
-/// Ties a reference to an unselected change, by the change's number.
+/// Associates a reference with an unselected change, identified by its sequence number.
 #[derive(Clone, Copy, Debug)]
 struct Link {
     reference: Reference,
@@ -42,21 +43,21 @@ struct Link {
 
 #[derive(Debug, Default)]
 pub(super) struct Links {
-    /// What the selected changes have lost as parents.
+    /// The referenced values that selected changes removed from parent rows.
     causes: Vec<LostValues>,
-    /// What the unselected changes have stopped referring to.
+    /// The references that unselected changes removed from child rows.
     upward: Vec<Link>,
-    /// What the same changes have lost as parents, in their order.
+    /// The referenced values that those unselected changes removed in turn, in change order.
     downward: Vec<Link>,
     change_count: u32,
 }
 
-/// What the selected changes have set off.
+/// The cascades that the selected changes triggered.
 #[derive(Debug, Default)]
 pub(super) struct Reached {
-    /// The foreign keys whose parents have certainly lost values.
+    /// The foreign keys for which a referenced value was certainly removed.
     pub(super) keys: BTreeSet<KeyNumber>,
-    /// The numbers of unselected changes.
+    /// The number of unselected changes reached, by foreign key and certainty.
     pub(super) changes: BTreeMap<(KeyNumber, Certainty), u64>,
 }
 
@@ -72,7 +73,8 @@ impl Links {
         }
     }
 
-    /// Adds a change that has `dropped` references as a child, and `lost` values as a parent.
+    /// Adds a change that `dropped` references as a child row and `lost` referenced values as a
+    /// parent row.
     pub(super) fn add_unselected(&mut self, dropped: &[Reference], lost: &[LostValues]) {
         if self.is_full() {
             return;
@@ -93,7 +95,7 @@ impl Links {
         let mut reached = Reached::default();
         let mut is_followed = vec![false; self.upward.len()];
         let mut is_counted = vec![false; self.change_count as usize];
-        // The stack has the certain causes on top, so that a row with both kinds counts as certain.
+        // Certain causes are popped first, so that a row reached by both kinds counts as certain.
         let mut pending = std::mem::take(&mut self.causes);
         pending.sort_unstable_by_key(|cause| cause.certainty);
         while let Some(LostValues { reference, certainty }) = pending.pop() {
@@ -119,7 +121,8 @@ impl Links {
         reached
     }
 
-    /// What an unselected change has lost as a parent. That is no more certain than its `cause`.
+    /// The referenced values that an unselected change removed, with their certainty capped at that
+    /// of its `cause`.
     fn lost_by(&self, change: u32, cause: Certainty) -> impl Iterator<Item = LostValues> {
         let first = self.downward.partition_point(|link| link.change < change);
         let links = self.downward[first..].iter().take_while(move |link| link.change == change);

@@ -1,10 +1,11 @@
-//! Finds the rows that foreign keys with CASCADE or SET NULL have changed together with the
-//! selected ones. They belong to the same mistake.
+//! Finds the rows that foreign keys with CASCADE or SET NULL changed together with the selected
+//! rows, and that are therefore part of the same mistake.
 //!
-//! [`Cascades`] knows the foreign keys, and so the tables that an undo should select. No binlog
-//! says why a row has changed. So `check` matches children with parents by their values within each
-//! transaction. `ends` reads these values, `links` follows the matches, and `left` describes what
-//! an undo leaves out. `parents` looks the other way, from selected children up.
+//! [`Cascades`] holds the foreign keys, which determine the tables that an undo should select. A
+//! binlog does not record why a row changed, so `check` matches child rows to parent rows by value
+//! within each transaction. `ends` extracts these values, `links` traverses the matches, and `left`
+//! reports what an undo omits. `parents` searches in the opposite direction, from selected child
+//! rows to their parents.
 
 mod check;
 mod ends;

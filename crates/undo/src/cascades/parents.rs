@@ -1,11 +1,12 @@
-//! Finds the unselected parents of selected changes, in one transaction. Without them, the rows of
-//! a cascade would come back as orphans.
+//! Finds the unselected parent rows of selected changes within one transaction. Without them, the
+//! cascaded rows would be restored as orphans.
 
 use std::collections::{BTreeMap, HashSet};
 
 use super::links::{KeyNumber, Reference};
 
-/// The most hashes in memory. Beyond that, all unselected parents of a foreign key count.
+/// The maximum number of hashes in memory. Beyond this, every unselected parent row of a foreign
+/// key is assumed to be needed.
 const MAX_HASHES: usize = 1 << 21;
 
 #[derive(Debug, Default)]
@@ -18,9 +19,9 @@ pub(super) struct Parents {
 struct Sides {
     has_children: bool,
     has_parents: bool,
-    /// What the selected children have referred to.
+    /// Hashes of the values that the selected child rows referenced.
     needed: HashSet<u64>,
-    /// What the unselected parents have lost.
+    /// Hashes of the values that were removed from unselected parent rows.
     lost: Vec<u64>,
 }
 
@@ -49,7 +50,7 @@ impl Parents {
         }
     }
 
-    /// The foreign keys by which a selected child needs an unselected parent.
+    /// The foreign keys through which a selected child row depends on an unselected parent row.
     pub(super) fn broken_keys(&self) -> impl Iterator<Item = KeyNumber> {
         let is_broken = |sides: &Sides| {
             if self.is_full() {

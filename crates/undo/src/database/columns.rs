@@ -6,8 +6,8 @@ use binlog_database::Session;
 use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 
-/// Fails if one of `tables` has writable columns that the binlogs lack. The undo deletes and
-/// reinserts rows of these tables, which would lose the values of such columns.
+/// Fails if one of `tables` has writable columns that are missing from the binlogs. The undo
+/// deletes and reinserts rows of these tables, which would lose the values of such columns.
 pub(super) async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(), Error> {
     for table in tables {
         let schema = &*table.schema;

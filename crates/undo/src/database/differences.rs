@@ -1,4 +1,4 @@
-//! Asks the database which rows are not as the undo expects or wants them.
+//! Queries the database for rows that differ from their expected or desired state.
 
 use binlog_database::Session;
 use binlog_task::Error;
@@ -7,7 +7,7 @@ use binlog_task::error::undo::UndoError;
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 use crate::sql::write_zone::WriteZone;
 
-/// Servers refuse packets that are too long.
+/// Keeps a request below the server's packet size limit.
 const MAX_PACKET_BYTES: usize = 512 << 10;
 
 pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
@@ -17,11 +17,11 @@ pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
 /// How to read rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReadMode {
-    /// Outside a transaction, and again after a lost connection.
+    /// Outside a transaction, with a retry if the connection is lost.
     Retrying,
-    /// An open transaction sees its own changes, and other rows as they were at its start.
+    /// A snapshot read in the open transaction, which also sees its own writes.
     Snapshot,
-    /// An open transaction sees the newest rows, and locks them.
+    /// A locking read (`FOR UPDATE`) in the open transaction, which sees the latest committed rows.
     Locking,
 }
 
@@ -56,8 +56,8 @@ pub(super) async fn count(
     Ok(fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(0))
 }
 
-/// Returns the indexes of the changes whose rows are not in `state`. In a keyless table, these are
-/// all.
+/// Returns the indexes of the changes whose rows are not in `state`. For a keyless table, returns
+/// all indexes.
 pub(super) async fn rows_not_in(
     session: &mut Session,
     group: &GuardedGroup,
@@ -70,7 +70,8 @@ pub(super) async fn rows_not_in(
     Ok(all.filter(|index| bits >> index & 1 == 1).collect())
 }
 
-/// Divides the groups into runs that can share a round trip. `text` is a group's longest statement.
+/// Splits the groups into runs that can share a round trip. `text` returns a group's longest
+/// statement.
 pub(super) fn packets(
     mut groups: &[GuardedGroup],
     text: fn(&GuardedGroup) -> &str,
@@ -90,7 +91,7 @@ pub(super) fn packets(
     packets
 }
 
-/// For each group of one of the [`packets`], asks whether all its rows are in `state`.
+/// For each group in one of the [`packets`], checks whether all of its rows are in `state`.
 pub(super) async fn are_in(
     session: &mut Session,
     groups: &[GuardedGroup],
@@ -108,7 +109,8 @@ pub(super) async fn are_in(
     Ok(bits.into_iter().map(|bits| bits == 0).collect())
 }
 
-/// For each change, asks in which zone to write it. `None`: none is known to be right.
+/// Determines the time zone in which to write each change, or `None` if no zone is known to be
+/// correct.
 pub(super) async fn zones(
     session: &mut Session,
     group: &GuardedGroup,
@@ -118,7 +120,7 @@ pub(super) async fn zones(
     }
     for statement in group.zone_choice() {
         if let Err(error) = session.execute(&statement).await {
-            // If this fails, too, the connection is lost. A new one begins in UTC.
+            // If this also fails, the connection is lost, and a new one starts in UTC.
             let _ = session.execute(WriteZone::Utc.statement()).await;
             return Err(failed(error));
         }

@@ -1,7 +1,8 @@
-//! Runs the statement of a group in an open transaction, and finds out what it has done.
+//! Executes the statement of a group in an open transaction, and verifies its effect.
 //!
-//! A statement changes only the rows that are as expected, and a query then tells which rows have
-//! their wanted values. So the transaction goes on after a conflict, however busy the table is.
+//! A statement modifies only the rows that are in their expected state, and a follow-up query shows
+//! which rows have their desired values. The transaction can therefore continue after a conflict,
+//! however heavily the table is being written.
 
 use std::collections::HashSet;
 
@@ -19,13 +20,13 @@ use crate::sql::guarded_change::Phase;
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 use crate::sql::write_zone::WriteZone;
 
-/// What has become of the rows that a statement has not brought back.
+/// What happened to the rows that a statement did not restore.
 #[derive(Debug, Default)]
 pub(super) struct WriteOutcome {
     pub(super) misses: Vec<FailedChange>,
-    /// So many rows had their wanted values before.
+    /// The number of rows that already had their desired values.
     pub(super) were_wanted: u64,
-    /// The statement has done something that the plan does not have. It must not commit.
+    /// The statement had an effect that is not in the plan, so the transaction must not commit.
     pub(super) is_spoiled: bool,
 }
 
@@ -45,14 +46,14 @@ impl WriteOutcome {
 
 enum Execution {
     Changed(Changed),
-    /// The statement has changed nothing.
+    /// The server rejected the statement, which changed nothing.
     Refused(Obstacle),
 }
 
 #[derive(Clone, Copy)]
 struct Changed {
     rows: u64,
-    /// Strict mode has refused the statement first.
+    /// Strict mode rejected the statement, and it was retried without strict mode.
     is_lax: bool,
     /// Only counted for an insert into a keyless table.
     warnings: u64,
@@ -61,12 +62,12 @@ struct Changed {
 pub(super) struct GroupWriter<'a> {
     pub(super) session: &'a mut Session,
     pub(super) row_ids: &'a RowIds,
-    /// The keyless tables in which some inserted rows were found again.
+    /// The keyless tables for which a sample of inserted rows has been read back successfully.
     pub(super) sampled_tables: &'a mut HashSet<TableId>,
 }
 
 impl GroupWriter<'_> {
-    /// Locks the rows, and returns the rows that are not as expected.
+    /// Locks the rows, and returns those that are not in their expected state.
     pub(super) async fn lock(&mut self, group: &GuardedGroup) -> Result<Vec<FailedChange>, Error> {
         if group.has_key() {
             return changed_rows(self.session, group, ReadMode::Locking).await;
@@ -105,8 +106,8 @@ impl GroupWriter<'_> {
         Ok(written)
     }
 
-    /// Writes groups of unrelated rows in one round trip, and checks them in another. Returns the
-    /// outcomes up to the first statement that the server refuses. The later ones have not run.
+    /// Writes groups of unrelated rows in one round trip, and verifies them in another. Returns the
+    /// outcomes up to the first statement that the server rejects. Later statements do not run.
     pub(super) async fn write_together(
         &mut self,
         groups: &[GuardedGroup],
@@ -178,7 +179,7 @@ impl GroupWriter<'_> {
 
     async fn execute(&mut self, group: &GuardedGroup) -> Result<Execution, Error> {
         let mut result = self.session.execute(group.statement()).await;
-        // Strict mode also refuses values that the table can hold, such as an ENUM's error value.
+        // Strict mode also rejects values that the table can hold, such as an ENUM's error value.
         let is_lax = result.as_ref().is_err_and(binlog_database::Error::is_refused_value);
         if is_lax {
             result = self.session.execute_without_strict_mode(group.statement()).await;
@@ -200,7 +201,7 @@ impl GroupWriter<'_> {
         }
     }
 
-    /// Checks the rows after the group's statement has changed so many.
+    /// Verifies the rows after the group's statement has run, given its affected-row count.
     async fn read_back(
         &mut self,
         group: &GuardedGroup,
@@ -208,7 +209,7 @@ impl GroupWriter<'_> {
     ) -> Result<WriteOutcome, Error> {
         let mut written = WriteOutcome::default();
         let Some(unchanged) = group.row_count().checked_sub(changed) else {
-            // The table in the database lacks its key.
+            // More rows matched than planned, so the table in the database is missing its key.
             written.add_misses(0..group.changes().len(), Obstacle::Changed { found: changed });
             written.is_spoiled = true;
             return Ok(written);
@@ -238,8 +239,8 @@ impl GroupWriter<'_> {
         Ok(written)
     }
 
-    /// Returns the inserted keyless rows that the table does not have. A search reads the whole
-    /// table. So this searches only after the first statement, and if the server has complained.
+    /// Returns the inserted keyless rows that are missing from the table. This requires a full
+    /// table scan, so it only checks after the table's first statement or after a server warning.
     async fn missing_inserts(
         &mut self,
         group: &GuardedGroup,
@@ -259,7 +260,8 @@ impl GroupWriter<'_> {
         Ok(missing)
     }
 
-    /// Locks keyless rows, and counts the copies of each. `None`: they have no fingerprints.
+    /// Locks keyless rows and counts the copies of each. Returns `None` if they have no
+    /// fingerprints.
     async fn count_by_fingerprints(
         &mut self,
         group: &GuardedGroup,
@@ -271,7 +273,8 @@ impl GroupWriter<'_> {
         Ok(Some((prints, counts)))
     }
 
-    /// Deletes the keyless rows of which all copies must go. Returns the indexes of the others.
+    /// Deletes the keyless rows whose copies must all be removed, and returns the indexes of the
+    /// remaining rows.
     async fn delete_by_fingerprints(
         &mut self,
         group: &GuardedGroup,
@@ -287,14 +290,14 @@ impl GroupWriter<'_> {
         if !whole.is_empty() {
             let statement = format!("DELETE {}", prints.source(is_whole));
             let deleted = self.session.execute(&statement).await.map_err(failed)?;
-            // The locks may not have kept somebody from inserting another copy.
+            // The locks may not have prevented a concurrent insert of another copy.
             written.is_spoiled = deleted != whole.len() as u64 * copies;
         }
         Ok(others)
     }
 }
 
-/// Returns the changes of a table with a key whose rows are not as expected.
+/// For a table with a key, returns the changes whose rows are not in their expected state.
 pub(super) async fn changed_rows(
     session: &mut Session,
     group: &GuardedGroup,
@@ -305,7 +308,7 @@ pub(super) async fn changed_rows(
     Ok(indexes.into_iter().map(|index| FailedChange { index, obstacle }).collect())
 }
 
-/// Returns the changes for which [`zones`] has found none.
+/// Returns the changes for which [`zones`] found no time zone.
 pub(super) fn rows_without_zone(zones: &[Option<WriteZone>]) -> Vec<FailedChange> {
     let indexes = (0..zones.len()).filter(|index| zones[*index].is_none());
     indexes.map(|index| FailedChange { index, obstacle: Obstacle::DoesNotFit }).collect()

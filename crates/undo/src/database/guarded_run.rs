@@ -1,4 +1,5 @@
-//! Writes a plan that never resumes. After an interruption, its maker reads the binlogs again.
+//! Executes a plan that cannot be resumed. After an interruption, the caller rereads the binlogs
+//! and builds a new plan.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -27,25 +28,25 @@ use crate::report::UndoReport;
 /// Where and how a [`GuardedRun`] writes.
 #[derive(Debug)]
 pub struct RunSettings<'a> {
-    /// The source cluster.
+    /// The upstream cluster.
     pub database: &'a Destination,
-    /// Its binlogs, for the command that takes the run back.
+    /// Where its binlogs are read from, for the command that reverts the run.
     pub source: &'a RangeSettings,
-    /// The id in the marks. It must need no escaping.
+    /// The ID to write in the marker rows. It must not need escaping.
     pub id: &'a str,
-    /// The rows of one transaction.
+    /// The number of rows per transaction.
     pub batch_rows: usize,
 }
 
-/// Changes each row only if it is as expected. Saves the rows that it deletes, and those that it
-/// overwrites by inference.
+/// A writer that modifies each row only if it is in its expected state. It saves a copy of the rows
+/// that it deletes, and of those that it overwrites because of an inferred mistake.
 pub struct GuardedRun(PartWriter);
 
 impl GuardedRun {
-    /// Adds the run to the table of undos. From then on, whoever changes its state there stops it.
+    /// Registers the run in the undo table. From then on, changing its state there stops it.
     ///
     /// # Errors
-    /// If another undo or a restore is running, or the database fails.
+    /// If another undo or a restore is running, or on a database error.
     pub async fn begin(
         mut plan: UndoPlan,
         settings: &RunSettings<'_>,
@@ -91,10 +92,11 @@ impl GuardedRun {
         }))
     }
 
-    /// The conflicts of the report are the rows that were not as expected, or were refused.
+    /// Executes the plan. The report lists as conflicts the rows that were not in their expected
+    /// state or that the server rejected.
     ///
     /// # Errors
-    /// If the database fails, or the run is stopped. Some transactions may have committed.
+    /// On a database error, or if the run is stopped. Some transactions may have committed.
     pub async fn write(self, context: &Context) -> Result<UndoReport, Error> {
         let mut writer = self.0;
         let session = &mut writer.table.session;

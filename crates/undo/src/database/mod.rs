@@ -1,12 +1,14 @@
-//! Undoes changes in a database: in one transaction, or in parts (`-batch`), because TiDB refuses
-//! large transactions.
+//! Executes an undo in a database, either in one transaction or, because TiDB limits the size of a
+//! transaction, in several *parts* (`-batch`).
 //!
-//! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes.
-//! So it plans the same changes, and can skip the changes that are done.
+//! A batched undo must survive an interruption. It stores its range and the number of completed
+//! steps, but not the plan itself. On resuming, it reads the same binlogs, computes the same plan,
+//! and skips the completed steps.
 //!
-//! `part_check` looks at the rows first. `part_writer` commits the transactions, and `undo_table`
-//! saves the progress in each. `unit_writer` keeps units whole, and `group_writer` runs and checks
-//! their statements. `side_table` saves the rows of a unit that spans transactions.
+//! `part_check` validates the rows beforehand. `part_writer` commits the transactions, in each of
+//! which `undo_table` saves the progress. `unit_writer` keeps units atomic, and `group_writer`
+//! executes and verifies their statements. `side_table` saves the rows of a unit that spans
+//! transactions.
 
 mod columns;
 mod differences;
@@ -50,12 +52,13 @@ use super::planning::schedule::Stage;
 use super::report::UndoReport;
 use super::settings::UndoSettings;
 
-/// The binlogs of an undo do not tell which of its deletes and inserts were one update.
+/// A hint for when a later write blocks `-of-undo`. The binlogs of an undo do not show which of its
+/// deletes and inserts formed one update.
 const WAYS_PAST_A_WRITE: &str = "in a table without a key, one later write can hold back all rows \
     of -of-undo. -with-dependents takes that write back, too. For a rescue, the -revert command in \
     its verdict keeps the write, and takes the other rows back";
 
-/// What the database knows of the same undo.
+/// What the database has recorded about earlier runs of the same undo.
 #[derive(Debug, Default)]
 pub(super) struct EarlierRun {
     /// The position up to which the interrupted run checked for conflicts. `None`: no run was
@@ -63,11 +66,11 @@ pub(super) struct EarlierRun {
     pub(super) conflicts_through: Option<CommitTs>,
     /// The planner of the interrupted run, or the planner of a new undo.
     pub(super) planner: PlanVersion,
-    /// The ids of the runs that `-restart` has given up.
+    /// The IDs of the runs that `-restart` abandoned.
     pub(super) restarted_runs: Vec<String>,
-    /// The ids of the runs that came to their end, but left some rows.
+    /// The IDs of the runs that finished but left some rows.
     pub(super) earlier_runs: Vec<String>,
-    /// The undo that this one takes back has skipped all its rows, so the binlogs have none.
+    /// The undo being reverted skipped all of its rows, so the binlogs contain none of them.
     pub(super) takes_nothing_back: bool,
 }
 
@@ -77,16 +80,15 @@ pub(super) struct UndoInDatabase {
     table: UndoTable,
     /// The undo that this one resumes.
     interrupted: Option<UndoProgress>,
-    /// The runs whose rest this one does.
+    /// The earlier runs whose skipped rows this run retries.
     earlier_runs: Vec<UndoProgress>,
     restarted_runs: Vec<String>,
-    /// The undo that this one takes back.
+    /// The undo that this one reverts.
     taken_back: Option<TakenBack>,
-    /// The database's current TSO. Only set if the database is TiDB and this undo takes another one
-    /// back.
+    /// The database's current TSO. Only set if the database is TiDB and this undo reverts another.
     present_ts: Option<CommitTs>,
-    /// Whether this undo's own changes will appear in the source's binlogs. Only then can it be
-    /// taken back.
+    /// Whether this undo's own changes will appear in the source's binlogs, which is required to
+    /// revert it.
     has_own_binlogs: bool,
 }
 
@@ -112,7 +114,7 @@ impl UndoInDatabase {
                 table.read_runs_with_rest(&settings.selection_text).await?,
             ),
         };
-        // A run with this digest has planned all rows, whatever came before it.
+        // A run with this digest version planned all rows, regardless of earlier runs.
         if interrupted
             .as_ref()
             .is_some_and(|undo| planner_of(&undo.plan_digest) == PlanVersion::NetChanges)
@@ -181,10 +183,10 @@ impl UndoInDatabase {
         }
     }
 
-    /// Finds out whether the binlogs come from the cluster that the undo changes.
+    /// Determines whether the binlogs come from the cluster that the undo modifies.
     pub(super) async fn compare_clusters(&mut self, source: ClusterId, tls: &TlsConfig) {
         // If we cannot tell, assume that the database is the source. A wrong guess is harmless: the
-        // printed command to take the undo back just fails.
+        // printed command to revert the undo just fails.
         let session = &mut self.table.session;
         self.has_own_binlogs =
             session.is_tidb() && is_source(session, source, tls).await != Some(false);
@@ -240,7 +242,7 @@ impl UndoInDatabase {
         } else if !settings.dry_run
             && let Some(taken_back) = self.taken_back.filter(TakenBack::has_only_skipped)
         {
-            // Otherwise it would stay incomplete, and stand in the way of all other undos.
+            // Otherwise it would remain incomplete and block all other undos.
             writer.table.abandon(&taken_back).await.map_err(nothing_changed)?;
         }
         let PartWriter { mut table, undo, mut report, .. } = writer;
@@ -264,15 +266,15 @@ impl UndoInDatabase {
         UndoError::Conflicts { report: report.to_string() }.into()
     }
 
-    /// The ids of the ended runs of this undo, and of the undo that it takes back.
+    /// The IDs of this undo's past runs, and of the undo that it reverts.
     fn past_runs(&self) -> Vec<String> {
         let mut runs = [self.earlier_run().earlier_runs, self.restarted_runs.clone()].concat();
         runs.extend(self.taken_back.iter().map(|undo| undo.id.clone()));
         runs
     }
 
-    /// How many rows the last run has left, if this one cannot tell which keyless rows are among
-    /// them.
+    /// The number of rows that the last run left, if this run cannot determine which keyless rows
+    /// are among them.
     fn unseen_rest(&self, plan: &UndoPlan) -> u64 {
         if !plan.rules.has_unseen_run || plan.keyless.tables.is_empty() {
             return 0;
@@ -309,7 +311,7 @@ impl UndoInDatabase {
     }
 }
 
-/// If rows are left, tells the user of the rows that one of these runs has saved.
+/// If rows are left, adds a note about the row copies that any of these runs saved.
 async fn note_saved_rows(session: &mut Session, runs: &[String], report: &mut UndoReport) {
     if report.left_rows() == 0 {
         return;
@@ -325,7 +327,7 @@ async fn note_saved_rows(session: &mut Session, runs: &[String], report: &mut Un
 
 enum Start {
     Resume,
-    /// With [`UndoInDatabase::taken_back`].
+    /// A new undo, with its [`UndoInDatabase::taken_back`].
     New(Option<TakenBack>),
 }
 
@@ -374,19 +376,19 @@ async fn check(
         row_ids,
         cut: writer.cut,
         on_conflict: writer.on_conflict,
-        // Otherwise the writer reports the rows. A copy of the report has the masks for errors.
+        // In a real run the writer reports the rows, so use a copy, which has the masks for errors.
         report: if settings.dry_run { &mut writer.report } else { &mut writer.report.clone() },
     };
     match settings.batch_rows {
         _ if settings.dry_run => check.all_rows().await,
         Some(_) if !settings.skip_conflicts => check.all_rows().await,
         Some(_) if has_units => check.large_units().await,
-        // One transaction can roll back. For rows that may be skipped, a check would only be stale.
+        // A single transaction can roll back, and a check of skippable rows would just go stale.
         _ => Ok(Findings::default()),
     }
 }
 
-/// Records the start of the undo in the undo table, or reads there how far it is.
+/// Records the start of the undo in the undo table, or confirms its progress when resuming.
 async fn record_start(
     writer: &mut PartWriter,
     start: Start,
@@ -416,7 +418,7 @@ async fn record_start(
     Ok(())
 }
 
-/// Describes what an undo that has stopped has yet to do.
+/// Describes the remaining work of an undo that has stopped.
 fn rest_text(writer: &PartWriter) -> String {
     let plan = writer.plan.lock();
     let counts = plan.schedule.counts;
@@ -446,7 +448,7 @@ async fn find_interrupted(
             let take_back = undo.take_back_text(". Or");
             return Err(UndoError::NeedsBatch { done, total, take_back }.into());
         }
-        // The last COMMIT of a killed run may still be under way.
+        // The last COMMIT of a killed run may still be in flight.
         if !settings.dry_run {
             table.settle(&mut undo).await?;
         }
@@ -455,7 +457,7 @@ async fn find_interrupted(
     if table.has_changed_rows(selection).await? {
         return Err(UndoError::AlreadyRun { selection: selection_text(selection) }.into());
     }
-    // An interrupted undo does not block the undo that takes it back.
+    // An interrupted undo does not block the undo that reverts it.
     match others.iter().find(|undo| settings.undo_id.as_ref() != Some(&undo.id)) {
         Some(undo) => Err(UndoError::OtherUndo {
             interrupted: selection_text(&undo.selection),

@@ -1,4 +1,4 @@
-//! Why the database does not take the change of a row, and which rows the undo therefore leaves.
+//! The reasons why a row change cannot be applied, and the rows that the undo skips as a result.
 
 use std::collections::{HashMap, HashSet};
 
@@ -14,11 +14,11 @@ use crate::planning::schedule::{Label, StepKind};
 use crate::report::{Conflict, LEFT_WITH_UNIT, UndoReport};
 use crate::sql::guarded_group::{GuardedGroup, RowState};
 
-/// What to do with a row that has an obstacle.
+/// What to do with a row whose change cannot be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnConflict {
     Stop,
-    /// Stop, unless the row has its wanted values already.
+    /// Stop, unless the row already has its desired values.
     StopUnlessUndone,
     Skip,
 }
@@ -35,17 +35,17 @@ impl OnConflict {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Obstacle {
-    /// The row is not as expected. The statement finds so many rows.
+    /// The row is not in its expected state. `found` is the number of rows that matched.
     Changed { found: u64 },
-    /// Another row has a key or a unique value that it needs, in the index at this position.
+    /// Another row holds a key or unique value that this row needs, in the index at this position.
     Taken { index: Option<usize> },
-    /// The server refuses its values, or stores other ones.
+    /// The server rejects the row's values, or stores different ones.
     DoesNotFit,
-    /// Another row of its unit has an obstacle.
+    /// Another row of the same unit cannot be changed.
     WithUnit,
 }
 
-/// A change of a group that cannot happen.
+/// A change in a group that cannot be applied.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FailedChange {
     pub(super) index: usize,
@@ -96,7 +96,7 @@ impl FailedChange {
 pub(super) struct Exclusions {
     rows: HashMap<u64, Obstacle>,
     units: HashSet<u64>,
-    /// Some steps of this unit are committed, so it can no longer be left whole.
+    /// The unit that is partly committed, and can therefore no longer be skipped as a whole.
     pub(super) begun_unit: Option<u64>,
 }
 
@@ -129,8 +129,8 @@ impl Exclusions {
         self.has_unit(label.unit) || self.rows.contains_key(&label.row)
     }
 
-    /// Adds the excluded rows of a part to the report: as left, unless they have their wanted
-    /// values.
+    /// Adds the excluded rows of a part to the report. They count as left unless they already have
+    /// their desired values.
     ///
     /// # Errors
     /// At the first row that is left, unless the undo may skip rows.

@@ -1,5 +1,5 @@
-//! Checks the rows for a dry run, and before an undo in parts changes the first one. It locks
-//! nothing.
+//! Validates the rows without locking them, for a dry run or before a batched undo makes its first
+//! change.
 
 use std::collections::HashMap;
 
@@ -26,7 +26,7 @@ use crate::sql::guarded_group::{GuardedGroup, GuardedGroups, RowState};
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) exclusions: Exclusions,
-    /// Some unit does not fit into a part.
+    /// At least one unit is too large for a single part.
     pub(super) has_large_units: bool,
 }
 
@@ -37,20 +37,21 @@ pub(super) struct PartCheck<'a> {
     pub(super) row_ids: &'a RowIds,
     pub(super) cut: SplitOptions,
     pub(super) on_conflict: OnConflict,
-    /// Gets the rows that the undo would leave.
+    /// Receives the rows that the undo would leave.
     pub(super) report: &'a mut UndoReport,
 }
 
 impl PartCheck<'_> {
-    /// Checks the units that do not fit into a part. Their first transaction cannot lock them.
+    /// Checks the units that span several parts, whose first transaction cannot lock all their
+    /// rows.
     pub(super) async fn large_units(&mut self) -> Result<Findings, Error> {
         self.find(|part| matches!(part.content, Content::Piece(_))).await
     }
 
-    /// Checks all steps that are not done yet.
+    /// Checks all remaining steps.
     ///
     /// # Errors
-    /// At the first row with an obstacle, unless the undo may skip rows.
+    /// At the first row that cannot be changed, unless the undo may skip rows.
     pub(super) async fn all_rows(&mut self) -> Result<Findings, Error> {
         tracing::info!("checking {} rows", self.undo.total - self.undo.done);
         let findings = self.find(|_| true).await?;
@@ -87,7 +88,7 @@ impl PartCheck<'_> {
                 let mut misses = Vec::new();
                 if group.has_key() && !is_expected {
                     misses = changed_rows(self.session, group, ReadMode::Retrying).await?;
-                    // A row that returns is still there.
+                    // A row that will be reinserted has not been deleted yet.
                     misses.retain(|miss| part.label(group, miss.index).share != StepKind::Return);
                 } else if !group.has_key() && group.phase() == Phase::Delete {
                     for full in keyless.add(&part, group) {
@@ -162,10 +163,10 @@ async fn are_as_expected(
     Ok(answers)
 }
 
-/// Collects the deletes in keyless tables from many parts, because each search reads a whole table.
+/// Accumulates keyless deletes across parts, because each lookup is a full table scan.
 struct KeylessDeletes {
     groups: GuardedGroups,
-    /// By [`GuardedGroup::positions`].
+    /// Keyed by [`GuardedGroup::positions`].
     labels: HashMap<usize, Label>,
     next_position: usize,
     /// The last delete. A later part may have more copies of its row.
@@ -213,7 +214,7 @@ impl KeylessDeletes {
     }
 }
 
-/// Finds the rows that need a unique value which a row outside the plan has.
+/// Finds the rows that need a unique value that is held by a row outside the plan.
 async fn taken_values(
     session: &mut Session,
     part: &Part,
@@ -235,7 +236,7 @@ async fn taken_values(
     Ok(misses)
 }
 
-/// For each change, counts the other rows that have its wanted value in `index`.
+/// For each change, counts the other rows that hold its desired value in `index`.
 async fn count_holders(
     session: &mut Session,
     part: &Part,
@@ -250,8 +251,8 @@ async fn count_holders(
         let offsets: Vec<usize> = index.columns.iter().map(|column| column.offset).collect();
         return row_counts::count_by_columns(session, table, &offsets, &rows).await.map_err(failed);
     }
-    // A search by a prefix or an expression may read the whole table. Only a large unit needs it:
-    // of other rows, the server tells in time.
+    // A lookup by a prefix or an expression may scan the whole table. Only a large unit needs it,
+    // because for other rows the server reports the duplicate before anything is committed.
     let mut counts = vec![0; rows.len()];
     if matches!(part.content, Content::Piece(_)) {
         for (change, holders) in counts.iter_mut().enumerate() {

@@ -1,4 +1,4 @@
-//! Prepares the parts of a plan on a thread of its own, while the server works on an earlier part.
+//! Prepares the parts of a plan on a background thread while the server executes an earlier part.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(super) type SharedPlan = Arc<Mutex<UndoPlan>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Read,
-    /// The thread also writes the SQL.
+    /// The thread also generates the SQL.
     Write,
 }
 

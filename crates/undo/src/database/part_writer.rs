@@ -1,5 +1,5 @@
-//! Commits an undo, in one transaction or in parts. Each transaction also saves the progress, so it
-//! is never lost or repeated.
+//! Commits an undo, in one transaction or in parts. Each transaction also saves the progress, so
+//! every part is applied exactly once.
 
 use std::collections::HashSet;
 use std::num::NonZeroU32;
@@ -110,8 +110,8 @@ impl PartWriter {
         Ok(())
     }
 
-    /// Commits a part, or else the whole plan. Tries again after errors such as a deadlock. This is
-    /// safe, because the same transaction saves the progress.
+    /// Commits a part, or the whole plan if `part` is `None`. Retries after errors such as a
+    /// deadlock, which is safe because the progress is saved in the same transaction.
     async fn commit(&mut self, part: Option<&Part>, row_ids: &RowIds) -> Result<(), Error> {
         let before = self.undo.done;
         let done = part.map_or(self.undo.total, |part| part.steps.end);
@@ -126,7 +126,7 @@ impl PartWriter {
             }
             let is_taken_over = matches!(error, Error::Undo(UndoError::TakenOver));
             if self.undo.done == done && !is_taken_over {
-                // Only the answer to COMMIT was lost.
+                // The COMMIT succeeded, and only its response was lost.
                 return Ok(());
             }
             if self.undo.done != before || is_taken_over {

@@ -7,7 +7,7 @@ use binlog_task::Error;
 use binlog_task::error::undo::UndoError;
 use binlog_types::{CommitTs, Ts, local_time};
 
-/// An undo in a database, and how far it has come.
+/// An undo in a database, and its progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct UndoProgress {
     /// Identifies the undo for `-of-undo`.
@@ -24,14 +24,14 @@ pub(super) struct UndoProgress {
     pub(super) total: u64,
     /// The number of rows that are committed or skipped.
     pub(super) done: u64,
-    /// The number of rows that are skipped, because somebody else changed them while the undo ran.
+    /// The number of rows that were skipped because another client changed them while the undo ran.
     pub(super) skipped: u64,
-    /// The command that takes this undo back. Empty: the pumps do not receive the binlogs of this
-    /// database.
+    /// The command that reverts this undo. Empty if the pumps do not receive this database's
+    /// binlogs.
     pub(super) take_back: String,
     /// The number of rows whose COMMIT was sent but not confirmed. Not stored in the undo table.
     pub(super) unconfirmed: u64,
-    /// The number of rows that the plan leaves out. The last transaction saves them as skipped.
+    /// The number of rows that the plan omits. The last transaction records them as skipped.
     pub(super) left_out: u64,
     /// The ids of the earlier runs whose skipped rows this run retries. Not stored in the undo
     /// table.
@@ -43,8 +43,8 @@ impl UndoProgress {
         self.done == self.total
     }
 
-    /// Returns the end of an error message: `conjunction`, and then how to take the undo back.
-    /// Empty if it cannot be taken back.
+    /// Returns the end of an error message: `conjunction`, followed by how to revert the undo.
+    /// Empty if it cannot be reverted.
     pub(super) fn take_back_text(&self, conjunction: &str) -> String {
         if self.take_back.is_empty() {
             return String::new();

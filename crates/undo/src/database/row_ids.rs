@@ -1,7 +1,8 @@
-//! Remembers where the rows of keyless tables are in TiDB, so that an undo in parts does not search
-//! again for each part.
+//! Caches the row IDs of keyless rows in TiDB, so that a batched undo does not scan the table again
+//! for each part.
 //!
-//! TiDB has the hidden key `_tidb_rowid` for such tables. MySQL and MariaDB do not show theirs.
+//! TiDB exposes the hidden key of such tables as `_tidb_rowid`. MySQL and MariaDB do not expose
+//! theirs.
 
 use std::collections::HashMap;
 
@@ -13,7 +14,8 @@ use super::part_stream::{Purpose, SharedPlan, parts};
 use crate::planning::parts::SplitOptions;
 use crate::sql::guarded_group::GuardedGroup;
 
-/// A table may have far more copies of the rows than the undo deletes.
+/// Bounds the result of the scan, because a table may have far more copies of the rows than the
+/// undo deletes.
 const MAX_EXTRA_COPIES: u64 = 100_000;
 
 /// The hidden keys by table and hash. They are only hints: each statement still compares the row.
@@ -57,7 +59,7 @@ impl RowIds {
         }
     }
 
-    /// Whether the search has found enough copies of each row of `group`.
+    /// Whether the scan found enough copies of each row of `group`.
     pub(super) fn has_all(&self, group: &GuardedGroup) -> bool {
         let Some(prints) = group.fingerprints() else { return false };
         group.changes().iter().enumerate().all(|(index, change)| {
@@ -67,7 +69,7 @@ impl RowIds {
         })
     }
 
-    /// Lets the statements of `prints` read only the rows of `group`, if this knows where they are.
+    /// Restricts the statements of `prints` to the rows of `group`, if their row IDs are known.
     pub(super) fn limit(&self, group: &GuardedGroup, prints: &mut Fingerprints) {
         let changes = group.changes().iter().enumerate();
         let known = changes.filter_map(|(index, change)| {

@@ -1,14 +1,14 @@
-//! Saves the rows of a unit that spans transactions. Whenever the undo stops, each such row is in
-//! its table or here.
+//! Saves copies of the rows of a unit that spans transactions, so that wherever the undo stops,
+//! each such row is either in its own table or in this one.
 //!
-//! | `state` | the entry |
+//! | `state` | meaning |
 //! |---|---|
 //! | `begun` | The unit that starts at this step has changed rows. |
-//! | `removed` | This step has removed a row. The statement inserts it as it was then. |
-//! | `left` | This step could not happen. The statement, if any, writes the wanted values. |
-//! | `deleted` | This step of a rescue was to delete a row. The statement inserts it. It stays. |
-//! | `replaced` | The same for a row that it was to overwrite, because of an inferred mistake. |
-//! | `more0002`, … | The next piece of such a statement, if it is too long for one row. |
+//! | `removed` | This step removed a row. The statement reinserts it as it was at that time. |
+//! | `left` | This step could not be applied. The statement, if any, writes the desired values. |
+//! | `deleted` | A rescue step was to delete a row. The statement inserts it. Kept permanently. |
+//! | `replaced` | The same, for a row to be overwritten because of an inferred mistake. |
+//! | `more0002`, … | A continuation of such a statement, if it is too long for one row. |
 
 use std::ops::Range;
 
@@ -34,7 +34,7 @@ pub(super) const UNDO_ROWS: OwnTable = OwnTable::new(
 )
 .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
 
-/// Servers refuse statements that are too long.
+/// Keeps a statement below the server's size limit.
 const MAX_STATEMENT_BYTES: usize = 256 << 10;
 /// TiDB limits a row to 6 MiB.
 const MAX_ENTRY_BYTES: usize = 4 << 20;
@@ -46,8 +46,8 @@ pub(super) struct SideTable<'a> {
 }
 
 impl SideTable<'_> {
-    /// Call this before the transaction of a piece. It tells `exclusions` what the earlier pieces
-    /// have done, perhaps in an interrupted run.
+    /// Call this before the transaction of a piece. It updates `exclusions` with the outcome of the
+    /// unit's earlier pieces, which may belong to an interrupted run.
     pub(super) async fn prepare(
         &mut self,
         part: &Part,
@@ -72,7 +72,7 @@ impl SideTable<'_> {
         Ok(())
     }
 
-    /// Saves what the open transaction has done with a piece.
+    /// Records the effect of a piece, in the open transaction that applies it.
     pub(super) async fn save(
         &mut self,
         part: &Part,
@@ -102,7 +102,8 @@ impl SideTable<'_> {
         self.insert(&values).await
     }
 
-    /// Saves the rows that the open transaction deletes for good, or overwrites by inference.
+    /// Saves the rows that the open transaction deletes permanently, or overwrites because of an
+    /// inferred mistake.
     pub(super) async fn save_lost_rows(
         &mut self,
         part: &Part,
@@ -134,7 +135,7 @@ impl SideTable<'_> {
         self.insert(&values).await
     }
 
-    /// Adds an entry to `values`, and writes these if they are many.
+    /// Appends an entry to `values`, and flushes them once they reach the statement size limit.
     async fn add_entry(
         &mut self,
         values: &mut String,
@@ -162,7 +163,8 @@ impl SideTable<'_> {
         self.session.execute(&sql).await.map(drop).map_err(failed)
     }
 
-    /// Deletes the entries of the unit with these committed steps, if all its rows came back.
+    /// Deletes the entries of the unit with these committed steps, if all of its rows were
+    /// restored.
     pub(super) async fn clean_up(&mut self, steps: Range<u64>) -> Result<(), Error> {
         if !self.rows("left", &steps).await?.is_empty() {
             return Ok(());
@@ -177,7 +179,7 @@ impl SideTable<'_> {
         Ok(())
     }
 
-    /// Tells the user where to look, if this undo has left a unit in part.
+    /// Returns a note on where to find the saved rows, if this undo restored a unit only partly.
     pub(super) async fn note(&mut self) -> Result<Option<String>, Error> {
         let exists = UNDO_ROWS.exists(self.session).await.map_err(failed)?;
         if !exists || self.rows("begun", &(0..u64::MAX)).await?.is_empty() {
@@ -191,7 +193,7 @@ impl SideTable<'_> {
         )))
     }
 
-    /// The numbers of the rows with such entries.
+    /// Returns the plan row numbers of the entries in `state` within `steps`.
     async fn rows(&mut self, state: &str, steps: &Range<u64>) -> Result<Vec<u64>, Error> {
         let sql = format!("SELECT plan_row {}", self.source(state, steps));
         fetch_numbers(self.session, &sql, ReadMode::Retrying).await
@@ -206,7 +208,7 @@ impl SideTable<'_> {
     }
 }
 
-/// Writes the INSERT of one copy of the row that `removal` deletes or overwrites.
+/// Builds an INSERT for one copy of the row that `removal` deletes or overwrites.
 fn insert_of_removed(removal: &GuardedChange) -> String {
     let mut insert = GuardedChange { copies: 1, guard: Guard::Row, ..removal.clone() };
     insert.wanted = insert.expected.take();

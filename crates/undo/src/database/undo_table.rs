@@ -1,9 +1,10 @@
-//! The undo table, which records each undo in the destination. Every transaction of an undo also
-//! updates the progress in this table. So after a crash or a lost connection, reparo knows exactly
-//! what is done.
+//! The undo table, which records each undo in the database that it modifies. Every transaction of
+//! an undo also updates its progress in this table, so after a crash or a lost connection, reparo
+//! knows exactly what has been committed.
 //!
-//! The pumps receive the binlogs of these transactions, too. Each one begins with the update of the
-//! undo table, which contains the undo's id. That is how `-of-undo` finds all changes of an undo.
+//! The pumps also receive the binlogs of these transactions. Each one begins with the update of the
+//! undo table, which contains the undo's ID and serves as the marker by which `-of-undo` finds all
+//! changes of an undo.
 
 use std::time::Duration;
 
@@ -35,7 +36,7 @@ fn table_error(source: impl Into<binlog_sink::Error>) -> Error {
     UndoError::Table { source: source.into() }.into()
 }
 
-/// An undo that another one takes back, with its progress as last read.
+/// An undo that is being reverted, with its progress as last read.
 #[derive(Debug)]
 pub(super) struct TakenBack {
     pub(super) id: String,
@@ -45,7 +46,8 @@ pub(super) struct TakenBack {
 }
 
 impl TakenBack {
-    /// A finished undo does not tell, because its `skipped` includes rows that it never planned.
+    /// Whether the undo was interrupted and skipped every row up to then. This cannot be determined
+    /// for a finished undo, whose `skipped` includes rows that it never planned.
     pub(super) fn has_only_skipped(&self) -> bool {
         self.is_interrupted && self.skipped >= self.done
     }
@@ -95,8 +97,8 @@ impl UndoTable {
         self.read(&format!("WHERE {HAS_REST} AND {}", equals_selection(selection))).await
     }
 
-    /// Returns the ids of the runs of this selection that `-restart` has given up. If this run
-    /// `restarts`, it will give up the incomplete ones, too.
+    /// Returns the IDs of the runs of this selection that `-restart` has abandoned. If `restarts`
+    /// is true, includes the incomplete runs, which this run is about to abandon.
     pub(super) async fn read_restarted(
         &mut self,
         selection: &str,
@@ -117,15 +119,14 @@ impl UndoTable {
         rows.iter().map(|row| progress_of_row(row).ok_or_else(|| unreadable(row))).collect()
     }
 
-    /// Whether an undo of these changes has changed rows, and is complete, interrupted or taken
-    /// back.
+    /// Whether an undo of these changes has changed rows, and is complete, interrupted or reverted.
     pub(super) async fn has_changed_rows(&mut self, selection: &str) -> Result<bool, Error> {
         if !self.exists().await? {
             return Ok(false);
         }
         let mut condition =
             format!("done_changes > 0 AND NOT ({HAS_REST}) AND {}", equals_selection(selection));
-        // The run that came after a restarted one may do its rest.
+        // A restarted run must not prevent retrying the rows that its successor skipped.
         if !self.read_runs_with_rest(selection).await?.is_empty() {
             condition += " AND state <> 'restarted'";
         }
@@ -163,12 +164,12 @@ impl UndoTable {
     /// - with `may_repeat`, incomplete undos with the same selection;
     /// - the undo in `taken_back`, if it is incomplete.
     ///
-    /// Some servers lack `GET_LOCK`, so two undos may run this concurrently. Each inserts its own
-    /// row before it looks for others, so at least one of them sees the other.
+    /// Some servers do not support `GET_LOCK`, so two undos may run this concurrently. Each inserts
+    /// its own row before it looks for others, so at least one of them sees the other.
     ///
     /// # Errors
     /// [`UndoError::AlreadyRun`] if the same undo has already changed rows and `may_repeat` is
-    /// false. [`UndoError::TakenOver`] if the undo to take back has made progress since.
+    /// false. [`UndoError::TakenOver`] if the undo to revert has made progress since it was read.
     pub(super) async fn save_start(
         &mut self,
         undo: &UndoProgress,
@@ -234,7 +235,7 @@ impl UndoTable {
         self.execute("COMMIT").await.map(drop)
     }
 
-    /// Ends an undo that is taken back, if it is incomplete.
+    /// Marks an undo that is being reverted as abandoned, if it is incomplete.
     ///
     /// # Errors
     /// [`UndoError::TakenOver`] if it has made progress since it was read.

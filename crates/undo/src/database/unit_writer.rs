@@ -1,8 +1,8 @@
-//! Writes the units of a part in an open transaction, each one whole or not at all.
+//! Writes the units of a part in an open transaction, each one atomically.
 //!
-//! TiDB has no savepoints while it writes binlogs. So this locks and checks the rows of a unit
-//! before it changes the first one. If a statement still fails, the unit is excluded, and the
-//! transaction begins again.
+//! Savepoints are not an option, because TiDB does not support them while it writes binlogs.
+//! Instead, the writer locks and checks all rows of a unit before it changes the first one. If a
+//! statement still fails, the unit is excluded and the transaction is retried.
 
 use binlog_task::Error;
 
@@ -19,10 +19,10 @@ pub(super) struct UnitWriter<'a> {
     pub(super) groups: GroupWriter<'a>,
     pub(super) on_conflict: OnConflict,
     pub(super) exclusions: &'a mut Exclusions,
-    /// Gets the rows that this leaves as they are.
+    /// Receives the rows that the writer leaves unchanged.
     pub(super) report: &'a mut UndoReport,
-    /// The transaction has changed rows that are excluded now. It may go on to find more of them,
-    /// but it must not commit.
+    /// The transaction has changed rows that were subsequently excluded. It may continue in order
+    /// to find more such rows, but it must not commit.
     pub(super) must_repeat: bool,
 }
 
@@ -67,7 +67,7 @@ impl UnitWriter<'_> {
 
     async fn lock_units(&mut self, part: &Part) -> Result<(), Error> {
         for group in &part.groups {
-            // A row that returns was checked for its removal.
+            // A reinserted row is checked at its removal step.
             let indexes = part.choose(group, |label| {
                 label.share != StepKind::Return && !self.exclusions.contains(label)
             });
@@ -118,7 +118,7 @@ impl UnitWriter<'_> {
         self.report.add_unchanged(&group.changes()[0].table, phase, written.were_wanted);
         for miss in &written.misses {
             let mut change = group.changes()[miss.index].clone();
-            // Some copies of a keyless row may be deleted.
+            // Some copies of a keyless row may have been deleted.
             if let Obstacle::Changed { found } = miss.obstacle {
                 change.copies -= found;
             }
@@ -126,7 +126,7 @@ impl UnitWriter<'_> {
         }
     }
 
-    /// Rolls back, and names a row that the statement has not found.
+    /// Rolls back, and returns an error that names a row that the statement did not match.
     async fn first_difference(&mut self, group: &GuardedGroup) -> Error {
         // If the connection is lost, the server rolls back.
         let _ = self.groups.session.execute("ROLLBACK").await;

@@ -49,8 +49,8 @@ impl UndoBuilder {
         Self::with(PlanVersion::Units, scope, limits)
     }
 
-    /// Keeps only the net change of each row. That takes less space if rows change often, but knows
-    /// neither columns nor later transactions.
+    /// Keeps only the net change of each row. This takes less space if rows change often, but
+    /// tracks neither individual columns nor later transactions.
     pub fn with_net_changes(scope: UndoScope, limits: MemoryLimits) -> Self {
         Self::with(PlanVersion::TableCopy, scope, limits)
     }
@@ -121,7 +121,8 @@ impl UndoBuilder {
         }
     }
 
-    /// Adds the events of a batch, and reports the tables whose selected changes are in doubt.
+    /// Adds the events of a batch, and reports the suspect tables (`doubts`) whose selected changes
+    /// may be inaccurate.
     pub(crate) fn add_batch(&mut self, events: &[Event], doubts: &[Doubt]) -> Result<(), Error> {
         events.iter().try_for_each(|event| self.add_event(event))?;
         for doubt in doubts {
@@ -188,8 +189,8 @@ impl UndoBuilder {
         Ok(())
     }
 
-    /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does
-    /// not know the tables. They are lost all the same.
+    /// If a range begins with a DROP DATABASE, the reader starts from the schema after it and does
+    /// not know the dropped tables. They must still be reported as lost.
     fn add_unknown_losses(&mut self, ddl: &Ddl) {
         let is_first = self.report.selected_changes == 0 && self.report.ddls.is_empty();
         for change in ddl.changes.iter().filter(|_| is_first) {
@@ -211,7 +212,7 @@ impl UndoBuilder {
     /// If temporary files cannot be read.
     pub fn finish(mut self, through: CommitTs, masks: &Masks) -> Result<UndoPlan, Error> {
         self.report.masks = masks.clone();
-        // If the range has no start, only `-txn` or `-where` tell when the mistake was.
+        // If the range has no start, only `-txn` or `-where` indicates the time of the mistake.
         self.report.restore_before = match (self.selector.range.after, self.report.first_selected) {
             (CommitTs::ZERO, first) => first.filter(|_| !self.selector.change_filter.selects_all()),
             (after, _) => Some(after.ts().next().into()),

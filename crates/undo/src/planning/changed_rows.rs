@@ -1,4 +1,4 @@
-//! Walks through the changed rows, each with its history and the decision about it.
+//! Iterates over the changed rows, each with its history and its planned action.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ pub(super) enum SortedRows {
     Net(NetChanges),
 }
 
-/// What ties the selected changes of a row to the changes of other rows.
+/// A link between the selected changes of a row and the changes of other rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dependency {
     Update(Link),
@@ -29,7 +29,7 @@ pub(super) enum Dependency {
 }
 
 pub(super) struct DecidedRow<'a> {
-    /// Its position among the rows.
+    /// The row's position in iteration order.
     pub(super) number: usize,
     pub(super) versions: &'a TableVersions,
     pub(super) tables: &'a FollowedTables,
@@ -45,7 +45,7 @@ pub(super) struct ChangedRows {
     pub(super) facts: StreamContext,
 }
 
-/// What the stream has told besides the changes themselves.
+/// What the planner learned from the stream, apart from the row changes themselves.
 #[derive(Debug)]
 pub(super) struct StreamContext {
     pub(super) tables: FollowedTables,
@@ -56,7 +56,7 @@ pub(super) struct StreamContext {
 }
 
 impl ChangedRows {
-    /// Calls `each` for every row with a selected change. The order is the same each time.
+    /// Calls `each` for every row with a selected change, in a deterministic order.
     pub(super) fn for_each(
         &mut self,
         mut each: impl FnMut(DecidedRow<'_>) -> Result<(), Error>,
@@ -108,12 +108,12 @@ impl ChangedRows {
     }
 }
 
-/// The row whose changes are arriving.
+/// The row whose changes are currently being accumulated.
 #[derive(Default)]
 struct OpenRow {
     is_selected: bool,
     history: RowHistory,
-    /// The last changes. The next one may still belong to them.
+    /// The latest effect, into which the next change may still be merged.
     effect: Option<Effect>,
     dependencies: Vec<Dependency>,
 }

@@ -1,7 +1,7 @@
-//! Converts old rows of a table to its present columns, through one DDL after the other.
+//! Converts old rows of a table to its current definition by replaying each DDL in turn.
 //!
-//! The first and the last definition alone are not enough. A column gets a new id when a DDL
-//! rewrites its values, and a new column may take the name of a dropped one.
+//! Comparing only the first and the last definition is not enough, because a column gets a new ID
+//! when a DDL rewrites its values, and a new column may reuse the name of a dropped one.
 
 pub(crate) mod partitions;
 pub(crate) mod returned;
@@ -21,19 +21,20 @@ use self::partitions::LostPartitions;
 use self::successors::successors;
 use self::type_change::TypeChange;
 
-/// Something that a DDL has done to the rows.
+/// One effect of a DDL on the table's rows.
 #[derive(Debug)]
 enum Step {
     Type(Box<TypeChange>),
     Columns(Projection),
     Partitions(LostPartitions),
     UnreadableDefault,
-    /// Keeps the value of a column that the next step drops or narrows.
+    /// Saves the value of a column that the next step drops or narrows.
     SetAside(HarmedColumn),
-    /// Gives a column that has returned the value that was set aside. A row that was written in
-    /// between gets none, because its binlog does not tell what came back.
+    /// Restores the saved value of a column whose DROP was undone. A row that was written in
+    /// between gets no value, because its binlog does not show what was restored.
     PutBack(HarmedColumn),
-    /// The same for a column that is wide again. A row that was written in between keeps its value.
+    /// Likewise for a column whose narrowing was undone. A row that was written in between keeps
+    /// its value.
     Widen(HarmedColumn),
 }
 
@@ -46,13 +47,14 @@ struct HarmedColumn {
 
 #[derive(Debug)]
 pub(crate) struct Conversions {
-    /// Whether values that do not fit pass the conversions whole, to be checked when they are
-    /// written. Otherwise they are cut, or their row fails.
+    /// Whether values that do not fit pass through intact, to be checked when they are written.
+    /// Otherwise they are truncated, or the conversion of their row fails.
     keeps_values: bool,
     /// Whether all rows get values for added columns, because these are part of their identity.
     always_fills: bool,
 
-    /// The columns whose values are set aside, as they were before these jobs.
+    /// The columns whose values are saved, each with its DDL job and its definition before that
+    /// job.
     dropped: Vec<(JobId, Column)>,
     narrowed: Vec<(JobId, Column)>,
     present: Arc<Table>,
@@ -61,7 +63,7 @@ pub(crate) struct Conversions {
     steps: Vec<Step>,
     /// With `keeps_values`: the positions of the columns that were added or changed their type.
     pub(crate) altered_columns: Vec<usize>,
-    /// What a user should know about these changes.
+    /// Notes for the user about these schema changes.
     pub(crate) notes: Vec<String>,
 }
 
@@ -88,7 +90,8 @@ impl Conversions {
         }
     }
 
-    /// Converts rows that may be written. The caller must check their `altered_columns`.
+    /// Creates conversions for rows that may be written back. The caller must check their
+    /// `altered_columns`.
     pub(crate) fn for_undo(first: &Arc<Table>) -> Self {
         let always_fills = first.key_columns().is_none();
         Conversions { keeps_values: true, always_fills, ..Conversions::new(first) }
@@ -99,7 +102,7 @@ impl Conversions {
         !self.earlier.is_empty()
     }
 
-    /// Makes `table` the present definition. `ddl` has made it.
+    /// Makes `table` the current definition. `ddl` is the DDL that produced it.
     pub(crate) fn add(&mut self, table: &Arc<Table>, ddl: Option<&Ddl>) {
         if Arc::ptr_eq(&self.present, table) {
             return;
@@ -129,7 +132,8 @@ impl Conversions {
         }
     }
 
-    /// Adds the steps that give the columns of `old` their present types, and sets these types.
+    /// Adds the steps that convert the columns of `old` to their current types, and updates the
+    /// types in `old`.
     fn add_type_changes(&mut self, old: &mut Table, ddl: Option<&Ddl>) {
         let present = Arc::clone(&self.present);
         let mut is_altered = vec![true; self.present.columns.len()];
@@ -222,19 +226,19 @@ impl Conversions {
         }
     }
 
-    /// Makes `table` the present definition. It has the same columns, but perhaps with other ids.
+    /// Makes `table` the current definition. It has the same columns, possibly with different IDs.
     pub(crate) fn add_equal(&mut self, table: &Arc<Table>) {
         let old = std::mem::replace(&mut self.present, Arc::clone(table));
         self.earlier.push((old, self.steps.len()));
     }
 
-    /// Adds the partitions that the table lost when it got its present definition.
+    /// Adds the partitions that were removed by the DDL that produced the current definition.
     pub(crate) fn add_lost_partitions(&mut self, lost: LostPartitions) {
         self.steps.push(Step::Partitions(lost));
     }
 
-    /// Converts a row of the definition `table`. If it `exists` in the table now, it gets the
-    /// values that the DDLs gave to existing rows.
+    /// Converts a row from the definition `table` to the current one. If the row `exists` in the
+    /// table now, it receives the values that the DDLs assigned to existing rows.
     pub(crate) fn convert<'a>(
         &self,
         table: &Arc<Table>,

@@ -1,8 +1,8 @@
-//! Finds the transactions that `-with-dependents` takes back.
+//! Finds the dependent transactions that `-with-dependents` also undoes, by taint tracking.
 //!
-//! A value is *tainted* once a selected change has written it. A transaction that changes a tainted
-//! value is a dependent, and all that it writes is tainted, too. Binlogs do not show what a
-//! transaction has only read.
+//! A value is *tainted* once a selected change has written it. A transaction that modifies a
+//! tainted value is a dependent, and everything it writes becomes tainted as well. Read
+//! dependencies are not detected, because binlogs do not record reads.
 
 mod net_effects;
 #[cfg(test)]
@@ -26,27 +26,28 @@ use super::history::{Role, changed_columns};
 use super::selector::{Selector, is_users, record_of};
 use super::tables::row_keys::RowKeys;
 
-/// The transaction whose chunks are arriving.
+/// The transaction whose chunks are currently being read.
 #[derive(Debug, Default)]
 struct OpenTransaction {
     record: RecordId,
     selected: Values,
-    /// Its other changes. They are incomplete if they exceed the memory.
+    /// Its unselected changes, which are incomplete if they exceed the memory limit.
     others: Values,
     is_dependent: bool,
 }
 
-/// The changes of the open transaction by their roles, until their net effects are known.
+/// The changes of the open transaction, grouped by role and buffered until their net effects are
+/// known.
 #[derive(Debug, Default)]
 struct PendingChanges {
     selected: NetEffects,
     earlier_run: NetEffects,
     others: NetEffects,
-    /// `others` exceeded the memory, so only its tainted rows are complete.
+    /// `others` exceeded the memory limit, so only its tainted rows are complete.
     is_incomplete: bool,
 }
 
-/// The first id of each column that has got a new one.
+/// The original ID of each column that has since been assigned a new one.
 #[derive(Debug, Default)]
 struct FirstIds(HashMap<(TableId, i64), i64>);
 
@@ -86,8 +87,8 @@ pub(crate) struct DependentSearch {
 }
 
 impl DependentSearch {
-    /// Searches as released versions do, whose interrupted undos must resume with the same plan.
-    /// Without `by_column`, all values of a row count as one.
+    /// Creates a search that behaves like earlier releases, so that their interrupted undos resume
+    /// with the same plan. Without `by_column`, all values of a row count as one.
     pub(crate) fn new(selector: Selector, by_column: bool, max_bytes: usize) -> Self {
         DependentSearch {
             selector,
@@ -110,7 +111,7 @@ impl DependentSearch {
         DependentSearch { counts_net_effects: true, ..Self::new(selector, by_column, max_bytes) }
     }
 
-    /// Compares texts by their bytes. Call this before the first event.
+    /// Compares strings bytewise. Call this before the first event.
     pub(crate) fn ignore_collations(&mut self) {
         self.keys.ignores_collations = true;
     }

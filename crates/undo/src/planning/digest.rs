@@ -1,5 +1,5 @@
-//! Identifies the steps of an undo and their order. An interrupted undo resumes only if its digest
-//! is the same.
+//! A hash of an undo's steps and their order. An interrupted undo resumes only if the digest of its
+//! recomputed plan matches the stored one.
 //!
 //! | version | text | order of the rows |
 //! |---|---|---|
@@ -7,7 +7,7 @@
 //! | 2 | `2:` and 62 digits | by table and key |
 //! | 3 | `3:` and 62 digits | by unit, table and key |
 //!
-//! A new undo has version 3. An interrupted one keeps its version.
+//! A new undo uses version 3. An interrupted one keeps its version.
 
 use binlog_changes::codec::put_row;
 use sha2::{Digest as _, Sha256};
@@ -19,7 +19,7 @@ use crate::sql::guarded_change::{GuardedChange, digest_v1_text};
 /// The length of the column that stores a digest.
 const LENGTH: usize = 64;
 
-/// The planner that has made a digest.
+/// Returns the planner version that produced a digest.
 pub(crate) fn planner_of(digest: &str) -> PlanVersion {
     match digest.split_once(':') {
         None => PlanVersion::NetChanges,

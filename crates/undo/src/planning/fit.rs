@@ -1,4 +1,4 @@
-//! Knows which values a column can hold, and checks a change against the present columns.
+//! The value ranges of column types, and validation of a change against the current columns.
 
 #[cfg(test)]
 mod tests;
@@ -15,15 +15,15 @@ use crate::sql::guarded_change::GuardedChange;
 
 /// No JSON value has this type code.
 const PLACEHOLDER_CODE: u8 = 0;
-/// MySQL's flag of a column that an INSERT must name. DROP DEFAULT sets it.
+/// MySQL's flag for a column that an INSERT must specify. DROP DEFAULT sets it.
 const NO_DEFAULT_FLAG: u64 = 1 << 12;
 /// The seconds since 1970 that a TIMESTAMP can hold.
 const TIMESTAMP_SECONDS: RangeInclusive<i64> = 1..=i32::MAX as i64;
 /// The largest TIME is 838:59:59.
 const MAX_TIME_NANOS: u64 = (839 * 3600 - 1) * 1_000_000_000;
 
-/// Checks the values that `change` writes to the columns at the positions `altered`. Gives an
-/// inserted row the values for which its table has no default.
+/// Checks the values that `change` writes to the columns at the positions `altered`. For an
+/// inserted row, fills in the columns that have no default.
 pub fn fit_columns(change: &mut GuardedChange, altered: &[usize]) -> Result<(), String> {
     let GuardedChange { table, expected, wanted, .. } = change;
     for &offset in altered {
@@ -49,7 +49,7 @@ pub fn fit_columns(change: &mut GuardedChange, altered: &[usize]) -> Result<(), 
     Ok(())
 }
 
-/// The value that ADD COLUMN gave to existing rows, if an INSERT cannot leave the column out.
+/// The value that ADD COLUMN assigned to existing rows, if an INSERT cannot omit the column.
 fn implicit_default(column: &Column) -> Option<Value> {
     let has_default = column.default.is_some() || column.ty.flag & flag::AUTO_INCREMENT != 0;
     let needs_value = column.ty.flag & (flag::NOT_NULL | NO_DEFAULT_FLAG) != 0;
@@ -57,8 +57,8 @@ fn implicit_default(column: &Column) -> Option<Value> {
     (needs_value && !has_default).then(value)
 }
 
-/// Stands for a value that its column's type can no longer express. It equals only the placeholder
-/// of the same value, and fits no column.
+/// Returns a placeholder for a value that its column's type can no longer represent. It equals only
+/// the placeholder of the same value, and fits no column.
 pub(super) fn placeholder(value: &Value) -> Value {
     let mut body = Vec::new();
     put_value(&mut body, value);
@@ -88,7 +88,7 @@ pub(super) fn fits(value: &Value, ty: &ColumnType) -> bool {
         }
         Value::Duration { nanos, .. } => nanos.unsigned_abs() <= MAX_TIME_NANOS,
         Value::Json(_) => !is_placeholder(value),
-        // The conversion to these types has checked the value.
+        // The conversion to these types has already validated the value.
         Value::Time { .. } | Value::Year(_) | Value::Bit(_) | Value::Enum(_) | Value::Set(_) => {
             true
         }
@@ -118,7 +118,7 @@ pub(super) fn clamp(value: Value, ty: &ColumnType) -> Value {
     }
 }
 
-/// The number in a signed or an unsigned integer.
+/// Returns the numeric value of a signed or unsigned integer.
 pub fn integer_of(value: &Value) -> Option<i128> {
     match value {
         Value::Int(number) => Some((*number).into()),
@@ -127,7 +127,7 @@ pub fn integer_of(value: &Value) -> Option<i128> {
     }
 }
 
-/// Whether a character set has all characters of a value.
+/// Whether a character set can represent every character of a value.
 pub(super) fn is_in_charset(value: &Value, charset: &str) -> bool {
     let Value::Text(bytes) = value else { return true };
     let Ok(text) = str::from_utf8(bytes) else { return charset == "latin1" };
@@ -135,7 +135,7 @@ pub(super) fn is_in_charset(value: &Value, charset: &str) -> bool {
         "ascii" => return text.is_ascii(),
         "utf8" | "utf8mb3" => return text.chars().all(|character| character.len_utf8() <= 3),
         "latin1" => encoding_rs::WINDOWS_1252,
-        // Only the web's GBK has the euro sign.
+        // Only the web's variant of GBK has the euro sign.
         "gbk" if text.contains('€') => return false,
         "gbk" => encoding_rs::GBK,
         _ => return true,
@@ -172,7 +172,7 @@ fn largest_decimal(ty: &ColumnType) -> Option<String> {
     Some(if scale == 0 { whole } else { format!("{whole}.{}", "9".repeat(scale)) })
 }
 
-/// The limit of a DECIMAL column beyond which a number lies. `None`: it fits.
+/// Returns the limit of a DECIMAL column that a number exceeds, or `None` if the number fits.
 fn exceeded_decimal_limit(text: &str, ty: &ColumnType) -> Option<String> {
     let sign = if text.starts_with('-') { "-" } else { "" };
     if ty.is_unsigned() && !sign.is_empty() {

@@ -1,4 +1,5 @@
-//! Puts changes that somebody else has decided on into units, and into their order.
+//! Builds a plan from row changes that were computed elsewhere, by grouping them into units and
+//! ordering them.
 
 use binlog_changes::MemoryLimits;
 use binlog_task::request::undo_options::UndoOptions;
@@ -19,35 +20,35 @@ use crate::sql::guarded_change::{GuardedChange, Phase};
 pub struct GivenChange<'a> {
     /// What to write.
     pub change: GuardedChange,
-    /// Ties it to the changes of other rows.
+    /// Links to the changes of other rows in the same unit.
     pub links: &'a [Link],
-    /// It reverts a transaction that the user has not selected, so the present row is saved.
+    /// The change reverts a transaction that the user did not select, so the current row is saved.
     pub is_inferred: bool,
 }
 
-/// Takes the change of a row.
+/// A callback that receives each row change.
 pub type EachChange<'a> = dyn FnMut(GivenChange<'_>) -> Result<(), Error> + 'a;
 
 /// Describes changes that do not come from the undo's own planner.
 #[derive(Clone, Copy, Debug)]
 pub struct GivenChanges<'a> {
-    /// They expect the rows as of this moment.
+    /// The commit_ts as of which the expected rows were determined.
     pub seen_through: CommitTs,
     /// Whether any of them may have a link or a unique value.
     pub may_have_units: bool,
     /// The cluster ignores the collations of its columns.
     pub compares_bytes: bool,
-    /// The rate and the time zone for writing them.
+    /// The rate limit and the time zone for writing them.
     pub options: UndoOptions,
-    /// Memory for each sort.
+    /// The memory limit for each sort.
     pub memory: &'a MemoryLimits,
 }
 
 impl GivenChanges<'_> {
-    /// `list` must give the same changes each time, at most one for each row.
+    /// Builds the plan. `list` must yield the same changes on every call, and at most one per row.
     ///
     /// # Errors
-    /// The errors of `list`, and if temporary files fail.
+    /// Any error from `list`, or an I/O error on a temporary file.
     pub fn plan(
         self,
         context: &Context,

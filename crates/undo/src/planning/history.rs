@@ -1,4 +1,4 @@
-//! What happened to a row, and to each of its columns, from its first selected change on.
+//! The history of a row and of each of its columns, starting at its first selected change.
 
 use binlog_catalog::{Column, Row, Table, Value};
 use binlog_changes::{HistoryEntry, Image, NetChange, TableVersions};
@@ -10,12 +10,12 @@ use super::tables::FollowedTables;
 use crate::report::MAX_LINES;
 use crate::sql::guarded_change::Guard;
 
-/// What a change is to the undo.
+/// The role of a change in the undo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// The undo takes it back.
+    /// The change is to be undone.
     Selected,
-    /// An earlier run of the same undo has made it.
+    /// The change was made by an earlier run of the same undo.
     EarlierRun,
     Other,
 }
@@ -28,11 +28,11 @@ pub(super) struct Effect {
     pub(super) table: TableId,
     has_key: bool,
     before: Option<Image>,
-    /// Without a key, this is the row whose copies are counted.
+    /// In a keyless table, this is the row whose copies are counted.
     after: Option<Image>,
     added_copies: i64,
     changes: u64,
-    /// Somebody else has removed the row by an update, so it lives on as another one.
+    /// An unselected update removed the row, which survives under a different identity.
     moves_away: bool,
 }
 
@@ -72,7 +72,7 @@ impl Effect {
     }
 }
 
-/// The first transactions that changed something again: one more than a report shows.
+/// The first later transactions that modified a row or column, up to one more than a report shows.
 #[derive(Debug, Default)]
 pub(crate) struct LaterTransactions(pub(super) Vec<RecordId>);
 
@@ -87,7 +87,7 @@ impl LaterTransactions {
 /// A column that a selected update has changed.
 #[derive(Debug)]
 pub(crate) struct ColumnHistory {
-    /// Its position in the present table.
+    /// Its position in the current table definition.
     pub(crate) offset: usize,
     /// Its value before the first such update.
     pub(crate) before: Value,
@@ -98,15 +98,16 @@ pub(crate) struct ColumnHistory {
 #[derive(Debug, Default)]
 pub(crate) struct RowHistory {
     pub(crate) net: NetChange,
-    /// Ordered by position. `None`: the row has no columns to follow, for example because it was
-    /// inserted or deleted.
+    /// Ordered by position. `None` if the row cannot be tracked by column, for example because it
+    /// was inserted or deleted.
     pub(crate) columns: Option<Vec<ColumnHistory>>,
     pub(crate) later: LaterTransactions,
     /// The row that the first selected change has inserted, if its key has later changes.
     pub(super) inserted: Option<Image>,
-    /// The row as it was when somebody else's update first made another row of it.
+    /// The row's image when an unselected update first changed its identity.
     pub(super) moved: Option<Image>,
-    /// The row as an earlier run has removed it, to insert it again. That run did not get so far.
+    /// The row's image when an earlier run deleted it in order to reinsert it, if that run stopped
+    /// before the insert.
     pub(super) removed: Option<Image>,
 
     /// A selected change of the row is, or may be, one half of an update.
@@ -114,7 +115,7 @@ pub(crate) struct RowHistory {
 }
 
 impl RowHistory {
-    /// Adds what happened next.
+    /// Appends the next effect.
     pub(super) fn add(
         &mut self,
         versions: &TableVersions,
@@ -134,7 +135,7 @@ impl RowHistory {
                 !rules.options.with_dependents
             };
             if came_back {
-                // Whatever happens to the row from now on is no business of this undo.
+                // The row has been restored, so its later changes are irrelevant to this undo.
                 *self = RowHistory::default();
                 return;
             }
@@ -155,7 +156,7 @@ impl RowHistory {
         if effect.has_key && self.net.before.is_none() && self.inserted.is_none() {
             self.inserted = self.net.after.take();
         }
-        // Otherwise, the change of an earlier run cancels the changes that it took back.
+        // Otherwise, the change of an earlier run cancels the changes that it undid.
         let is_selected = effect.role != Role::Other;
         if !is_selected {
             self.later.add(effect.record);
@@ -165,7 +166,7 @@ impl RowHistory {
             .and_then(|columns| follow_columns(columns, versions, tables, &effect, is_selected));
 
         let Effect { record, before, after, added_copies, changes, .. } = effect;
-        // A later copy of a keyless row would hide that a DDL has taken the selected one.
+        // A later copy of a keyless row would hide that a DDL removed the selected one.
         let keeps_image = !effect.has_key && !is_first && rules.has_units();
         let after = if keeps_image { self.net.after.take() } else { after };
         let mut net = NetChange::new(before, after, added_copies, record.commit_ts, is_selected);
@@ -173,7 +174,7 @@ impl RowHistory {
         self.net.append(net);
     }
 
-    /// Whether others have since written what a change with this guard sets.
+    /// Whether other transactions have since written the values that a change with this guard sets.
     pub(super) fn has_later_values(&self, guard: Guard) -> bool {
         match &self.columns {
             Some(columns) if guard == Guard::Columns => {
@@ -183,7 +184,7 @@ impl RowHistory {
         }
     }
 
-    /// Whether `image` has the wanted values, as a whole or by column.
+    /// Whether `image` has the desired values, either in the whole row or in the tracked columns.
     fn is_wanted(
         &self,
         versions: &TableVersions,
@@ -241,7 +242,7 @@ fn follow_columns(
     Some(columns)
 }
 
-/// The columns that an update changes, with their positions. Generated ones do not count.
+/// The columns that an update changes, with their positions, excluding generated columns.
 pub(crate) fn changed_columns<'a>(
     table: &'a Table,
     before: &'a Row,

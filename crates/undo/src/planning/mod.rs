@@ -1,14 +1,19 @@
-//! Plans an undo by the rules in `docs/design/undo.md`. Nothing here uses a database.
+//! Plans an undo according to the rules in `docs/design/undo.md`, without accessing a database.
 //!
-//! 1. `builder` reads the stream. `selector` and `dependents` choose the changes, `split_updates`
-//!    notes which of them belong together, and `tables` follows later DDL. `wanted_rows` tells
-//!    the reader which later changes matter.
-//! 2. `changed_rows` sorts the changes by row. `history` sums each row up, and `rows` decides.
-//! 3. `units` ties the rows together, and leaves the units that cannot be undone whole.
-//! 4. `plan` puts the steps of the others into a `schedule`, and `parts` cuts that for the writers.
+//! The changes may not fit in memory, so they are sorted externally. The plan is deterministic,
+//! which lets an interrupted undo recompute it and resume.
 //!
-//! `released` replaces step 3 for an undo that an earlier release has begun. `given_changes`
-//! replaces the first two for a rescue.
+//! 1. `builder` consumes the stream. `selector` and `dependents` select the changes,
+//!    `split_updates` records which of them belong together, and `tables` tracks later DDLs.
+//!    `wanted_rows` tells the reader which later changes are needed.
+//! 2. `changed_rows` sorts the changes by row. `history` summarizes each row, and `rows` chooses
+//!    its action.
+//! 3. `units` groups dependent rows, and skips the units that cannot be undone completely.
+//! 4. `plan` puts the steps of the remaining units into a `schedule`, which `parts` splits for the
+//!    writers.
+//!
+//! `released` replaces step 3 for an undo that was started by an earlier release. `given_changes`
+//! replaces the first two steps for a rescue.
 
 pub(super) mod builder;
 mod changed_rows;

@@ -12,7 +12,7 @@ use binlog_types::RecordId;
 
 #[derive(Debug)]
 pub(crate) struct NamedTransactions {
-    /// What each value has selected.
+    /// The records that each value matched.
     names: BTreeMap<TransactionId, Vec<RecordId>>,
     last: Option<RecordId>,
 }
@@ -42,7 +42,7 @@ impl NamedTransactions {
         self.names.is_empty()
     }
 
-    /// Returns a value that has selected nothing.
+    /// Returns a value that matched no transaction.
     pub(crate) fn first_unseen(&self) -> Option<TransactionId> {
         self.names.iter().find(|(_, selected)| selected.is_empty()).map(|(id, _)| *id)
     }

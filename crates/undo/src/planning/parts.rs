@@ -1,4 +1,4 @@
-//! Cuts a schedule into parts that fit into memory, and the parts into statements. With `-batch`,
+//! Splits a schedule into parts that fit in memory, and each part into statements. With `-batch`,
 //! each part is a transaction.
 
 use std::ops::Range;
@@ -14,15 +14,15 @@ use crate::sql::write_zone::WriteZone;
 
 /// A part ends when its rows take this much memory, even if it has fewer than `-batch` allows.
 const MAX_PART_BYTES: usize = 8 << 20;
-/// The two rows of a changed key stay together, whatever the limits.
+/// The two rows of a key update stay in one part, regardless of the limits.
 const MAX_INSEPARABLE_ROWS: u64 = 2;
 
-/// How to cut.
+/// How to split a schedule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SplitOptions {
     /// `None`: the statements are for a script.
     pub(crate) server: Option<DbKind>,
-    /// Leave out so many steps.
+    /// The number of completed steps to skip.
     pub(crate) done: u64,
     pub(crate) max_rows: u64,
 }
@@ -32,7 +32,7 @@ pub(crate) enum Content {
     /// Each row is a unit.
     SingleRows,
     WholeUnits,
-    /// Some steps of a unit that is too large for a part.
+    /// A slice of a unit that is too large for one part.
     Piece(Piece),
 }
 
@@ -44,14 +44,14 @@ pub(crate) struct Piece {
     pub(crate) is_last: bool,
 }
 
-/// Some consecutive steps of one stage.
+/// A run of consecutive steps from one stage.
 #[derive(Debug)]
 pub(crate) struct Part {
     pub(crate) content: Content,
     /// Their positions in the schedule.
     pub(crate) steps: Range<u64>,
     pub(crate) groups: Vec<GuardedGroup>,
-    /// By [`GuardedGroup::positions`].
+    /// Indexed by [`GuardedGroup::positions`].
     pub(crate) labels: Vec<Label>,
 }
 
@@ -114,7 +114,7 @@ impl Steps {
 #[derive(Clone, Copy)]
 struct OpenUnit {
     first: Label,
-    /// Some of its steps are sent, or done.
+    /// Some of its steps have already been sent or completed.
     is_in_pieces: bool,
 }
 
@@ -160,7 +160,7 @@ impl PartSplitter<'_> {
         let is_in_pieces = self.unit.is_some_and(|unit| unit.is_in_pieces);
         let is_counted = step.label.share == StepKind::Return && !is_in_pieces;
         let rows = if is_counted { 0 } else { step.change.copies };
-        // Earlier releases cannot resume inside a unit. They have refused large ones.
+        // Earlier releases cannot resume inside a unit. They rejected large units instead.
         let may_split = self.planner == PlanVersion::Units
             && self.unit_steps.rows + rows > MAX_INSEPARABLE_ROWS;
         if may_split && self.is_full(&self.unit_steps, rows) {

@@ -35,7 +35,7 @@ pub struct UndoPlan {
     pub(crate) digest: String,
 }
 
-/// What an undo has to do with tables without a key.
+/// The plan's effect on keyless tables.
 #[derive(Debug, Default)]
 pub(crate) struct KeylessRows {
     /// The keyless tables with selected changes.
@@ -209,9 +209,9 @@ impl UndoPlan {
         self.size.warning()
     }
 
-    /// Calls `each` for every change of a row, without regard to units. That suits a table that
-    /// nobody else writes. The deletes come first, then the updates, then the inserts. A row whose
-    /// unique value changes is deleted and inserted again.
+    /// Calls `each` for every row change, ignoring units, which is suitable for a table without
+    /// concurrent writers. Deletes come first, then updates, then inserts. A row whose unique value
+    /// changes is deleted and reinserted.
     #[doc(hidden)]
     pub fn for_each_change(
         &mut self,
@@ -267,7 +267,7 @@ impl KeylessRows {
     }
 }
 
-/// Returns the change that an action makes. Adds any other action to the report.
+/// Returns the change to apply for an action. If there is none, records the action in the report.
 fn change_to_make(action: Action, report: &mut UndoReport) -> Option<GuardedChange> {
     match action {
         Action::Undo(change) => return Some(change),

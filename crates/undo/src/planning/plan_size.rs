@@ -7,7 +7,7 @@ use crate::sql::guarded_change::{GuardedChange, Phase};
 
 /// Warn above this many changes in one transaction.
 const LARGE_CHANGES: u64 = 1_000_000;
-/// Warn above this many bytes in one transaction. By default, TiDB before version 6.5 refuses more.
+/// Warn above this many bytes in one transaction, which is TiDB's default limit before version 6.5.
 const LARGE_BYTES: u64 = 100 << 20;
 
 /// The number and the total size of an undo's row changes.

@@ -1,7 +1,8 @@
-//! Orders the rows as the releases without units did, so that their interrupted undos resume.
+//! Reproduces the row order of the releases that predate units, so that their interrupted undos can
+//! resume.
 //!
-//! They tie only the updates that need a unique value which another update frees. All of these are
-//! one unit.
+//! Those releases link only the updates that need a unique value that another update frees. All
+//! such updates form a single unit.
 
 use std::collections::HashSet;
 

@@ -19,14 +19,15 @@ use crate::sql::guarded_change::{Guard, GuardedChange};
 
 #[derive(Debug)]
 pub(super) enum Action {
-    /// The row has its wanted values.
+    /// The row already has its desired values.
     Keep,
-    /// It has them because somebody else has inserted or deleted it.
+    /// The row has its desired values because another client inserted or deleted it.
     SettledByOthers,
-    /// It is gone, as wanted, but only because somebody else's update has made another row of it.
+    /// The row is absent, as desired, but only because another client's update changed its
+    /// identity.
     MovedByOthers,
     Undo(GuardedChange),
-    /// The row changed again later, so it stays as it is.
+    /// The row was modified again later, so it is left unchanged.
     Conflict {
         conflict: Conflict,
         change: GuardedChange,
@@ -44,7 +45,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// The change that the row needs, even if it cannot happen.
+    /// The change that the row needs, even if it cannot be applied.
     pub(super) fn change(&self) -> Option<&GuardedChange> {
         match self {
             Action::Keep | Action::SettledByOthers | Action::MovedByOthers => None,
@@ -77,7 +78,7 @@ pub(super) fn action(
     action.unwrap_or_else(|reason| Action::Impossible { reason, copies, change: None })
 }
 
-/// The action for a row with a key that has its wanted values.
+/// The action for a keyed row that already has its desired values.
 fn keep(net: &NetChange) -> Action {
     if net.later_unselected.copies == 0 { Action::Keep } else { Action::SettledByOthers }
 }
@@ -85,7 +86,7 @@ fn keep(net: &NetChange) -> Action {
 struct ChangedRow<'a> {
     versions: &'a TableVersions,
     tables: &'a FollowedTables,
-    /// The present definition.
+    /// The table's current definition.
     table: &'a TableRef,
     /// Any image of the row.
     image: &'a Image,
@@ -104,7 +105,7 @@ impl ChangedRow<'_> {
         let later_copies = self.history.net.later_unselected.copies;
         let surplus = added_copies + later_copies;
         // Copies are indistinguishable. Later deletes may have removed the very copies that the
-        // undo would delete, and later inserts may have brought the deleted ones back.
+        // undo would delete, and later inserts may have restored the deleted ones.
         let is_conflict = added_copies.signum() * later_copies.signum() < 0;
 
         if is_conflict && added_copies > 0 && self.history.moved.is_some() {
@@ -132,7 +133,7 @@ impl ChangedRow<'_> {
         if is_conflict && added_copies > 0 && self.rules.has_units() {
             change.copies = surplus.max(0).unsigned_abs();
         }
-        // The earlier run has changed this row, and the table would accept the change again.
+        // The earlier run already changed this row, and a keyless table would accept a repeat.
         let is_done = change.copies == 0 || self.rules.has_unseen_run;
         Ok(if is_done { Action::Keep } else { self.undo(change) })
     }
@@ -145,7 +146,7 @@ impl ChangedRow<'_> {
             return Ok(self.moved_row_action(change, true));
         }
         if self.rules.has_units() {
-            // Fail if a DDL has removed the inserted row: the present one is then another row.
+            // Fail if a DDL removed the inserted row, because the current row is then another one.
             self.convert(&self.history.inserted, false)?;
         }
         if let Some(removed) = self.convert(&self.history.removed, true)? {
@@ -207,7 +208,7 @@ impl ChangedRow<'_> {
         )
     }
 
-    /// Converts an image to the present columns of its table.
+    /// Converts an image to the current definition of its table.
     fn convert(&self, image: &Option<Image>, exists: bool) -> Result<Option<Row>, String> {
         image
             .as_ref()
@@ -215,17 +216,17 @@ impl ChangedRow<'_> {
             .transpose()
     }
 
-    /// The action for an inserted row that somebody else's update has made another row of.
+    /// The action for an inserted row whose identity was later changed by an unselected update.
     fn moved_row_action(&self, change: GuardedChange, is_gone: bool) -> Action {
-        // The other half tells whether that update has brought the old row back.
+        // The other half of the selected update shows whether the old row was restored.
         if is_gone && self.history.is_half {
             return Action::MovedByOthers;
         }
         self.conflict(change, MOVED, self.history.later.0.clone(), false)
     }
 
-    /// The action for a row that an earlier run has removed, but not inserted again. That run has
-    /// decided about the later changes, so they are no conflict.
+    /// The action for a row that an earlier run deleted but did not reinsert. That run already
+    /// accounted for the later changes, so they are not a conflict.
     fn finish_return(&self, removed: &Row, before: Option<Row>) -> Action {
         let mut row = removed.clone();
         let resets_row = self.rules.overwrite_conflicts && !self.rules.options.by_column;
@@ -245,9 +246,9 @@ impl ChangedRow<'_> {
         self.undo(self.change(None, Some(row), Guard::Row))
     }
 
-    /// Corrects the generated values of a row that gets only some of its columns back.
+    /// Recomputes the generated values of a row of which only some columns are restored.
     fn refresh_generated(&self, wanted: &mut Row, present: &Row) {
-        // The digests of earlier releases have the present values.
+        // The digests of earlier releases include the current values.
         if !self.rules.has_units() || zoned_columns(&self.table.table).next().is_none() {
             return;
         }
@@ -258,14 +259,14 @@ impl ChangedRow<'_> {
         refresh_zoned_values(&self.table.table, wanted, &images);
     }
 
-    /// By column, a later change stays, and so does the time at which it happened.
+    /// An undo by column keeps later changes, and therefore also their ON UPDATE timestamp.
     fn keeps_time(&self, offset: usize) -> bool {
         self.table.table.columns.get(offset).is_some_and(Column::updates_itself)
             && self.history.net.later_unselected.count > 0
     }
 
-    /// Returns a row with the wanted values of the columns that were added after the mistake. They
-    /// keep their present values, unless these come from a selected change or from another row.
+    /// Returns a row with the desired values of the columns that were added after the mistake. They
+    /// keep their current values, unless these come from a selected change or another row.
     fn newer_columns(&self, present: &Row) -> Result<Row, String> {
         let RowHistory { net, columns, .. } = self.history;
         let is_reset = net.later_unselected.count == 0 || self.rules.overwrite_conflicts;
@@ -366,8 +367,8 @@ impl ChangedRow<'_> {
     }
 }
 
-/// TiDB would skip an update that changes only the types inside JSON, and a read would then find
-/// the row equal to the wanted one.
+/// Rejects an update that changes only the types inside a JSON value. TiDB would ignore it, and a
+/// read-back would still find the row equal to the desired one.
 fn check_takes_effect(change: &GuardedChange) -> Result<(), String> {
     let TableRef { schema, table } = &change.table;
     if let (Some(expected), Some(wanted)) = (&change.expected, &change.wanted)
@@ -397,7 +398,7 @@ pub(crate) fn halves(change: GuardedChange) -> [GuardedChange; 2] {
     [half(expected, None), half(None, wanted)]
 }
 
-/// About how much memory the rows of a change take, with all their copies.
+/// The approximate memory size of the rows of a change, including all copies.
 pub(crate) fn change_size(change: &GuardedChange) -> usize {
     change.expected.iter().chain(&change.wanted).map(row_size).sum::<usize>()
         * change.copies as usize
@@ -409,9 +410,9 @@ pub(super) fn can_reinsert(change: &GuardedChange) -> bool {
     rows.is_some_and(|(expected, wanted)| changes_unique_key(&change.table.table, expected, wanted))
 }
 
-/// Whether a unique value other than the primary key differs between two images of a row. False if
-/// some values of `expected` are not known, because then the row cannot be deleted and inserted
-/// again.
+/// Whether a unique value other than the primary key differs between two images of a row. Returns
+/// false if some values of `expected` are unknown, because the row then cannot be deleted and
+/// reinserted.
 pub fn changes_unique_key(table: &Table, expected: &Row, wanted: &Row) -> bool {
     let is_known = |(column, definition): (usize, &Column)| {
         !definition.is_writable() || expected.get(column).is_some_and(Option::is_some)

@@ -1,18 +1,18 @@
-//! What decides about a row, besides its history.
+//! The options that, together with a row's history, determine its action.
 
 use binlog_task::request::undo_options::UndoOptions;
 
-/// The ways to plan. An interrupted undo knows only how many of its steps are done. So it must
-/// resume with the planner that began it.
+/// The versions of the planner. An interrupted undo stores only the number of completed steps, so
+/// it must resume with the planner that started it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum PlanVersion {
-    /// For the copy of a table, which has no conflicts and needs no schedule.
+    /// For a table copy, which has no conflicts and needs no schedule.
     TableCopy,
     /// Version 1 of the digest. It keeps only the net change of each row.
     NetChanges,
-    /// Version 2 of the digest. It decides about each row alone.
+    /// Version 2 of the digest. It plans each row independently.
     Rows,
-    /// Version 3 of the digest, for each new undo.
+    /// Version 3 of the digest, used by all new undos.
     #[default]
     Units,
 }
@@ -27,7 +27,8 @@ pub(crate) struct Rules {
     /// This undo has run before, and the binlogs do not show all that it did.
     pub(crate) has_unseen_run: bool,
 
-    /// No database tells whether a unique value is free, so the binlogs must.
+    /// There is no database to check whether a unique value is free, so the binlogs are used
+    /// instead.
     pub(crate) checks_unique_values: bool,
 }
 

@@ -16,21 +16,21 @@ use super::rules::PlanVersion;
 use crate::sql::guarded_change::{Guard, GuardedChange, Phase};
 use crate::sql::write_zone::WriteZone;
 
-/// The stages of an undo, in their order. Units do not depend on each other, so the order only
-/// matters for unique values that reparo cannot compute.
+/// The stages of an undo, in execution order. Units are independent of each other, so the order
+/// only matters for unique values that reparo cannot compute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
     Deletes,
     Updates,
-    /// The units of several rows, one after the other. Each is in the order of [`Phase`].
+    /// The multi-row units, one after another, each ordered by [`Phase`].
     Units,
     Inserts,
 }
 
 const STAGES: [Stage; 4] = [Stage::Deletes, Stage::Updates, Stage::Units, Stage::Inserts];
 
-/// How much of its row's change a step makes. If two rows swap unique values, neither can be
-/// updated first. So the undo removes both, and then returns them.
+/// Which part of a row's change a step performs. If two rows swap unique values, neither can be
+/// updated first, so the undo deletes both (`Removal`) and then reinserts them (`Return`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StepKind {
     Whole,
@@ -38,7 +38,7 @@ pub(crate) enum StepKind {
     Return,
 }
 
-/// Some of the first 64 indexes of a table, by their positions. MySQL allows no more.
+/// A bitset of a table's indexes, by position. It holds 64, which is MySQL's limit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct IndexSet(u64);
 
@@ -57,7 +57,7 @@ impl IndexSet {
 pub(super) struct Placement {
     /// `None`: the row is a unit by itself.
     pub(super) unit: Option<u64>,
-    /// The update has two steps. See [`StepKind`].
+    /// The update is split into a delete and an insert. See [`StepKind`].
     pub(super) is_reinserted: bool,
     /// See [`Label::outside_values`].
     pub(super) outside_values: IndexSet,
@@ -74,13 +74,13 @@ impl Placement {
     }
 }
 
-/// The selected changes that a step takes back.
+/// The selected changes that a step undoes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Origin {
     pub(crate) changes: u64,
     pub(crate) first: CommitTs,
     pub(crate) last: CommitTs,
-    /// A rescue has inferred that one of them is a mistake, so the writer saves the present row.
+    /// A rescue inferred that one of them is a mistake, so the writer saves the current row.
     pub(crate) is_inferred: bool,
 }
 
@@ -95,7 +95,7 @@ impl From<&NetChange> for Origin {
     }
 }
 
-/// What a writer knows of a step, besides its change.
+/// The metadata of a step.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Label {
     pub(crate) stage: Stage,
@@ -112,7 +112,7 @@ pub(crate) struct Label {
 }
 
 impl Label {
-    /// What happens to the row as a whole, if the step makes `change`.
+    /// The kind of the row's overall change, given that this step performs `change`.
     pub(crate) fn phase_of_row(&self, change: &GuardedChange) -> Phase {
         if self.share == StepKind::Whole { change.phase() } else { Phase::Update }
     }
@@ -137,7 +137,7 @@ impl StepCounts {
         self.0[stage as usize]
     }
 
-    /// Returns a sentence about the steps that remain after `done`. Empty: none remain.
+    /// Returns a sentence about the steps that remain after `done`, or an empty string if none do.
     pub(crate) fn rest_text(self, done: u64) -> String {
         let verbs = ["to delete", "to update", "to change together with others", "to insert again"];
         let mut end = 0;
@@ -244,7 +244,7 @@ impl Schedule {
         self.tables.values()
     }
 
-    /// The tables with rows that the undo deletes and inserts again.
+    /// The tables in which the undo deletes and reinserts rows.
     pub(crate) fn reinserted_tables(&self) -> Vec<TableRef> {
         self.reinserted_tables.iter().filter_map(|id| self.tables.get(id)).cloned().collect()
     }
@@ -266,7 +266,7 @@ impl Schedule {
 impl Step {
     /// How far the step advances the saved progress.
     pub(super) fn count(&self, planner: PlanVersion) -> u64 {
-        // Earlier releases count a removal and its return as one.
+        // Earlier releases count a delete and its reinsert as one step.
         let is_free = self.label.share == StepKind::Removal && planner != PlanVersion::Units;
         if is_free { 0 } else { self.change.copies }
     }

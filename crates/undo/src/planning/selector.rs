@@ -1,4 +1,4 @@
-//! Decides which changes an undo takes back.
+//! Selects the changes to undo.
 
 use std::collections::BTreeSet;
 
@@ -36,12 +36,13 @@ pub(crate) struct Selector {
     pub(crate) change_filter: ChangeFilter,
     has_named_transactions: bool,
     undo_id: Option<String>,
-    /// The ids of the earlier runs of the same undo whose last transaction has not come yet.
+    /// The IDs of this undo's earlier runs whose last transaction has not yet appeared in the
+    /// stream.
     pub(crate) unseen_runs: Vec<String>,
-    /// The ids of the runs that `-restart` has given up. What they did still counts as done.
+    /// The IDs of the runs that `-restart` abandoned. Their changes still count as done.
     pub(crate) restarted_runs: Vec<String>,
 
-    /// Transactions that are selected as a whole, whatever the scope says.
+    /// Transactions that are selected in full, regardless of the scope.
     pub(crate) dependents: BTreeSet<RecordId>,
     /// The role of all changes of the current transaction. `None`: the scope decides for each one.
     role: Option<Role>,
@@ -63,7 +64,7 @@ impl Selector {
         }
     }
 
-    /// An undo never executes DDL, so none is selected when an undo is taken back.
+    /// Whether a DDL is selected. An undo never executes DDL, so none is when reverting an undo.
     pub(crate) fn selects_ddl(&self, ddl: &Ddl) -> bool {
         !self.change_filter.has_changed() && self.selects_record(ddl.start_ts, ddl.commit_ts)
     }
@@ -110,7 +111,7 @@ impl Selector {
         };
     }
 
-    /// Whether only the values of a change decide if it is selected.
+    /// Whether a change passes all filters except those on its values (`-where` and `-changed`).
     pub(crate) fn is_candidate(&self, txn: &Transaction, change: &RowChange) -> bool {
         self.role.is_none()
             && self.range.contains(txn.commit_ts)
@@ -135,18 +136,18 @@ pub(crate) fn record_of(txn: &Transaction) -> RecordId {
     RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts }
 }
 
-/// Whether the table belongs neither to TiDB nor to one of our programs.
+/// Whether the change is in a user table, rather than a system table of TiDB or TiDB Binlog.
 pub(crate) fn is_users(change: &RowChange) -> bool {
     !SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&change.table.schema))
 }
 
 /// A transaction of an undo, in the binlogs.
 struct UndoPart {
-    /// Whether the undo has ended with it.
+    /// Whether this is the undo's final transaction.
     is_last: bool,
 }
 
-/// Recognises a transaction of the undo `id`. Returns `None` for any other transaction. `txn` must
+/// Recognizes a transaction of the undo `id`. Returns `None` for any other transaction. `txn` must
 /// be the first chunk of the transaction.
 fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
     let mark = UndoMark::of(txn).find(|mark| mark.id == id)?;

@@ -1,8 +1,9 @@
 //! Finds the deletes and inserts that may be the two halves of an update.
 //!
-//! TiDB changes a clustered key by removing the row and adding it again (`updateRecord` in
-//! <https://github.com/pingcap/tidb/blob/v6.5.0/executor/write.go>). Nothing in the stream tells
-//! that from a DELETE and an INSERT. So this errs on the side of tying too much.
+//! TiDB updates a clustered key by removing the row and adding it again (`updateRecord` in
+//! <https://github.com/pingcap/tidb/blob/v6.5.0/executor/write.go>). In the stream, that is
+//! indistinguishable from a DELETE followed by an INSERT, so the pairing is conservative and may
+//! link unrelated changes.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
@@ -20,12 +21,12 @@ pub(super) const LATER_MOVE: Link = Link::MAX;
 /// Where the other half of an update may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Pairing {
-    /// Binlogs have the insert directly after the delete.
+    /// In binlog mode, the insert immediately follows the delete.
     #[default]
     Adjacent,
-    /// Capture has the net changes of a transaction, in the order of their keys.
+    /// Capture mode delivers the net changes of a transaction in key order.
     InTransaction,
-    /// An undo has its deletes first, and perhaps in another transaction.
+    /// An undo executes its deletes first, possibly in a different transaction.
     InSelection,
 }
 
@@ -36,7 +37,7 @@ pub struct Candidate {
     pub record: RecordId,
     /// Its table.
     pub table: TableId,
-    /// False: a filter of rows leaves it out.
+    /// False if a row filter excludes it.
     pub is_selected: bool,
     /// Without a clustered key, TiDB moves a row to another partition by an insert and then a
     /// delete (`partitionedTableUpdateRecord` in `table/tables/partition.go`).
@@ -77,7 +78,7 @@ impl TableChanges {
         pairs < self.deleted.len() && pairs < self.inserted.len()
     }
 
-    /// Whether the undo would delete a row that the transaction has only replaced. Call this after
+    /// Whether the undo would delete a row that the transaction only replaced. Call this after
     /// [`TableChanges::has_both_kinds`], which sorts the keys.
     fn has_half_replacement(&self) -> bool {
         let is_replaced = |key| {
@@ -87,7 +88,7 @@ impl TableChanges {
     }
 }
 
-/// Takes the changes of a stream, and then tells their links.
+/// Consumes the changes of a stream, and then answers queries about their links.
 #[derive(Debug, Default)]
 pub struct SplitUpdates {
     /// Set this before the first change.
@@ -105,7 +106,7 @@ pub struct SplitUpdates {
 }
 
 impl SplitUpdates {
-    /// Adds the next change, with the rows that it concerns. Returns the link to store with them.
+    /// Adds the next change, with the rows that it affects. Returns the link to store with them.
     pub fn add(&mut self, change: Candidate, rows: &[KeyedChange<'_>]) -> Link {
         if self.pairing != Pairing::Adjacent {
             self.add_to_table(change, rows);
@@ -160,13 +161,13 @@ impl SplitUpdates {
         };
         let hash = self.hasher.hash_one(key);
         keys.push(hash);
-        // Two unselected halves are a whole.
+        // If both halves are unselected, they cancel out.
         if !change.is_selected && !table.unselected_halves.remove(&hash) {
             table.unselected_halves.insert(hash);
         }
     }
 
-    /// Call this after the last change, too.
+    /// Ends the open transaction. The caller must call this after the last change.
     pub fn end_transaction(&mut self) {
         for (table, mut changes) in self.open_tables.drain() {
             if changes.has_selected && (changes.has_both_kinds() || changes.has_half_replacement())
@@ -180,7 +181,7 @@ impl SplitUpdates {
         }
     }
 
-    /// The transaction as which a selected one counts.
+    /// The transaction to which a selected record is attributed for pairing.
     pub(super) fn transaction_of(&self, record: RecordId) -> RecordId {
         if self.pairing == Pairing::InSelection { RecordId::default() } else { record }
     }
@@ -190,8 +191,8 @@ impl SplitUpdates {
         self.pairs.is_empty() && self.whole_tables.is_empty()
     }
 
-    /// The links that tie a selected change to others. `stored` is what [`SplitUpdates::add`] has
-    /// returned for it.
+    /// The links from a selected change to other changes. `stored` is the value that
+    /// [`SplitUpdates::add`] returned for it.
     pub fn links(
         &self,
         record: RecordId,

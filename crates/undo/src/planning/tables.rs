@@ -43,16 +43,16 @@ use crate::sql::guarded_change::GuardedChange;
 pub struct FollowedTables {
     reach: DdlSupport,
     tables: HashMap<TableId, FollowedTable>,
-    /// The next id of each followed table that a new partitioning has given one.
+    /// Maps the ID of each followed table that was repartitioned to its new ID.
     next_ids: HashMap<TableId, TableId>,
     keys: RowKeys,
     lost: Vec<LostTable>,
-    /// The followed tables that a RENAME has given another name, by the folded name before it.
+    /// The followed tables that were renamed, by their case-folded former name.
     retired: HashMap<QualifiedName, TableId>,
     ddl_undos: DdlUndoChunks,
 }
 
-/// A DDL, and the list to which its losses go.
+/// A DDL, and the list in which to record the data that it removed.
 struct DdlLosses<'a> {
     ddl: &'a Ddl,
     /// The selected tables. `None`: the DDL is not in the range.
@@ -84,19 +84,19 @@ impl FollowedTables {
         FollowedTables { reach: DdlSupport::SameKeys, ..FollowedTables::default() }
     }
 
-    /// Compares texts by their bytes, as a cluster without the new collations does. Call this
+    /// Compares strings bytewise, like a cluster without the new collation framework. Call this
     /// before the first change.
     pub(crate) fn ignore_collations(&mut self) {
         self.keys.ignores_collations = true;
     }
 
-    /// Whether texts are compared by their bytes.
+    /// Whether strings are compared bytewise.
     pub(crate) fn ignores_collations(&self) -> bool {
         self.keys.ignores_collations
     }
 
-    /// Returns true if the undo of a DDL has written this chunk. Its changes only restore what was
-    /// there, so the caller must skip them. Call this for each chunk.
+    /// Returns true if a DDL undo wrote this chunk. Its changes only restore earlier data, so the
+    /// caller must skip them. Call this for every chunk.
     pub(crate) fn take_ddl_undo(&mut self, txn: &Transaction) -> bool {
         if self.reach != DdlSupport::SameKeys || !self.ddl_undos.include(txn) {
             return false;
@@ -110,7 +110,8 @@ impl FollowedTables {
         true
     }
 
-    /// Changes between the DDL and the end of its undo were not followed. The guards find them.
+    /// Resumes following a table that a DDL undo restored. Changes between the DDL and the end of
+    /// its undo were not tracked, but the statement guards detect them.
     fn follow_again(&mut self, lost: &LostTable) {
         let old_id = lost.before.table.id;
         if let Some(new) = lost.equal_successor()
@@ -298,8 +299,9 @@ impl FollowedTables {
         }
     }
 
-    /// Marks a table as impossible to undo if its histories prove that the cluster ignores
-    /// collations, so that two rows have got one key. Call this after the last event.
+    /// Marks a table as impossible to undo if its row histories prove that the cluster ignores
+    /// collations, so that two distinct rows were mapped to one key. Call this after the last
+    /// event.
     pub(crate) fn check_keys(
         &mut self,
         rows: &mut RowHistories,
@@ -326,7 +328,7 @@ impl FollowedTables {
         report.notes.sort();
     }
 
-    /// The unique indexes of a table in which the binlogs may not show a taken value.
+    /// The unique indexes of a table for which the binlogs may not show that a value is in use.
     pub(crate) fn unchecked_indexes<'a>(
         &self,
         table: &'a Table,
@@ -346,7 +348,7 @@ impl FollowedTables {
         id
     }
 
-    /// Returns the present version of a table, or the reason why its rows cannot be undone.
+    /// Returns the current version of a table, or the reason why its rows cannot be undone.
     pub fn present_version(&self, id: TableId) -> Result<&TableRef, &str> {
         self.followed(id).map(|followed| &followed.present_version)
     }
@@ -360,8 +362,8 @@ impl FollowedTables {
     }
 
     /// Converts an image to a row of the table's current version. If `exists` is true, the row is
-    /// in the table now, so columns that were added later get values, too. Otherwise these columns
-    /// have no value. Fails if the row went with its table or its partition.
+    /// in the table now, so columns that were added later also get values. Otherwise these columns
+    /// have no value. Fails if the row was lost with its table or partition.
     pub fn convert_image(
         &self,
         versions: &TableVersions,
@@ -382,19 +384,19 @@ impl FollowedTables {
         self.followed(table.id)?.conversions.convert(table, &image.row, exists)
     }
 
-    /// Checks that the table can still hold what `change` writes. Gives an inserted row values for
-    /// later columns that have no default. Does nothing without [`FollowedTables::for_undo`].
+    /// Checks that the table can still hold what `change` writes. For an inserted row, fills in
+    /// newer columns that have no default. Does nothing without [`FollowedTables::for_undo`].
     ///
     /// # Errors
-    /// The reason why the row cannot be undone. It has no values.
+    /// The reason why the row cannot be undone. The message contains no row values.
     pub(crate) fn fit(&self, change: &mut GuardedChange) -> Result<(), String> {
         self.tables.get(&change.table.table.id).map_or(Ok(()), |followed| followed.fit(change))
     }
 }
 
 fn table_that_loses_columns<'a>(change: &'a SchemaChange, ddl: &Ddl) -> Option<&'a TableRef> {
-    // If a range begins with the ALTER, the reader may not know the table before it, or only a
-    // state of the job in which the column is hidden already.
+    // If a range begins with the ALTER, the reader may not know the table's earlier definition, or
+    // only an intermediate state of the job in which the column is already hidden.
     let says_drop = matches!(ddl.job_type, DROP_COLUMN | DROP_COLUMNS | MULTI_SCHEMA_CHANGE)
         && deletes_data(&ddl.query);
     let visible_ids = |table: &TableRef| -> Vec<i64> {

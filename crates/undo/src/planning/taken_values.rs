@@ -1,5 +1,6 @@
-//! Finds the rows that have taken a unique value since the selected changes. A script has no
-//! database to ask, and its report must not promise rows that cannot return.
+//! Finds the rows that have acquired a unique value since the selected changes. When writing a
+//! script there is no database to query, and the report must not promise rows that cannot be
+//! restored.
 
 use binlog_catalog::{ChangeKind, RowChange, Table};
 use binlog_changes::{Image, KeyedChange, RowHistories, TableVersions};
@@ -14,7 +15,7 @@ fn has_unique_values(table: &Table) -> bool {
     unique_indexes > usize::from(table.key_columns().is_some())
 }
 
-/// Whether the undo of a change may need a unique value, besides the row's key.
+/// Whether undoing a change may require a unique value other than the row's key.
 pub(super) fn may_need_value(change: &RowChange, overwrites: bool) -> bool {
     let table = &change.table.table;
     has_unique_values(table)
@@ -36,7 +37,7 @@ pub(super) fn may_take_value(table: &Table, change: &KeyedChange<'_>) -> bool {
     change.before.is_none_or(|before| changes_unique_key(table, before, after))
 }
 
-/// Calls `each` with the insert that would create a followed row as it is now.
+/// For each followed row, calls `each` with the insert that would create its current state.
 pub(super) fn for_each_present_row(
     histories: &mut RowHistories,
     tables: &FollowedTables,

@@ -22,9 +22,9 @@ pub(crate) use self::value_change::UniqueValueChange;
 /// Returns the old and the new value for each unique index that `change` affects. Skips the row's
 /// key, which never changes.
 ///
-/// Images have generated values only if these are stored, and not always then. So an index on such
-/// columns has a second item, for the values that they are computed from. Several rows may have
-/// that hash, if the expression gives NULL.
+/// Images contain generated values only for stored columns, and not always then. An index on
+/// generated columns therefore yields a second item, which hashes the inputs of the expression.
+/// Several rows may share that hash if the expression evaluates to NULL.
 pub(crate) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     changes_by(change, Equality::of_index)
 }
@@ -38,8 +38,8 @@ fn by_bytes(column: &Column, prefix: Option<u32>) -> Equality {
     Equality::of_index(column, prefix).without_collation()
 }
 
-/// Hashes the known values of a row in its unique indexes, besides its key. Each comes with the
-/// position of its index.
+/// Hashes the known values of a row in its unique indexes, excluding its key. Returns each hash
+/// with the position of its index.
 pub fn unique_values(table: &Table, row: &Row, ignores_collations: bool) -> Vec<(usize, u64)> {
     let equality_of = if ignores_collations { by_bytes } else { Equality::of_index };
     let indexes = table.indexes.iter().enumerate();
@@ -52,7 +52,7 @@ pub fn unique_values(table: &Table, row: &Row, ignores_collations: bool) -> Vec<
     unique.filter_map(hash).collect()
 }
 
-/// Tells how an index with this prefix compares a column.
+/// Returns how an index with this prefix length compares a column.
 type EqualityOf = fn(&Column, Option<u32>) -> Equality;
 
 fn changes_by(change: &GuardedChange, equality_of: EqualityOf) -> Vec<UniqueValueChange> {
@@ -78,7 +78,7 @@ pub(super) fn is_generated(table: &Table, index: &Index) -> bool {
     columns.any(Column::is_generated)
 }
 
-/// What stands for the value of a generated column.
+/// How a generated column is represented in a hash: by its stored value or by its inputs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum GeneratedValue {
     StoredValue,
@@ -102,7 +102,7 @@ impl UniqueIndex<'_> {
         let mut stored = change_by(GeneratedValue::StoredValue);
         if is_generated(self.table, self.index) {
             let inputs = change_by(GeneratedValue::Inputs);
-            // A row that gets only some columns back still has its present generated values.
+            // A row that is restored by column still carries its current generated values.
             if change.guard == Guard::Columns && inputs.lost != inputs.gained {
                 stored.gained = stored.gained.filter(|_| stored.gained != stored.lost);
             }
@@ -111,7 +111,7 @@ impl UniqueIndex<'_> {
         changes.push(stored);
     }
 
-    /// `None`: a value is NULL or not known.
+    /// Returns `None` if a value is NULL or unknown.
     fn hash(&self, row: &Row, generated: GeneratedValue) -> Option<u64> {
         let mut encoded = Vec::new();
         let mut has_value = false;
@@ -159,12 +159,12 @@ impl UniqueIndex<'_> {
     }
 }
 
-/// `None` for NULL, too.
+/// Returns `None` if the value is unknown or NULL.
 fn value_at(row: &Row, offset: usize) -> Option<&Value> {
     row.get(offset)?.as_ref().filter(|value| **value != Value::Null)
 }
 
-/// The positions of the plain columns from which a column is computed, also through other ones.
+/// The positions of the non-generated columns that a column depends on, directly or transitively.
 fn inputs(table: &Table, column: &Column) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
     let mut unvisited = vec![column];

@@ -1,8 +1,9 @@
 //! Groups rows that depend on each other into units, and finds the units that must be skipped.
 //!
-//! This is a union-find. An edge joins a row to a dependency, such as a unique value. The edges
-//! wait in temporary files, where sorting brings the edges of one dependency together. Memory has
-//! only the forest, with 24 bytes for each row up to the last one that is in a unit or skipped.
+//! Units are the connected components of a graph, computed with union-find. An edge joins a row to
+//! a dependency, such as a unique value. Edges are spilled to temporary files and sorted, which
+//! makes the edges of each dependency adjacent. Only the forest is kept in memory, at 24 bytes per
+//! row up to the last row that is in a unit or skipped.
 
 use binlog_changes::{MemoryLimits, Sorter};
 use binlog_task::Error;
@@ -15,7 +16,7 @@ use super::unique_values::{UniqueValueChange, unique_byte_changes, unique_value_
 use crate::report::LEFT_WITH_UNIT;
 use crate::sql::guarded_change::{GuardedChange, Phase};
 
-/// Why a unit is left. If there are several reasons, the report has the last of these.
+/// Why a unit is skipped. If several reasons apply, the one declared last is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SkipReason {
     ValueWantedTwice,
@@ -55,7 +56,7 @@ enum EdgeKind {
     /// The row has a change with this dependency, or frees this unique value by a delete.
     Member,
     FreesByUpdate,
-    /// Some row has this unique value now. The edge does not tell which.
+    /// Some row currently holds this unique value. The edge does not identify that row.
     Holds,
     Needs,
     /// Like [`EdgeKind::Needs`], for a generated value, which may turn out to be NULL.
@@ -71,7 +72,7 @@ struct Node {
     /// One of those rows is an update.
     waits_for_update: bool,
     is_in_unit: bool,
-    /// In a root, this holds for the unit.
+    /// In a root node, this applies to the whole unit.
     skip_reason: Option<SkipReason>,
 }
 
@@ -108,7 +109,7 @@ impl Units {
         Ok(units)
     }
 
-    /// For rows of which none is left for a reason of its own.
+    /// Builds the units from edges alone, for rows that have no skip reason of their own.
     pub(super) fn of_edges(mut edges: Edges, ignores_collations: bool) -> Result<Self, Error> {
         let mut units = Units { nodes: Vec::new(), ignores_collations };
         units.join_edges(&mut edges)?;
@@ -121,7 +122,7 @@ impl Units {
         edges.0.for_each::<Error>(|key, value| {
             let next = Edge::decode(key, value).ok_or_else(super::schedule::damaged)?;
             let Some(first) = first.filter(|first| first.dependency == next.dependency) else {
-                // If nobody frees a value, needing it joins no rows.
+                // If no row frees a value, needing it joins no rows.
                 first = Some(next).filter(|next| next.kind < EdgeKind::Needs);
                 return Ok(());
             };
@@ -143,7 +144,7 @@ impl Units {
         })
     }
 
-    /// Gives each unique value to the first row that wants it, and leaves the units of the others.
+    /// Assigns each unique value to the first row that needs it, and skips the units of the others.
     fn skip_duplicate_claims(&mut self, edges: &mut Edges) -> Result<(), Error> {
         let mut given = None;
         edges.0.for_each::<Error>(|key, value| {
@@ -170,7 +171,7 @@ impl Units {
         while let Some(&Node { parent, .. }) = self.nodes.get(row)
             && parent != row
         {
-            // Halving the path keeps the trees flat.
+            // Path halving keeps the trees shallow.
             let grandparent = self.nodes[parent].parent;
             self.nodes[row].parent = grandparent;
             row = grandparent;
@@ -194,7 +195,7 @@ impl Units {
         root.skip_reason = root.skip_reason.max(skip_reason);
     }
 
-    /// Returns where the change of a row belongs, or why its unit is left.
+    /// Returns the placement of a row's change, or the reason why its unit is skipped.
     pub(super) fn place(
         &mut self,
         row: usize,

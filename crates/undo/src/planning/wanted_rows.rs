@@ -10,18 +10,19 @@ use binlog_changes::equal_values::{Collation, key_index};
 use binlog_index::{Lookup, RowKey};
 use binlog_types::TableId;
 
-/// With more keys, most blocks of their tables would pass the filters by chance.
+/// With more keys, false positives would let most blocks of their tables pass the filters.
 const MAX_KEYS: usize = 10_000;
 /// Limits the size of the request.
 const MAX_KEY_BYTES: usize = 256 << 10;
 
-/// Add the selected changes and all DDLs, in the order of the stream.
+/// Collects the rows to request from the pumps. Add the selected changes and all DDLs in stream
+/// order.
 #[derive(Debug, Default)]
 pub(crate) struct WantedRows {
     tables: BTreeMap<TableId, Rows>,
-    /// The tables of each DDL that leaves a table behind, before and after it.
+    /// For each DDL other than a DROP, the IDs of its tables before and after it.
     ddls: Vec<Vec<TableId>>,
-    /// The table that a RENAME has last moved away from each folded name.
+    /// For each case-folded name, the table that was most recently renamed away from it.
     former_names: BTreeMap<QualifiedName, TableId>,
     key_count: usize,
     key_bytes: usize,
@@ -72,7 +73,7 @@ impl WantedRows {
             match change {
                 SchemaChange::DropDatabase { .. } | SchemaChange::DropTable(_) => {}
                 SchemaChange::RenameTable { before, after } => self.add_rename(before, after),
-                // The undo of a DROP may bring selected rows back into this table.
+                // Undoing a DROP may restore selected rows into this table.
                 SchemaChange::CreateTable(new) if undone_job(ddl).is_some() => {
                     self.tables.insert(new.table.id, Rows::All);
                 }
@@ -81,16 +82,17 @@ impl WantedRows {
         }
     }
 
-    /// The undo may follow a name to the table that takes it.
+    /// Records a RENAME, because the undo may follow a name to the table that takes it over.
     fn add_rename(&mut self, before: &TableRef, after: &TableRef) {
         let retired = self.former_names.remove(&QualifiedName::of(after).folded());
         self.former_names.insert(QualifiedName::of(before).folded(), before.table.id);
         self.ddls.push(retired.into_iter().chain([after.table.id]).collect());
     }
 
-    /// A table with a DDL is wanted whole, and so is its successor. The DDL may change the text of
-    /// a key, or the id with which the index hashes it. And the place of a DDL in the stream may
-    /// depend on any row that was written while it ran.
+    /// Returns the lookups. A table with a DDL is requested in full, and so is its successor,
+    /// because the DDL may change the text of a key or the ID with which the index hashes it. In
+    /// addition, the position of a DDL in the stream may depend on any row that was written while
+    /// it ran.
     pub(crate) fn lookups(mut self) -> Vec<Lookup> {
         for ids in self.ddls {
             if ids.iter().any(|id| self.tables.contains_key(id)) {
@@ -117,8 +119,8 @@ fn key_names(table: &Table) -> Vec<String> {
     offsets.map(|offset| table.columns[offset].name.clone()).collect()
 }
 
-/// Returns `None` if there is no key, or if the database takes a key for equal that the index
-/// hashes differently.
+/// Returns `None` if the table is keyless, or if keys that the database considers equal may hash
+/// differently in the index.
 fn key_text(table: &Table, row: &Row) -> Option<Vec<Vec<u8>>> {
     let mut texts = Vec::new();
     for part in &key_index(table)?.columns {
@@ -132,8 +134,8 @@ fn key_text(table: &Table, row: &Row) -> Option<Vec<Vec<u8>>> {
     Some(texts)
 }
 
-/// The index ignores spaces at the end. But it tells `é` from `e`, `1.0` from `1`, and `-0` from
-/// `0`.
+/// Whether all values equal to this one hash identically in the index. The index ignores trailing
+/// spaces, but distinguishes `é` from `e`, `1.0` from `1`, and `-0` from `0`.
 fn has_one_spelling(ty: &ColumnType, value: &Value) -> bool {
     if ty.is_text() {
         return matches!(Collation::named(&ty.collate), Collation::Bytes | Collation::PaddedBytes);

@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, local_time};
 
 use super::{Conflict, UndoReport, transaction_text};
 
-/// More conflicts than these get a summary.
+/// Above this many conflicts, the report adds a count per table.
 const FEW_CONFLICTS: usize = 10;
 
 impl UndoReport {

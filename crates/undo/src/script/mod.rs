@@ -1,10 +1,10 @@
 //! Writes an undo as a SQL script for MySQL, MariaDB and TiDB.
 //!
-//! The script must commit only if every statement found its row. This must hold even if the client
-//! continues after errors, as `source` does in an interactive `mysql`. A conditional COMMIT needs a
-//! stored procedure, and TiDB has none. So the script commits with `SET autocommit = 'ON'`. If a
-//! row was missing, it assigns an error text to `autocommit` instead. Every server rejects that
-//! value, and quotes it in its error message.
+//! The script must commit only if every statement found its row, even if the client continues after
+//! errors, as `source` does in an interactive `mysql`. A conditional COMMIT would need a stored
+//! procedure, which TiDB does not support. The script therefore commits with `SET autocommit =
+//! 'ON'`. If a row was missing, it assigns an error text to `autocommit` instead. Every server
+//! rejects that value and quotes it in its error message.
 
 mod statements;
 mod unit_checks;

@@ -1,13 +1,13 @@
-//! Writes the statements of a script, each with the check that follows it.
+//! Writes the statements of a script, each followed by its check.
 //!
 //! | variable | meaning |
 //! |---|---|
-//! | `@undo_missing` | The name of a row that keeps the script from committing, or empty. |
+//! | `@undo_missing` | The name of a row that prevents the script from committing, or empty. |
 //! | `@undo_unchanged` | The number of rows that the script has skipped. |
-//! | `@undo_left` | How many of the skipped rows lack their wanted values. |
-//! | `@undo_unit_N` | 1 if the unit can be undone, else 0. |
-//! | `@undo_due` | Bit n is set if the statement of a group tries change n. |
-//! | `@undo_rows` | The number of rows that it has changed, or -1 if it has failed. |
+//! | `@undo_left` | The number of skipped rows that do not have their desired values. |
+//! | `@undo_unit_N` | 1 if the unit can be undone, otherwise 0. |
+//! | `@undo_due` | Bit n is set if the statement of a group attempts change n. |
+//! | `@undo_rows` | The number of rows that the statement changed, or -1 if it failed. |
 //! | `@undo_warnings` | The number of its warnings. |
 
 use std::collections::HashSet;
@@ -27,13 +27,13 @@ use crate::sql::write_zone::WriteZone;
 
 pub(super) const MAX_ROW_NAME: usize = 80;
 
-/// The rows that the last statement has changed, or -1 if it has failed. TiDB also counts the rows
-/// of a failed statement.
+/// The affected-row count of the last statement, or -1 if it failed. TiDB reports a count even for
+/// a failed statement.
 const CHANGED_ROWS: &str = "IF(@@error_count = 0, ROW_COUNT(), -1)";
 
 const UNKNOWN_ZONE: &str = "The time zone of a row is not known: see -app-zone of reparo undo";
 
-/// One check covers at most so many rows, which have a bit each.
+/// The maximum number of rows per check, each of which takes one bit.
 pub(super) const ROWS_PER_CHECK: usize = 62;
 
 pub(super) fn unit_variable(label: &Label) -> String {
@@ -43,7 +43,7 @@ pub(super) fn unit_variable(label: &Label) -> String {
 pub(super) struct Statements<'a> {
     pub(super) out: &'a mut dyn Write,
     masks: &'a Masks,
-    /// The script skips the units that are not as expected.
+    /// The script skips the units that are not in their expected state.
     skips: bool,
     /// Whether the session is in strict mode at this point of the script.
     is_strict: bool,
@@ -100,7 +100,7 @@ impl<'a> Statements<'a> {
 
     /// Counts and names the rows whose units cannot be undone.
     fn count_left_units(&mut self, part: &Part, group: &GuardedGroup) -> io::Result<()> {
-        // A row that is removed counts when it returns.
+        // A row that is deleted and reinserted is counted at the insert.
         let counted = part.choose(group, |label| label.share != StepKind::Removal);
         for indexes in counted.chunks(ROWS_PER_CHECK) {
             let rows = group.subset(indexes);
@@ -116,7 +116,7 @@ impl<'a> Statements<'a> {
         Ok(())
     }
 
-    /// Makes the changes whose bits are set in `bits`, each in its time zone. Sets `@undo_rows`.
+    /// Applies the changes whose bits are set in `bits`, each in its time zone. Sets `@undo_rows`.
     fn write_chosen(
         &mut self,
         group: &GuardedGroup,
@@ -162,7 +162,7 @@ impl<'a> Statements<'a> {
         );
         match group.statement_for(bits, on_duplicate) {
             ChosenSql::Statement(statement) => writeln!(self.out, "{statement};\n{add_result};"),
-            // Nothing remains that the next EXECUTE could run after an error.
+            // Clean up, so that the next EXECUTE cannot run a stale statement after an error.
             ChosenSql::ToPrepare(text) => writeln!(
                 self.out,
                 "SET @undo_sql = {text};\nPREPARE undo_insert FROM @undo_sql;\n\
@@ -172,11 +172,12 @@ impl<'a> Statements<'a> {
         }
     }
 
-    /// Lets the script fail if the server has cut a value of an inserted keyless row.
+    /// Makes the script fail if the server truncated a value of an inserted keyless row.
     ///
-    /// A search may read the whole table, so the warnings decide: a skipped duplicate has one, and
-    /// so has a cut value. Lax mode also has harmless ones, and then the rows must be found. So
-    /// must the first rows of a table, because servers round some values without a warning.
+    /// Reading the rows back may scan the whole table, so the check relies on the warning count: a
+    /// skipped duplicate and a truncated value each raise one warning. Non-strict mode also raises
+    /// harmless warnings, in which case the rows are read back. The first rows inserted into a
+    /// table are read back as well, because servers round some values without a warning.
     fn require_whole_values(&mut self, group: &GuardedGroup) -> io::Result<()> {
         let name = group_name(group, self.masks);
         let due = rows_of(group, "@undo_due");
@@ -195,8 +196,8 @@ impl<'a> Statements<'a> {
         self.skips && part.content != Content::SingleRows
     }
 
-    /// In strict mode, the server refuses a value for a column that somebody has narrowed since
-    /// reparo wrote the script.
+    /// Sets the SQL mode for a group. In strict mode, the server rejects a value for a column that
+    /// has been narrowed since reparo wrote the script.
     pub(super) fn set_mode_for(&mut self, group: &GuardedGroup) -> io::Result<()> {
         let is_strict = group.phase() != Phase::Delete && !group.may_need_lax_mode();
         if std::mem::replace(&mut self.is_strict, is_strict) == is_strict {
@@ -257,7 +258,8 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// `skipped_bits` tells which rows were skipped, if that is known without a query.
+    /// Counts and lists the skipped rows. `skipped_bits` identifies them, if that is possible
+    /// without a query.
     fn count_skipped(
         &mut self,
         group: &GuardedGroup,
@@ -278,7 +280,7 @@ impl<'a> Statements<'a> {
                 (skipped.clone(), names.unwrap_or_else(|| name.clone()))
             }
         };
-        // If more rows are left than skipped, the server has stored other values.
+        // If more rows are left than were skipped, the server stored different values.
         let is_sound = format!("@undo_rows >= 0 AND @@error_count = 0 AND {left} <= {skipped}");
         writeln!(
             self.out,
@@ -288,14 +290,14 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// Lets the script fail for the row `name`, unless `condition` holds.
+    /// Makes the script fail for the row `name`, unless `condition` holds.
     fn require(&mut self, condition: &str, name: &str) -> io::Result<()> {
         writeln!(self.out, "SET @undo_missing = IF({condition}, @undo_missing, {name});")
     }
 
-    /// Deletes rows of a keyless table. One statement deletes the rows of which all copies must go.
-    /// Each row also has a statement of its own, which reads the table only if the row was not
-    /// among them.
+    /// Deletes rows of a keyless table. One statement deletes the rows whose copies must all be
+    /// removed. Each row also has a fallback statement, which scans the table only if the first
+    /// statement did not cover that row.
     fn write_search(&mut self, part: &Part, group: &GuardedGroup) -> io::Result<()> {
         let prints = group.fingerprints();
         if let Some(prints) = &prints {
@@ -312,7 +314,7 @@ impl<'a> Statements<'a> {
         Ok(())
     }
 
-    /// Leaves the hashes of the deleted rows in `@undo_deleted`, or NULL if these are all.
+    /// Stores the hashes of the deleted rows in `@undo_deleted`, or NULL if all rows were deleted.
     fn delete_by_fingerprints(
         &mut self,
         part: &Part,
@@ -362,18 +364,19 @@ fn is_keyless_insert(group: &GuardedGroup) -> bool {
     group.phase() == Phase::Insert && !group.has_key()
 }
 
-/// Writes a number whose bit n is set if the unit of change n can be undone.
+/// Builds a bitmask expression whose bit n is set if the unit of change n can be undone.
 fn unit_bits(part: &Part, group: &GuardedGroup) -> String {
     let bit = |index| format!("{} << {index}", unit_variable(part.label(group, index)));
     (0..group.changes().len()).map(bit).collect::<Vec<_>>().join(" | ")
 }
 
-/// Writes a number whose bit n is set if [`GuardedGroup::zone_choice`] has a zone for change n.
+/// Builds a bitmask expression whose bit n is set if [`GuardedGroup::zone_choice`] found a time
+/// zone for change n.
 pub(super) fn zone_bits() -> String {
     format!("({})", WriteZone::ALL.map(WriteZone::variable).join(" | "))
 }
 
-/// Writes the number of rows in the changes whose bits are set in the variable `bits`.
+/// Builds an expression for the number of rows in the changes selected by the variable `bits`.
 fn rows_of(group: &GuardedGroup, bits: &str) -> String {
     let mut sql = format!("BIT_COUNT({bits})");
     for (index, change) in group.changes().iter().enumerate() {
@@ -387,7 +390,8 @@ fn rows_of(group: &GuardedGroup, bits: &str) -> String {
 /// A hash, and the comma after it.
 const HASH_WIDTH: usize = Fingerprints::HASH_DIGITS + 1;
 
-/// Writes the list of the hashes in [`Fingerprints::count_query`] that meet `condition`.
+/// Builds an expression that lists the hashes in [`Fingerprints::count_query`] that meet
+/// `condition`.
 pub(super) fn hash_list(condition: &str) -> String {
     format!("IFNULL(GROUP_CONCAT(IF({condition}, hash, NULL)), '')")
 }

@@ -1,7 +1,8 @@
-//! Writes the first part of a script that may skip rows. It finds out which units can be undone.
+//! Writes the preamble of a script that may skip rows, which determines the units that can be
+//! undone.
 //!
-//! A script can take nothing back but its whole transaction. So it asks before it changes a row. If
-//! a statement of a unit still misses its row, the script changes nothing.
+//! A script can only roll back its entire transaction, so it checks all units before it changes any
+//! row. If a statement of a unit still misses its row, the script changes nothing.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -36,7 +37,8 @@ pub(super) fn write_unit_checks(out: &mut dyn Write, part: &Part) -> io::Result<
     Ok(())
 }
 
-/// Leaves the unit of each change in `indexes`, unless its `condition` holds or it has none.
+/// Marks the unit of each change in `indexes` as skipped if the change has a `condition` that does
+/// not hold.
 fn require(
     out: &mut dyn Write,
     part: &Part,
@@ -45,7 +47,7 @@ fn require(
     condition: impl Fn(usize) -> Option<String>,
 ) -> io::Result<()> {
     for indexes in indexes.chunks(ROWS_PER_CHECK) {
-        // Servers disagree about a SET that assigns a variable twice.
+        // Servers differ in how they evaluate a SET that assigns a variable twice.
         let mut units = BTreeMap::<String, Vec<String>>::new();
         for &index in indexes {
             if let Some(condition) = condition(index) {
@@ -70,7 +72,7 @@ fn check_zones(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Re
 }
 
 fn check_keyed_rows(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Result<()> {
-    // A row that returns is checked for its removal.
+    // A reinserted row is checked at its removal step.
     let indexes = part.choose(group, |label| label.share != StepKind::Return);
     let query = group.state_query(RowState::Expected).filter(|_| !indexes.is_empty());
     let Some(query) = query else { return Ok(()) };
@@ -78,7 +80,8 @@ fn check_keyed_rows(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> i
     require(out, part, group, &indexes, |index| Some(format!("(@undo_bits >> {index} & 1) = 0")))
 }
 
-/// One search finds most rows by their fingerprints. Only the others get a search of their own.
+/// Checks that enough copies of each keyless row exist. One scan finds most rows by their
+/// fingerprints, and only the others need a scan of their own.
 fn check_copies(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Result<()> {
     let copies = group.changes()[0].copies;
     let prints = group.fingerprints();

@@ -1,4 +1,4 @@
-//! A change that must happen only if its row has the expected values.
+//! A conditional row change, which applies only if the row has the expected values.
 
 use std::fmt::Write as _;
 
@@ -45,7 +45,7 @@ pub enum Phase {
     Insert,
 }
 
-/// The values by which a statement recognises its row.
+/// The values that a statement compares to match its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guard {
     /// All values.
@@ -55,8 +55,8 @@ pub enum Guard {
     Columns,
 }
 
-/// Returns the text of a change in version 1 of an undo's digest. An interrupted undo has saved
-/// that digest, so this text must stay as it is. No server runs it.
+/// Returns the text of a change in version 1 of an undo's digest. Interrupted undos have stored
+/// that digest, so this text must not change. It is never executed.
 pub(crate) fn digest_v1_text(change: &GuardedChange) -> Option<String> {
     let layout = Layout::new(&change.table);
     let sql = match (&change.expected, &change.wanted) {

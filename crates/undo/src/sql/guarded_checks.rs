@@ -1,4 +1,4 @@
-//! Queries that tell whether the changes of a group can happen, or have happened.
+//! Queries that check whether the changes of a group can be applied, or have been applied.
 
 use binlog_catalog::{Index, Row, Value};
 use binlog_sink::row_sql::{self, Layout, computed, depends_on_zone, quoted_column};
@@ -6,8 +6,8 @@ use binlog_sink::row_sql::{self, Layout, computed, depends_on_zone, quoted_colum
 use super::guarded_group::{GuardedGroup, RowState};
 
 impl GuardedGroup {
-    /// Writes a query for one result row, with the number of copies of each image in `state`. There
-    /// must be such images.
+    /// Builds a query that returns one row with the number of copies of each image in `state`.
+    /// There must be at least one such image.
     pub(crate) fn copies_query(&self, state: RowState) -> String {
         let rows = self.rows(state).into_iter();
         let conditions: Vec<String> =
@@ -15,8 +15,9 @@ impl GuardedGroup {
         if let [condition] = &conditions[..] {
             return count_query(&self.layout, condition);
         }
-        // Without an alias, TiDB names a result column by its expression, and cuts that name at 256
-        // bytes, even inside a character. The driver then rejects the result. See `Info.Dump` in
+        // Without an alias, TiDB names a result column after its expression, and truncates that
+        // name at 256 bytes, even inside a character. The driver then rejects the result. See
+        // `Info.Dump` in
         // <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/server/internal/column/column.go#L64>.
         let counts: Vec<String> = conditions
             .iter()
@@ -26,8 +27,8 @@ impl GuardedGroup {
         format!("SELECT {} FROM {table} WHERE {}", counts.join(", "), conditions.join(" OR "))
     }
 
-    /// Writes a query for 1 if the table has a copy of each wanted image whose bit is set in
-    /// `bits`, else 0. It reads nothing if no bit is set.
+    /// Builds a query that returns 1 if the table has a copy of each desired image whose bit is set
+    /// in `bits`, and 0 otherwise. It reads nothing if no bit is set.
     pub(crate) fn presence_query(&self, bits: &str) -> String {
         let rows = self.rows(RowState::Wanted).into_iter();
         let conditions: Vec<String> =
@@ -43,8 +44,8 @@ impl GuardedGroup {
         )
     }
 
-    /// Writes a query that counts the other rows that have the value in `index` which the change
-    /// with the number `change` wants. `None`: that value is not known.
+    /// Builds a query that counts the other rows holding the value in `index` that the change at
+    /// position `change` needs. Returns `None` if that value is unknown.
     pub(crate) fn holders_query(&self, change: usize, index: &Index) -> Option<String> {
         let layout = &*self.layout;
         let row = self.changes().get(change)?.wanted.as_ref()?;
@@ -59,8 +60,9 @@ impl GuardedGroup {
         Some(count_query(layout, &conditions.join(" AND ")))
     }
 
-    /// Whether strict mode may refuse the statement, although its rows were in this table before.
-    /// It refuses the error value of an ENUM, and a generated column whose expression warns.
+    /// Whether strict mode may reject the statement, although its rows were in this table before.
+    /// It rejects the error value of an ENUM, and a generated column whose expression raises a
+    /// warning.
     pub(crate) fn may_need_lax_mode(&self) -> bool {
         let rows = self.rows(RowState::Wanted);
         let mut values = rows.into_iter().flatten().flatten();
@@ -73,7 +75,7 @@ fn count_query(layout: &Layout, condition: &str) -> String {
     format!("SELECT COUNT(*) FROM {} WHERE {condition}", row_sql::quoted_table(layout))
 }
 
-/// Writes the condition that an index has the same entry for a column as for its value in `row`.
+/// Builds the condition that a column has the same index entry as its value in `row`.
 fn same_value(layout: &Layout, offset: usize, prefix: Option<usize>, row: &Row) -> Option<String> {
     let column = layout.column(offset).filter(|column| column.public && !column.ty.array)?;
     let name = match column.hidden {

@@ -1,4 +1,5 @@
-//! Changes many rows with one statement, and each one only if it has its expected values.
+//! Batches row changes into one statement, which modifies each row only if it has its expected
+//! values.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -13,25 +14,25 @@ use super::row_values::{RowValues, fit_case};
 use super::server_zone;
 use super::write_zone::WriteZone;
 
-/// The most rows in a group: each needs a bit in [`GuardedGroup::state_query`]. Larger groups would
-/// be no faster, because a server compares each row with every branch of a CASE.
+/// The maximum rows per group, each of which needs a bit in [`GuardedGroup::state_query`]. Larger
+/// groups would be no faster, because a server compares each row with every branch of a CASE.
 const MAX_ROWS: usize = 62;
-/// A group ends when its rows take this much memory. Servers refuse statements that are too long.
+/// A group is closed at this memory size, to keep its statement below the server's size limit.
 const MAX_BYTES: usize = 256 << 10;
-/// All groups end when their rows take this much memory together.
+/// All open groups are closed when their rows take this much memory in total.
 const MAX_OPEN_BYTES: usize = 8 << 20;
 
-/// What a statement does with the columns. The changes of a group have the same shape.
+/// The columns that a statement compares and writes. All changes in a group have the same shape.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Shape {
     /// The columns that must have their expected values.
     guarded: Vec<usize>,
-    /// The columns that get their wanted values.
+    /// The columns that are set to their desired values.
     written: Vec<usize>,
-    /// Columns with ON UPDATE CURRENT_TIMESTAMP that get their wanted values only if they still
-    /// have the expected ones.
+    /// Columns with ON UPDATE CURRENT_TIMESTAMP, which are set to their desired values only if they
+    /// still have the expected ones.
     optional: Vec<usize>,
-    /// How many copies of each keyless row to delete. 0: this is another kind of change.
+    /// The number of copies of each keyless row to delete, or 0 for any other kind of change.
     deleted_copies: u64,
 }
 
@@ -92,8 +93,8 @@ pub(crate) struct GuardedGroups {
 }
 
 impl GuardedGroups {
-    /// The groups write their statements for this kind of server. `None`: for a script that runs in
-    /// all of them.
+    /// Creates a collector whose groups generate SQL for this kind of server, or, with `None`, for
+    /// a script that runs on all of them.
     pub(crate) fn new(server: Option<DbKind>) -> Self {
         GuardedGroups {
             server,
@@ -105,7 +106,7 @@ impl GuardedGroups {
         }
     }
 
-    /// Sets the zone for rows whose values do not show in which one they were written.
+    /// Sets the time zone for rows whose values do not show in which zone they were written.
     #[must_use]
     pub(crate) fn with_chosen_zone(self, chosen_zone: Option<WriteZone>) -> Self {
         GuardedGroups { chosen_zone, ..self }
@@ -161,12 +162,12 @@ impl GuardedGroups {
 
 /// Whether a statement for several rows can find this row, and write its values.
 fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
-    // Fingerprints hold only in UTC.
+    // Fingerprints are only valid in UTC.
     if shape.deleted_copies > 0 && server_zone::needs_zone(layout, change) {
         return false;
     }
     let key = key_of(layout);
-    // An update may give a key another spelling. A CASE would then no longer recognise the row.
+    // An update may change a key's spelling, after which a CASE would no longer match the row.
     if change.phase() == Phase::Update && key.iter().any(|offset| shape.written.contains(offset)) {
         return false;
     }
@@ -182,12 +183,12 @@ fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
             .is_none_or(|wanted| fit(&shape.written, wanted))
 }
 
-/// The two states of a row that a [`GuardedChange`] knows.
+/// The two states of a row in a [`GuardedChange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RowState {
-    /// The change can happen.
+    /// The state before the change, in which it can be applied.
     Expected,
-    /// The change has happened.
+    /// The desired state, after the change has been applied.
     Wanted,
 }
 
@@ -196,7 +197,7 @@ pub(crate) enum RowState {
 pub(crate) enum OnDuplicate {
     /// The statement fails.
     Fail,
-    /// It leaves the row out. The server then also cuts values that do not fit, with a warning.
+    /// The row is skipped. The server then also truncates values that do not fit, with a warning.
     Ignore,
 }
 
@@ -209,17 +210,17 @@ impl OnDuplicate {
     }
 }
 
-/// The statement for the changes of a group that a script chooses while it runs.
+/// The statement for a subset of a group's changes that a script selects at run time.
 #[derive(Debug)]
 pub(crate) enum ChosenSql {
     /// The statement.
     Statement(String),
-    /// An expression for the text of the statement. VALUES can have no conditions, and a UNION
-    /// would change their types.
+    /// An expression that yields the text of the statement. Rows in VALUES cannot be conditional,
+    /// and a UNION would change their types.
     ToPrepare(String),
 }
 
-/// Similar changes of one table.
+/// Changes of the same shape in one table.
 #[derive(Debug)]
 pub(crate) struct GuardedGroup {
     pub(super) layout: Arc<Layout>,
@@ -229,7 +230,7 @@ pub(crate) struct GuardedGroup {
     changes: Vec<GuardedChange>,
     positions: Vec<usize>,
     statement: OnceLock<String>,
-    /// By [`RowState`].
+    /// Indexed by [`RowState`].
     state_queries: [OnceLock<String>; 2],
 }
 
@@ -251,7 +252,7 @@ impl GuardedGroup {
         }
     }
 
-    /// For each change, how many others [`GuardedGroups::add`] got before it.
+    /// The position of each change in the sequence that was passed to [`GuardedGroups::add`].
     pub(crate) fn positions(&self) -> &[usize] {
         &self.positions
     }
@@ -290,7 +291,7 @@ impl GuardedGroup {
         )
     }
 
-    /// How many rows change if all are as expected.
+    /// The number of rows that change if all are in their expected state.
     pub(crate) fn row_count(&self) -> u64 {
         self.changes.iter().map(|change| change.copies).sum()
     }
@@ -322,7 +323,7 @@ impl GuardedGroup {
         self.statement.get_or_init(|| self.write("", None))
     }
 
-    /// Like [`GuardedGroup::statement`], but also leaves out the rows whose key or unique value is
+    /// Like [`GuardedGroup::statement`], but also skips the rows whose key or unique value is
     /// taken.
     pub(crate) fn lenient_statement(&self) -> String {
         self.write(OnDuplicate::Ignore.modifier(), None)
@@ -333,18 +334,18 @@ impl GuardedGroup {
         server_zone::needs_zone(&self.layout, &self.changes[0])
     }
 
-    /// Writes the statements that set each [`WriteZone::variable`]. A
-    /// change whose bit is in none of them must not happen.
+    /// Builds the statements that set each [`WriteZone::variable`]. A change whose bit is set in
+    /// none of the variables must not be applied.
     pub(crate) fn zone_choice(&self) -> Vec<String> {
         server_zone::choice(&self.layout, self.chosen_zone, &self.changes)
     }
 
-    /// Like [`GuardedGroup::statement`], but change n happens only if bit n is set in the value of
+    /// Like [`GuardedGroup::statement`], but applies change n only if bit n is set in the value of
     /// the expression `bits`.
     pub(crate) fn statement_for(&self, bits: &str, on_duplicate: OnDuplicate) -> ChosenSql {
         let layout = &*self.layout;
         let modifier = on_duplicate.modifier();
-        // TiDB computes a subquery before it plans, but it reads a variable for each row.
+        // TiDB evaluates a subquery before planning, whereas it reads a variable once per row.
         let constant = format!("(SELECT {bits})");
         if self.phase() != Phase::Insert {
             let bit = RowValues::new(layout, &self.rows(RowState::Expected)).bit();
@@ -434,7 +435,7 @@ impl GuardedGroup {
                 let value = values.column(offset, &wanted);
                 Some(format!("{name} = IF({is_expected}, {value}, CAST({name} AS CHAR))"))
             } else {
-                // The server sets such a column to now, unless the UPDATE assigns it.
+                // The server sets such a column to the current time, unless the UPDATE assigns it.
                 layout.column(offset)?.updates_itself().then(|| format!("{name} = {name}"))
             }
         };
@@ -443,8 +444,8 @@ impl GuardedGroup {
         format!("UPDATE{modifier} {table} SET {} WHERE {condition}", assignments.join(","))
     }
 
-    /// Writes a query for one number. Its bit n is set if the row of change n is **not** in
-    /// `state`. `None`: the table has no key. The text is cached.
+    /// Builds a query for a bitmask whose bit n is set if the row of change n is **not** in
+    /// `state`. Returns `None` for a keyless table. The text is cached.
     pub(crate) fn state_query(&self, state: RowState) -> Option<&str> {
         let key = self.layout.key_offsets.as_ref()?;
         Some(self.state_queries[state as usize].get_or_init(|| self.write_state_query(key, state)))

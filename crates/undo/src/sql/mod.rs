@@ -1,7 +1,8 @@
-//! Writes statements that change a row only if it has its expected values.
+//! Generates guarded statements, which modify a row only if it has its expected values.
 //!
 //! `guarded_group` combines `guarded_change`s into statements, using the CASE expressions of
-//! `row_values`. `guarded_checks` and `server_zone` write what runs before and after them.
+//! `row_values`. `guarded_checks` and `server_zone` generate the SQL that runs before and after
+//! them.
 
 pub(crate) mod guarded_change;
 mod guarded_checks;

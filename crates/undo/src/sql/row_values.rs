@@ -35,7 +35,7 @@ impl<'a> RowValues<'a> {
         RowValues { layout, case, branches: rows.iter().map(branch).collect() }
     }
 
-    /// Writes the expression that is the n-th of `values` in the n-th row.
+    /// Builds an expression that evaluates to the n-th of `values` for the n-th row.
     pub(super) fn choose(&self, values: impl IntoIterator<Item = String>) -> String {
         let mut values: Vec<String> = values.into_iter().collect();
         if values.windows(2).all(|pair| pair[0] == pair[1]) {
@@ -49,12 +49,13 @@ impl<'a> RowValues<'a> {
         sql + " END"
     }
 
-    /// Writes the number in which only bit n is set in the n-th row.
+    /// Builds an expression that evaluates to `1 << n` for the n-th row.
     pub(super) fn bit(&self) -> String {
         self.choose((0..self.branches.len()).map(|index| (1_u64 << index).to_string()))
     }
 
-    /// Writes the value of each row in a column. With several rows, each value must [`fit_case`].
+    /// Builds an expression for each row's value in a column. With several rows, each value must
+    /// satisfy [`fit_case`].
     pub(super) fn column(&self, offset: usize, rows: &[&Row]) -> String {
         self.choose(rows.iter().map(|row| {
             let mut sql = String::new();
@@ -103,7 +104,7 @@ impl<'a> RowValues<'a> {
             );
         };
         for &offset in columns {
-            // The list of keys compares texts only by their collation.
+            // The key list compares strings only by their collation.
             if layout
                 .column(offset)
                 .is_some_and(|column| column.ty.is_text() || !key.contains(&offset))

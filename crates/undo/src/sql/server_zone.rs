@@ -1,18 +1,20 @@
-//! Chooses the time zone in which an undo writes a row with [`zoned_columns`], such as `DATE(at)`.
+//! Chooses the time zone in which an undo writes a row with [`zoned_columns`]: generated columns
+//! that depend on the time zone, such as `DATE(at)`.
 //!
-//! Our sessions are in UTC, because only there each TIMESTAMP has a text of its own. An application
-//! may write in the server's zone, and no binlog says whether it does. So the server first computes
-//! these columns in both zones. The first line that applies decides:
+//! Our sessions use UTC, because only there does every TIMESTAMP have an unambiguous text form. An
+//! application may write in the server's zone instead, and the binlogs do not record whether it
+//! does. The server therefore first evaluates these columns in both zones, and the first matching
+//! rule applies:
 //!
-//! | what it finds | the row is written in |
+//! | result | the row is written in |
 //! |---|---|
-//! | only one zone gives the stored values in the binlogs | that zone |
-//! | neither does, and the computation is exact | no zone |
-//! | both zones give the same values | UTC |
-//! | they differ | the zone that the user has chosen, or else in none |
+//! | only one zone reproduces the stored values in the binlogs | that zone |
+//! | neither does, and the computation is exact | no zone: the row is left |
+//! | both zones yield the same values | UTC |
+//! | they differ | the zone that the user chose, or otherwise no zone |
 //!
-//! The server's zone never gets a row with a time in the hour that its clocks repeat. A statement
-//! could find or store the wrong one of the two instants.
+//! A row is never written in the server's zone if it has a time in the hour that repeats when the
+//! clocks go back, because a statement could match or store the wrong one of the two instants.
 
 use binlog_catalog::{Column, Index, Row, Value, tp};
 use binlog_sink::row_sql::{Layout, computed, instant, key_of, known, with_inputs};
@@ -21,8 +23,8 @@ use binlog_sink::zoned_columns;
 use super::guarded_change::GuardedChange;
 use super::write_zone::WriteZone;
 
-/// Stands for a value that cannot be computed: a time in January and one in July. Both are the same
-/// as in UTC only if the zone is like UTC.
+/// A substitute for a value that cannot be computed: one time in January and one in July. Both
+/// match their UTC values only if the zone is equivalent to UTC.
 const ZONE_SAMPLE: &str = "CONCAT(FROM_UNIXTIME(1767225600), FROM_UNIXTIME(1782864000))";
 
 /// Whether the server computes a zoned column for this change. To delete a row, it computes only
@@ -44,7 +46,7 @@ pub(super) fn choice(
         .iter()
         .enumerate()
         .map(|(index, row)| format!("@undo_zoned_{index} = {}", row.joined_values()));
-    // These are assignments in a SET, and comparisons elsewhere.
+    // The same text is an assignment in a SET, and a comparison elsewhere.
     let values: Vec<String> = values.collect();
     let same = bits(values.iter().map(std::slice::from_ref));
     let right = bits(rows.iter().map(|row| &row.is_right[..]));
@@ -52,7 +54,7 @@ pub(super) fn choice(
     let inexact: u64 =
         rows.iter().enumerate().map(|(index, row)| u64::from(row.is_inexact) << index).sum();
     let [local, utc] = WriteZone::ALL.map(WriteZone::variable);
-    // The rows about which the stored values do not decide.
+    // The rows for which the stored values are inconclusive.
     let open = "@undo_open";
     let [chosen_local, chosen_utc] =
         WriteZone::ALL.map(|zone| if chosen_zone == Some(zone) { open } else { "0" });
@@ -67,7 +69,7 @@ pub(super) fn choice(
     ]
 }
 
-/// Writes a number whose bit n is set if all conditions of row n hold.
+/// Builds a bitmask expression whose bit n is set if all conditions of row n hold.
 fn bits<'a>(rows: impl Iterator<Item = &'a [String]>) -> String {
     let bit = |(index, conditions): (usize, &[String])| match conditions {
         [] => (1_u64 << index).to_string(),
@@ -76,16 +78,16 @@ fn bits<'a>(rows: impl Iterator<Item = &'a [String]>) -> String {
     format!("({})", rows.enumerate().map(bit).collect::<Vec<_>>().join(" | "))
 }
 
-/// SQL about one change in the session's zone.
+/// SQL expressions that test one change in the session's time zone.
 #[derive(Default)]
 struct Evidence {
-    /// The zoned columns get the values that the binlogs have.
+    /// Conditions that the zoned columns evaluate to the values in the binlogs.
     is_right: Vec<String>,
-    /// What the zoned columns get, as texts.
+    /// The values that the zoned columns evaluate to, as strings.
     values: Vec<String>,
-    /// Each TIMESTAMP has a text of its own.
+    /// Conditions that each TIMESTAMP has an unambiguous text form.
     unambiguous_sql: Vec<String>,
-    /// `is_right` may fail for another reason than the zone.
+    /// `is_right` may fail for a reason other than the time zone.
     is_inexact: bool,
 }
 
@@ -99,7 +101,7 @@ impl Evidence {
             for column in &columns {
                 evidence.add_column(layout, column, row);
             }
-            // If the wanted values are all known, it does not matter who wrote the present ones.
+            // If the desired values are all known, the zone of the current values is irrelevant.
             if evidence.is_right.len() == columns.len() {
                 break;
             }
@@ -128,7 +130,7 @@ impl Evidence {
         self.values.push(format!("IFNULL(HEX(CONCAT({value})), '-')"));
     }
 
-    /// Writes one text for all `values`.
+    /// Builds an expression that concatenates all `values`.
     fn joined_values(&self) -> String {
         match &self.values[..] {
             [] => "''".to_owned(),
@@ -143,7 +145,7 @@ fn changes_entries(layout: &Layout, change: &GuardedChange, column: &Column) -> 
     let (Some(expected), Some(wanted)) = (&change.expected, &change.wanted) else { return true };
     let has_column = |index: &&Index| index.columns.iter().any(|part| part.offset == column.offset);
     let parts = table.indexes.iter().filter(has_column).flat_map(|index| &index.columns);
-    // An entry also has the row's key and partition.
+    // An index entry also contains the row's key and partition.
     let offsets = parts.map(|part| part.offset).chain(key_of(layout).iter().copied());
     let mut inputs = offsets
         .filter_map(|offset| layout.column(offset))
@@ -151,11 +153,12 @@ fn changes_entries(layout: &Layout, change: &GuardedChange, column: &Column) -> 
     table.partitioned || inputs.any(|input| expected.get(input.offset) != wanted.get(input.offset))
 }
 
-/// Whether a literal acts like the column. It lacks the collation and the length of a text, for
-/// example, and a cast may turn a zero date into NULL.
+/// Whether a literal behaves exactly like the column in an expression. For example, a string
+/// literal does not carry the column's collation and length, and a cast may turn a zero date into
+/// NULL.
 fn is_exact(column: &Column, row: &Row) -> bool {
     match row.get(column.offset) {
-        // TiDB computes generated columns before it sets such a time, so their values may be stale.
+        // TiDB computes generated columns before it applies ON UPDATE, so they may be stale.
         _ if column.updates_itself() => false,
         Some(Some(Value::Time { packed, .. })) => *packed != 0,
         Some(Some(Value::Duration { .. })) => true,
@@ -163,8 +166,8 @@ fn is_exact(column: &Column, row: &Row) -> bool {
     }
 }
 
-/// Writes the condition that an instant survives as a text, and that the clocks are not put back
-/// within an hour of it.
+/// Builds the condition that an instant round-trips through its text form, and that the clocks do
+/// not go back within an hour of it.
 fn unambiguous_sql(second: i64) -> String {
     format!(
         "UNIX_TIMESTAMP(FROM_UNIXTIME({second})) = {second} AND \

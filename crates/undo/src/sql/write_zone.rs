@@ -3,9 +3,9 @@
 /// A time zone in which an undo writes rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteZone {
-    /// The zone that new sessions get.
+    /// The server's global time zone, which is the default for new sessions.
     Server,
-    /// The zone of all other statements.
+    /// UTC, which all other statements use.
     Utc,
 }
 

@@ -1,4 +1,4 @@
-//! Finds the rows that went with a dropped or truncated partition.
+//! Finds the rows that were lost with a dropped or truncated partition.
 
 use std::collections::HashSet;
 
@@ -10,11 +10,12 @@ use binlog_types::{CommitTs, local_time};
 /// The partitions that one DDL has dropped or truncated.
 #[derive(Debug)]
 pub struct LostPartitions {
-    /// The partitions before the DDL. `None`: the partition of a row cannot be computed.
+    /// The partitioning before the DDL, or `None` if a row's partition cannot be computed.
     before: Option<Partitioning>,
-    /// TRUNCATE gives a partition a new id.
+    /// The IDs that no longer exist, which includes truncated partitions: TRUNCATE assigns a new
+    /// ID.
     ids: HashSet<i64>,
-    /// Names the table and the time.
+    /// A description of the loss, with the table name and the time.
     event: String,
 }
 
@@ -30,12 +31,12 @@ impl LostPartitions {
         }
     }
 
-    /// Whether reparo can compute which rows they had.
+    /// Whether reparo can compute which rows these partitions contained.
     pub fn are_known(&self) -> bool {
         self.before.is_some() && !self.ids.is_empty()
     }
 
-    /// Fails if a row from before the DDL lay in one of these partitions, or may have.
+    /// Fails if a row from before the DDL was, or may have been, in one of these partitions.
     pub fn check(&self, row: &Row) -> Result<(), String> {
         match &self.before {
             Some(before) if !self.ids.is_empty() => match before.partition_of(row) {
@@ -47,7 +48,7 @@ impl LostPartitions {
     }
 }
 
-/// The present partitions of a table, and which of them have selected changes.
+/// The current partitions of a table, and which of them have selected changes.
 #[derive(Debug, Default)]
 pub(crate) struct Partitions {
     partitioning: Option<Partitioning>,
@@ -76,7 +77,7 @@ impl Partitions {
         }
     }
 
-    /// Notes that partitions have lost their rows. Returns whether selected ones may be among them.
+    /// Records that partitions lost their rows. Returns whether selected rows may be among them.
     pub(crate) fn lose(&mut self, lost: &LostPartitions) -> bool {
         let is_touched = lost.ids.is_empty() || !lost.ids.is_subset(&self.untouched);
         self.untouched.extend(&lost.ids);
@@ -93,7 +94,7 @@ impl Partitions {
         *self = next;
     }
 
-    /// False only if it is certain that no partition takes the row.
+    /// Returns false only if the row certainly matches no partition.
     pub(crate) fn accepts(&self, row: &Row) -> bool {
         self.partitioning.as_ref().is_none_or(|present| present.partition_of(row).is_some())
     }

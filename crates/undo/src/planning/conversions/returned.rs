@@ -4,14 +4,14 @@
 use binlog_catalog::Transaction;
 use binlog_catalog::internals::{DDL_UNDO_PREFIX, UndoMark};
 
-/// Tells whether the chunks of a stream belong to the undo of a DDL.
+/// Detects whether the chunks of a stream belong to a DDL undo.
 #[derive(Debug, Default)]
 pub(crate) struct DdlUndoChunks {
     is_inside: bool,
 }
 
 impl DdlUndoChunks {
-    /// Call this for each chunk.
+    /// Returns whether this chunk belongs to a DDL undo. Call this for every chunk, in order.
     pub(crate) fn include(&mut self, txn: &Transaction) -> bool {
         if txn.chunk.before == 0 {
             self.is_inside = UndoMark::of(txn).any(|mark| mark.id.starts_with(DDL_UNDO_PREFIX));

@@ -1,11 +1,12 @@
-//! Finds the columns of a table again in its next definition.
+//! Maps the columns of a table to those of its next definition.
 
 use binlog_catalog::internals::new_column_ids;
 use binlog_catalog::{Column, Ddl, Table};
 
-/// Returns the position in `new` of each column of `old`. `None`: the column is dropped.
+/// Returns the position in `new` of each column of `old`, or `None` for a dropped column.
 ///
-/// A column gets a new id when a DDL rewrites its values. Without the DDL, only its name tells.
+/// A column gets a new ID when a DDL rewrites its values. Without the DDL, such a column can only
+/// be matched by name.
 pub fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Option<usize>> {
     let new_ids = new_column_ids(old, new, ddl);
     let successor = |column: &Column| {
@@ -15,7 +16,7 @@ pub fn successors(old: &Table, new: &Table, ddl: Option<&Ddl>) -> Vec<Option<usi
     old.columns.iter().map(successor).collect()
 }
 
-/// Whether a DDL has removed a column whose values cannot be computed again.
+/// Whether a DDL removed a column whose values cannot be recomputed.
 pub(crate) fn drops_values(old: &Table, new: &Table, ddl: &Ddl) -> bool {
     let mut columns = old.columns.iter().zip(successors(old, new, Some(ddl)));
     columns.any(|(column, successor)| {

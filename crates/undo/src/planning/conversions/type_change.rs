@@ -6,7 +6,7 @@ use binlog_types::Zone;
 
 use crate::planning::fit::{clamp, fits, integer_of, is_in_charset, is_placeholder, placeholder};
 
-/// The most digits of a DECIMAL.
+/// The maximum number of digits in a DECIMAL.
 const MAX_PRECISION: i64 = 65;
 
 /// What one ALTER does to the values of one column.
@@ -16,13 +16,13 @@ pub struct TypeChange {
     offset: usize,
     old: Column,
     new: Column,
-    /// `new` without a limit to its length, so that a cast cuts nothing.
+    /// `new` without its length limit, so that a cast never truncates.
     unlimited: Column,
     zone: Option<Zone>,
 }
 
 impl TypeChange {
-    /// `zone` is the time zone of the session of the ALTER.
+    /// `zone` is the time zone of the session that ran the ALTER.
     pub fn new(offset: usize, old: &Column, new: &Column, zone: Option<Zone>) -> Self {
         let flen = match new.ty.tp {
             tp::NEW_DECIMAL => MAX_PRECISION,
@@ -33,10 +33,10 @@ impl TypeChange {
         TypeChange { offset, old: old.clone(), new: new.clone(), unlimited, zone }
     }
 
-    /// Converts the column's value. `exists` says that the row was in the table during the ALTER.
+    /// Converts the column's value. `exists` means that the row was in the table during the ALTER.
     ///
-    /// This never fails, because the undo may not have to write this value. A value that is too
-    /// large stays so, and one that the new type cannot express becomes a placeholder.
+    /// This never fails, because the undo may not have to write the value. An oversized value
+    /// remains oversized, and a value that the new type cannot represent becomes a placeholder.
     pub fn apply(&self, row: &mut Row, exists: bool) {
         let Some(slot) = row.get_mut(self.offset) else { return };
         let Some(value) = slot.as_ref().filter(|value| !is_placeholder(value)) else { return };
@@ -62,11 +62,12 @@ impl TypeChange {
         Some(if exists || fits(&whole, ty) { clamp(whole, ty) } else { whole })
     }
 
-    /// Checks what a cast does not, because it expects only values that the ALTER has accepted.
+    /// Performs the checks that a cast omits because it expects only values that the ALTER
+    /// accepted.
     fn is_faithful(&self, value: &Value, converted: &Value) -> bool {
         let charset = &self.new.ty.charset;
         match (value, converted) {
-            // A cast takes a removed member such as '2' for a position.
+            // A cast interprets a removed member such as '2' as an index.
             (Value::Enum(_), Value::Enum(_)) if !self.old.is_compatible_with(&self.new) => {
                 let names = value.to_text(&self.old).zip(converted.to_text(&self.new));
                 names.is_some_and(|(old, new)| old.eq_ignore_ascii_case(&new))
@@ -79,7 +80,7 @@ impl TypeChange {
     }
 }
 
-/// False for a day that its month lacks. Zero dates pass.
+/// Returns false for a day that does not exist in its month. Zero dates are accepted.
 fn is_in_calendar(time: PackedTime) -> bool {
     time.seconds().is_none_or(|seconds| PackedTime::of_seconds(seconds, time.micros) == Some(time))
 }

@@ -1,7 +1,8 @@
-//! Adds up what one transaction does to each row.
+//! Computes the net effect of one transaction on each row.
 //!
-//! Each image counts with the hashes of its values: plus after a change, and minus before it. So
-//! images in between cancel out, in whichever order the changes arrive, and no row is kept.
+//! The value hashes of each after-image are added, and those of each before-image are subtracted.
+//! Intermediate images therefore cancel out regardless of the order of the changes, and no row has
+//! to be stored.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -12,7 +13,7 @@ use binlog_changes::codec::put_value;
 
 use super::values::{Columns, ENTRY_BYTES, Write};
 
-/// Stands for all columns that are not followed singly. Ids of columns begin at 1.
+/// A pseudo column ID for all columns that are not tracked individually. Real IDs start at 1.
 const REST_OF_ROW: i64 = 0;
 
 #[derive(Debug)]
@@ -25,7 +26,7 @@ struct Sum {
 struct NetEffect {
     has_key: bool,
     added_copies: i64,
-    /// Ordered by column. Only the sums that are not 0.
+    /// The nonzero sums, ordered by column.
     sums: Vec<Sum>,
 }
 
@@ -41,7 +42,7 @@ impl NetEffect {
         }
     }
 
-    /// `None`: the changes cancel out.
+    /// Returns `None` if the changes cancel out.
     fn into_write(self, key: Vec<u8>, by_column: bool) -> Option<Write> {
         let columns = match self.added_copies {
             0 if self.sums.is_empty() => return None,
@@ -62,7 +63,7 @@ pub(super) struct NetEffects {
 }
 
 impl NetEffects {
-    /// `id_of` returns the id of a column that is followed singly.
+    /// Adds a change. `id_of` returns the ID of a column if it is tracked individually.
     pub(super) fn add(
         &mut self,
         table: &Table,

@@ -1,15 +1,15 @@
-//! A set of values, each named by its row and its column.
+//! A set of values, each identified by its row and column.
 
 use std::collections::HashMap;
 
-/// About how much memory a row takes in a map, in addition to its key.
+/// The approximate memory overhead of a row in a map, excluding its key.
 pub(super) const ENTRY_BYTES: usize = 160;
 
 /// Some columns of a row.
 #[derive(Debug)]
 pub(super) enum Columns {
     All,
-    /// By the first id that each column had.
+    /// Identified by each column's original ID.
     Some(Vec<i64>),
 }
 
@@ -28,7 +28,7 @@ impl Write {
         row_name(&self.key, !self.has_key && self.is_insert)
     }
 
-    /// In a keyless table, a delete depends on an insert of the same row, and the other way round.
+    /// In a keyless table, a delete depends on an insert of the same row, and vice versa.
     fn needed_row(&self) -> Vec<u8> {
         row_name(&self.key, !self.has_key && !self.is_insert)
     }
@@ -38,7 +38,7 @@ fn row_name(key: &[u8], is_inserted_copy: bool) -> Vec<u8> {
     [key, &[u8::from(is_inserted_copy)]].concat()
 }
 
-/// Values by the names of their rows.
+/// A set of values, indexed by row key.
 #[derive(Debug, Default)]
 pub(super) struct Values {
     rows: HashMap<Vec<u8>, Columns>,
@@ -78,7 +78,7 @@ impl Values {
         }
     }
 
-    /// Removes the row that `write` takes back.
+    /// Removes the row that `write` undoes.
     pub(super) fn remove(&mut self, write: &Write) {
         self.rows.remove(&write.needed_row());
     }

@@ -11,16 +11,16 @@ use crate::planning::conversions::partitions::Partitions;
 use crate::planning::fit::fit_columns;
 use crate::sql::guarded_change::GuardedChange;
 
-/// Through which DDLs rows are followed.
+/// The kinds of DDL across which rows can be tracked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum DdlSupport {
-    /// While the columns that identify them keep their ids and types, and no partition is lost.
-    /// The digests of interrupted undos depend on this.
+    /// As long as the identifying columns keep their IDs and types, and no partition is lost. The
+    /// digests of interrupted undos depend on this behavior.
     #[default]
     SameColumns,
-    /// Also through all changes of the columns of a keyless table.
+    /// Additionally, across any column change in a keyless table.
     AlteredKeyless,
-    /// While they keep their [`RowKeys`], and their own partition.
+    /// As long as the rows keep their [`RowKeys`] and their own partition is not lost.
     SameKeys,
 }
 
@@ -59,8 +59,8 @@ impl FollowedTable {
         format!("{}.{}", self.present_version.schema, self.present_version.table.name)
     }
 
-    /// Sets the current version, which `ddl` has made. If rows cannot be followed to it, marks them
-    /// as impossible to undo.
+    /// Sets the current version, which `ddl` produced. If rows cannot be tracked to that version,
+    /// marks them as impossible to undo.
     pub(super) fn set_version(&mut self, table: &TableRef, ddl: Option<&Ddl>, keys: &mut RowKeys) {
         if Arc::ptr_eq(&self.present_version.table, &table.table)
             && self.present_version.schema == table.schema
@@ -110,7 +110,7 @@ impl FollowedTable {
         Ok(())
     }
 
-    /// Tells of a new name, and of changed columns.
+    /// Returns notes about a rename and about changed columns.
     pub(super) fn notes(&self) -> Vec<String> {
         let name = self.name();
         let first = &self.first_version.table;

@@ -1,4 +1,4 @@
-//! Remembers dropped and truncated tables, because `undo -with-ddl` may bring their rows back.
+//! Tracks dropped and truncated tables, because `undo -with-ddl` may restore their rows.
 
 use binlog_catalog::internals::undone_job;
 use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableRef};
@@ -9,7 +9,7 @@ pub(super) struct LostTable {
     pub(super) commit_ts: CommitTs,
     job: JobId,
     pub(super) before: TableRef,
-    /// The table into which the rows would return.
+    /// The table into which the rows would be restored.
     successor: Option<TableRef>,
 }
 

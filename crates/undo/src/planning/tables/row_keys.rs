@@ -1,4 +1,4 @@
-//! Gives each row a key that stays the same through DDLs, for as long as the row can be recognised.
+//! Assigns each row a key that is stable across DDLs for as long as the row can be identified.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::planning::conversions::successors::successors;
 /// The keys of the rows of all tables.
 #[derive(Debug, Default)]
 pub(crate) struct RowKeys {
-    /// The cluster compares all texts by their bytes.
+    /// The cluster compares all strings bytewise.
     pub(crate) ignores_collations: bool,
     tables: HashMap<TableId, Identity>,
 }
@@ -28,7 +28,7 @@ impl RowKeys {
         }
     }
 
-    /// Lets the rows of the table `id` keep their keys in `table`, which has the same columns.
+    /// Carries the row keys of the table `id` over to `table`, which has the same columns.
     pub(super) fn move_rows(&mut self, id: TableId, table: &Arc<Table>) {
         if let Some(identity) = self.tables.remove(&id) {
             self.tables.insert(table.id, Identity { table: Arc::clone(table), ..identity });
@@ -43,8 +43,8 @@ impl RowKeys {
         identity
     }
 
-    /// Returns the rows that a change concerns. An update that changes the key, or whose table has
-    /// none, deletes one row and then inserts another.
+    /// Returns the rows that a change affects. An update that changes the key, or any update of a
+    /// keyless table, is treated as a delete of one row and an insert of another.
     pub(crate) fn keyed_changes<'a>(&mut self, change: &'a RowChange) -> Vec<KeyedChange<'a>> {
         let identity = self.identity(&change.table.table);
         let deletion = |key, row| KeyedChange { key, before: Some(row), after: None };
@@ -64,7 +64,7 @@ impl RowKeys {
         }
     }
 
-    /// Whether a collation may have given the same key to different texts.
+    /// Whether a collation may have mapped different strings to the same key.
     pub(super) fn has_folded(&self, id: TableId) -> bool {
         self.tables.get(&id).is_some_and(|identity| identity.has_folded)
     }
@@ -75,18 +75,19 @@ impl RowKeys {
 struct Part {
     offset: usize,
     equality: Equality,
-    /// For a column that was added to a keyless table: the encoded value that existing rows got.
-    /// Keys leave this value out, so that these rows keep theirs.
+    /// For a column that was added to a keyless table, the encoded value that existing rows
+    /// received. Keys omit this value, so that the keys of those rows do not change.
     origin: Option<Vec<u8>>,
 }
 
-/// The columns that identify the rows of a table: its key, or else all that are not generated.
+/// The columns that identify the rows of a table: its key or, in a keyless table, all non-generated
+/// columns.
 #[derive(Debug)]
 pub struct Identity {
     table: Arc<Table>,
-    /// A new partitioning gives a table a new id.
+    /// The table's original ID. Repartitioning assigns a new one.
     first_id: TableId,
-    /// Rises with each DDL after which earlier rows cannot be recognised.
+    /// Incremented by each DDL after which earlier rows can no longer be identified.
     pub(super) generation: u32,
     pub(crate) has_key: bool,
     parts: Vec<Part>,
@@ -94,7 +95,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// For the rows of this definition.
+    /// Creates the identity for rows of this table definition.
     pub fn new(table: &Arc<Table>, ignores_collations: bool) -> Self {
         let key_part = |part: &IndexColumn| {
             let equality = Equality::of_index(&table.columns[part.offset], part.prefix);
@@ -119,7 +120,7 @@ impl Identity {
         }
     }
 
-    /// Returns bytes that are equal if the database takes the rows for the same one.
+    /// Returns an encoded key that is equal for rows that the database considers the same.
     pub fn key(&mut self, row: &Row) -> Vec<u8> {
         let mut key = Vec::with_capacity(32);
         put_u64(&mut key, self.first_id.0 as u64);
@@ -169,7 +170,8 @@ impl Identity {
             parts.push(Part { offset, ..part.clone() });
         }
         for part in added {
-            // A stored generated column that becomes a plain one has no common value.
+            // A stored generated column that becomes a regular column has a different value per
+            // row.
             let old = successors.iter().position(|offset| *offset == Some(part.offset));
             if old.is_some_and(|offset| self.table.columns[offset].is_generated()) {
                 return None;
@@ -181,7 +183,8 @@ impl Identity {
     }
 }
 
-/// `None`: the definition does not tell what ADD COLUMN gave to existing rows.
+/// Encodes the value that ADD COLUMN assigned to existing rows, or returns `None` if the definition
+/// does not specify it.
 fn encoded_origin(column: &Column) -> Option<Vec<u8>> {
     let value = column.origin_value().ok()??;
     let mut encoded = Vec::new();

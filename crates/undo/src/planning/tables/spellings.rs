@@ -1,7 +1,7 @@
-//! Notices that a cluster ignores collations, although nobody has said so.
+//! Detects that a cluster ignores collations when this was not specified.
 //!
-//! Binlogs do not have this setting. But if `a` and `A` are one key, only one of these *spellings*
-//! exists at a time. A history in which both exist belongs to two rows.
+//! Binlogs do not record this setting. However, if `a` and `A` are the same key, only one of these
+//! *spellings* can exist at a time, so a history in which both coexist belongs to two rows.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,7 +10,7 @@ use binlog_types::{RecordId, TableId};
 
 use super::row_keys::Identity;
 
-/// Returns the tables in which two rows have got the same key.
+/// Returns the tables in which two distinct rows were mapped to the same key.
 pub(super) fn tables_with_merged_rows(
     rows: &mut RowHistories,
     is_selected: impl Fn(&HistoryEntry) -> bool,
@@ -19,7 +19,7 @@ pub(super) fn tables_with_merged_rows(
     let mut search = Search::default();
     let mut is_followed = false;
     rows.for_each::<Error>(|versions, entry| {
-        // It is a matter of chance which earlier changes a history has.
+        // Skip the changes before the first selected one, because they may be incomplete.
         is_followed = is_followed && !entry.is_first || is_selected(&entry);
         let image = entry.before.as_ref().or(entry.after.as_ref());
         let Some(version) = image.map(|image| image.version) else { return Ok(()) };
@@ -77,7 +77,8 @@ impl Search {
         self.spellings.extend(after.map(|after| (after, true)));
     }
 
-    /// Spellings are counted only here, because capture has no order within a transaction.
+    /// Spellings are counted only here, because capture mode does not preserve the order of changes
+    /// within a transaction.
     fn end_transaction(&mut self) {
         self.is_start_known |= !self.spellings.is_empty();
         if self.spellings.values().filter(|exists| **exists).count() > 1 {

@@ -1,5 +1,6 @@
-//! Follows the name of a table that is swapped for a copy, as by gh-ost or
-//! pt-online-schema-change. The application uses the name, so the rows belong into the copy.
+//! Follows the name of a table that is swapped for a shadow copy, as gh-ost and
+//! pt-online-schema-change do. The application refers to the table by name, so the rows must be
+//! restored into the copy.
 
 use binlog_catalog::internals::{QualifiedName, SqlName as _};
 use binlog_catalog::{Column, Ddl, SchemaChange, Table, TableFilter, TableRef};
@@ -40,7 +41,7 @@ impl FollowedTables {
         }
     }
 
-    /// Returns a note for the user.
+    /// Switches from `retired` to `copy`, and returns a note for the user.
     fn swap(&mut self, retired: &TableRef, copy: &TableRef, ddl: &Ddl) -> String {
         let name = QualifiedName::of(copy);
         if may_be_copy(&retired.table, &copy.table) {
@@ -64,7 +65,8 @@ fn is_named(selection: &TableFilter, name: &QualifiedName) -> bool {
     })
 }
 
-/// CREATE TABLE LIKE keeps the ids of columns, by which rows are converted.
+/// Whether `new` may be a copy of `old`. CREATE TABLE LIKE preserves the column IDs, on which row
+/// conversion relies.
 fn may_be_copy(old: &Table, new: &Table) -> bool {
     let keeps_name = |old: &Column| {
         new.columns.iter().all(|new| new.id != old.id || new.name.is_same_name(&old.name))

@@ -1,5 +1,5 @@
-//! The unique values by which released versions order an undo. Their interrupted undos resume in
-//! that order, so this must stay as it is.
+//! The unique values by which earlier releases order an undo. Their interrupted undos resume in
+//! that order, so this logic must not change.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -38,7 +38,7 @@ pub(crate) fn released_unique_value_changes(change: &GuardedChange) -> Vec<Uniqu
     changes.filter(|change| change.lost != change.gained).collect()
 }
 
-/// Hashes the values of a row in an index. If the collation ignores the case, so does the hash.
+/// Hashes the values of a row in an index. The hash is case-insensitive if the collation is.
 fn hash_of(table: &Table, index: &Index, row: &Row) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     (table.id.0, index.id).hash(&mut hasher);
