@@ -1,8 +1,8 @@
-//! Walks a side table, with one transaction for each batch of rows.
+//! Processes a side table in batches, with one transaction per batch.
 //!
-//! TiDB has no savepoints while it writes binlogs: see `executeSavepoint` in
-//! <https://github.com/pingcap/tidb/blob/v7.1.0/executor/simple.go>. So a batch that fails is
-//! rolled back and halved, until the row that the database refuses is alone.
+//! TiDB does not support savepoints while it writes binlogs: see `executeSavepoint` in
+//! <https://github.com/pingcap/tidb/blob/v7.1.0/executor/simple.go>. A batch that fails is
+//! therefore rolled back and bisected until the rejected row is isolated.
 
 use std::time::Duration;
 
@@ -18,15 +18,16 @@ use super::side_table::{ROW, RowState};
 const DEFAULT_MAX_ROWS: usize = 2000;
 /// The first batch is small, because rows may be large.
 const FIRST_ROWS: usize = 250;
-/// A batch doubles only if the last one has held its locks for less than this.
+/// The batch size doubles only if the last batch held its locks for less than this.
 const QUICK: Duration = Duration::from_millis(100);
 /// A batch below this size doubles even on a slow server.
 const SMALL_ROWS: usize = 128;
-/// The most attempts in a row that may end in a deadlock or another passing error.
+/// The maximum number of consecutive retries after a deadlock or another transient error.
 const MAX_ATTEMPTS: u32 = 20;
 
-/// NULL, a duplicate, a value that does not fit, a row without a partition, invalid JSON, a failed
-/// CHECK, and TiDB's limits for the size of a transaction, a row and a statement's memory.
+/// The error codes with which the server rejects rows: NULL, a duplicate, a value that does not
+/// fit, a row without a partition, invalid JSON, a failed CHECK, and TiDB's limits on transaction
+/// size, row size and statement memory.
 const REFUSALS: [u32; 19] = [
     1048, 1062, 1264, 1265, 1292, 1365, 1366, 1406, 1411, 1525, 1526, 1586, 1690, 3140, 3819, 4025,
     8004, 8025, 8175,
@@ -34,7 +35,7 @@ const REFUSALS: [u32; 19] = [
 
 /// What to do with the rows of a side table.
 pub(super) trait BatchWork {
-    /// Works on `rows` in the open transaction, and counts them in the journal's entry.
+    /// Processes `rows` in the open transaction, and updates the counters in the journal entry.
     async fn apply(
         &mut self,
         run: &mut Run<'_>,
@@ -102,14 +103,14 @@ async fn commit_batch(
     };
     let result = transaction.await;
     if result.is_err() {
-        // If the batch has committed after all, this old revision stops the next one.
+        // If the batch did commit after all, this stale revision makes the next one fail.
         table.entry = committed;
         run.server.execute("ROLLBACK").await?;
     }
     result
 }
 
-/// Whether the database refuses a statement because of the rows in it.
+/// Whether the database rejected a statement because of the rows in it.
 pub(super) fn is_refusal(error: &Error) -> bool {
     match error {
         Error::UndoDdl(DdlUndoError::ValueChanged) => true,
@@ -120,7 +121,8 @@ pub(super) fn is_refusal(error: &Error) -> bool {
     }
 }
 
-/// Whether another attempt in the same connection may succeed. A new one would lack the lock.
+/// Whether the error is transient, so that a retry on the same connection may succeed. A new
+/// connection would not hold the lock.
 fn passes(error: &Error) -> bool {
     let Error::UndoDdl(DdlUndoError::Database(error)) = error else { return false };
     classify(error.cause()) == ErrorClass::Retry

@@ -41,8 +41,8 @@ fn exactly(name: &str) -> String {
     format!("~^{escaped}$")
 }
 
-/// Like [`CheckedRange::open`], but accepts the gaps that pumps have recorded. No other pump or
-/// later run can fill these gaps.
+/// Like [`CheckedRange::open`], but accepts the gaps that pumps have recorded, because neither
+/// another pump nor a later run can fill them.
 pub(super) async fn open_with_recorded_gaps(
     settings: &RangeSettings,
 ) -> Result<CheckedRange, RangeError> {
@@ -55,12 +55,12 @@ pub(super) async fn open_with_recorded_gaps(
     errors.into_iter().find(|error| !matches!(error, RangeError::Gap(_))).map_or(Ok(checked), Err)
 }
 
-/// The directory of a pump that ends inside a range.
+/// The directory of a stopped pump whose binlogs end inside a range.
 pub(super) struct StoppedPump {
     pub(super) end: CommitTs,
-    /// Whether TiDB has sent the later binlogs to running pumps, which have them all.
+    /// Whether TiDB sent the later binlogs to running pumps, which have all of them.
     pub(super) is_replaced: bool,
-    /// The range, with the rest of this pump as a gap.
+    /// The range, with the time after this pump's end accepted as a gap.
     checked: CheckedRange,
 }
 
@@ -73,7 +73,7 @@ impl StoppedPump {
         let Err(RangeError::EndsAboveWatermark { watermark, .. }) = opened else {
             return Ok(None);
         };
-        // This fails if the late pump is a running one.
+        // This fails if the lagging pump is still running.
         let checked = CheckedRange::open_with_gaps(settings).await?;
         let has_others = matches!(&checked.feed, RangeFeed::Pumps(all) if !all.running.is_empty());
         let is_replaced = has_others && !checked.feed.is_captured() && checked.gaps.len() == 1;
@@ -83,11 +83,11 @@ impl StoppedPump {
 
 /// An open range. Its batches may have events of other tables, too.
 pub(super) struct Binlogs {
-    /// `None`: the range is read to its end.
+    /// `None` once the range has been read to its end.
     reader: Option<RangeReader>,
     pub(super) checked: CheckedRange,
     tables: TableFilter,
-    /// The schema with which to begin, if it is not the schema at the range's start.
+    /// The schema version to start with, if it differs from the one at the start of the range.
     schema: Option<SchemaVersion>,
 }
 
@@ -122,7 +122,8 @@ impl Binlogs {
         Ok(binlogs)
     }
 
-    /// Reads the rows as if no DDL had followed `version` before the range. Files ignore this.
+    /// Decodes the rows as if no DDL had run between `version` and the start of the range. This has
+    /// no effect on binlog files.
     pub(super) async fn with_schema(
         settings: &RangeSettings,
         version: SchemaVersion,
@@ -154,7 +155,7 @@ impl Binlogs {
 
     pub(super) async fn next(&mut self) -> Result<Option<EventBatch>, Error> {
         let Some(reader) = &mut self.reader else { return Ok(None) };
-        // The next batch is often ready at once, so let a signal through.
+        // The next batch is often ready immediately, so yield to let a signal be handled.
         tokio::task::yield_now().await;
         let batch = reader.next().await?;
         if batch.is_last {

@@ -1,5 +1,5 @@
-//! The side tables as a rescue sees them. It writes the old rows that have a history of their own,
-//! and takes these out of the undo's way.
+//! The side tables, as seen by a rescue. A rescue writes the old rows that have their own history
+//! itself, and then removes or holds them so that the DDL undo skips them.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +17,10 @@ use crate::journal::{JOURNAL, NEW_IDS};
 use crate::server::{failed, parse, text_rows, unreadable};
 use crate::side_table::{ROW, RowState, STATE, WRITTEN, among};
 
-/// A table whose old rows are copied, and whose definition has begun to return.
+/// A table whose old rows have been copied, and whose definition is being or has been restored.
 #[derive(Clone, Debug)]
 pub struct CopiedTable {
-    /// The DDL.
+    /// The job ID of the DDL.
     pub job: JobId,
     /// Its position in the binlogs.
     pub commit_ts: CommitTs,
@@ -28,25 +28,25 @@ pub struct CopiedTable {
     pub table: TableId,
     /// The side table. It is dropped once it is empty.
     pub side: QualifiedName,
-    /// How many rows it has got.
+    /// The number of rows that were copied into it.
     pub rows: u64,
-    /// Whole rows are as of this moment.
+    /// The snapshot timestamp of the copied rows, if the side table holds whole rows.
     pub moment: CommitTs,
-    /// By the old ids.
+    /// The new IDs that a rescue assigned to rows, keyed by their old IDs.
     pub new_ids: BTreeMap<i128, i128>,
 }
 
-/// What a side table knows of a row besides its values.
+/// The metadata of a row in a side table.
 #[derive(Clone, Copy, Debug)]
 pub struct SideRow {
     /// Its primary key.
     pub number: u64,
-    /// No commit during the DDL has put its values in doubt.
+    /// No commit during the DDL has made its values uncertain.
     pub is_plain: bool,
 }
 
 impl SideRow {
-    /// Reads an image from the binlogs. `None`: this is no side table.
+    /// Parses a row image from the binlogs. Returns `None` if `table` is not a side table.
     pub fn of(table: &Table, row: &Row) -> Option<Self> {
         let value = |name| row.get(table.column(name)?.offset)?.as_ref();
         let text = |name| match value(name) {
@@ -61,7 +61,7 @@ impl SideRow {
 }
 
 impl CopiedTable {
-    /// Stands for a copy that the undo of a DDL has yet to make.
+    /// Creates a placeholder for a copy that the DDL undo has not made yet.
     pub fn foreseen(job: JobId, commit_ts: CommitTs, table: TableId) -> Self {
         let side = QualifiedName::default();
         CopiedTable {
@@ -80,10 +80,10 @@ impl CopiedTable {
         self.side.table.is_empty()
     }
 
-    /// Reads them from the journal.
+    /// Reads all copied tables from the journal.
     ///
     /// # Errors
-    /// If the database fails.
+    /// On a database error.
     pub async fn read_all(session: &mut Session) -> Result<Vec<Self>, Error> {
         let columns = "job_id, table_id, side_schema, side_table, copied_rows, followed_ts";
         let rows =
@@ -105,7 +105,7 @@ impl CopiedTable {
         let pairs = NEW_IDS.select(session, "ddl_ts, table_name, old_id, new_id", "").await;
         for [ddl, name, old, new] in text_rows(pairs.map_err(failed)?)? {
             let ddl = CommitTs::new(parse(&ddl)?);
-            // The pair has the table's later name, and the name of a side table may be cut.
+            // The entry uses the table's later name, and a side table's name may be truncated.
             let likeness = |copy: &&mut CopiedTable| {
                 let table = split_name(&copy.side.table).unwrap_or_default().1;
                 let own = full_name(&copy.side.database, table);
@@ -120,10 +120,10 @@ impl CopiedTable {
         Ok(all)
     }
 
-    /// Removes rows that need not return. Their numbers must ascend.
+    /// Removes rows that do not need to be restored. `rows` must be in ascending order.
     ///
     /// # Errors
-    /// If the database fails.
+    /// On a database error.
     pub async fn discard(&self, session: &mut Session, rows: &[u64]) -> Result<(), Error> {
         let side = self.begin(session).await?;
         let deleted = session.execute(&format!("DELETE FROM {side} WHERE {}", among(rows))).await;
@@ -138,10 +138,11 @@ impl CopiedTable {
         session.execute(&sql).await.map(drop).map_err(failed)
     }
 
-    /// Keeps the steps of a rescue from moving these rows. Their numbers must ascend.
+    /// Prevents the steps of a rescue from moving these rows, or releases them if `is_held` is
+    /// false. `rows` must be in ascending order.
     ///
     /// # Errors
-    /// If the database fails.
+    /// On a database error.
     pub async fn hold(
         &self,
         session: &mut Session,
@@ -154,7 +155,7 @@ impl CopiedTable {
         session.execute(&sql).await.map(drop).map_err(failed)
     }
 
-    /// Returns the quoted name of the side table.
+    /// Begins a transaction with the undo's marker, and returns the quoted name of the side table.
     async fn begin(&self, session: &mut Session) -> Result<String, Error> {
         let id = format!("{DDL_UNDO_PREFIX}{}", self.commit_ts);
         let mark = mark_statement(session, &id, "ddl", &id, self.commit_ts);

@@ -1,5 +1,5 @@
-//! Reuses parts of SHOW CREATE TABLE. The undo repeats the server's own words, so that no
-//! attribute gets lost in a translation.
+//! Extracts parts of SHOW CREATE TABLE. The undo reuses the server's own text, so that no attribute
+//! is lost in translation.
 
 use binlog_catalog::internals::{Cursor, SqlName as _};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
@@ -22,8 +22,8 @@ impl Definition {
         Ok(&column.text)
     }
 
-    /// Returns the indexes and constraints. Leaves out the foreign keys that TiDB does not enforce,
-    /// because adding them would turn them on.
+    /// Returns the indexes and constraints. Omits the foreign keys that TiDB does not enforce,
+    /// because adding them would enable them.
     pub(super) fn indexes(&self) -> Vec<&str> {
         let parts = self.0.parts.iter().filter(|part| part.kind != Kind::Column);
         parts.filter(|part| !part.is_unenforced_key()).map(|part| part.text.as_str()).collect()
@@ -34,7 +34,7 @@ impl Definition {
         self.0.partition(name).ok_or_else(|| unreadable(tail))
     }
 
-    /// Returns the number of a table option, or 0.
+    /// Returns the numeric value of a table option, or 0 if it is absent.
     pub(super) fn option(&self, name: &str) -> u64 {
         self.0.option(name).and_then(|text| text.parse().ok()).unwrap_or(0)
     }
@@ -68,7 +68,7 @@ pub(super) fn without_default(column: &str) -> String {
         return column.to_owned();
     }
     let start = cursor.previous().map_or(0, |word| word.start);
-    // TiDB 6 shows a function without brackets around it.
+    // TiDB 6 shows a function without enclosing parentheses.
     if cursor.take_brackets().is_none() {
         cursor.skip(1);
         cursor.take_brackets();
@@ -88,7 +88,7 @@ pub(super) fn uses_column(part: &str, name: &str) -> bool {
     used_columns(part).iter().filter_map(Token::name).any(|used| used.is_same_name(name))
 }
 
-/// Renames the columns that `part` uses. `None`: one of them has no name any more.
+/// Renames the columns that `part` uses. Returns `None` if one of them no longer exists.
 pub(super) fn with_column_names<'a>(
     part: &str,
     new_name: impl Fn(&str) -> Option<&'a str>,

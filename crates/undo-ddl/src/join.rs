@@ -1,5 +1,5 @@
-//! The SQL that compares rows of the side table, `s`, with rows of the live table, `l`. The server
-//! does this, so keys are equal when the database takes them for equal.
+//! The SQL that compares rows of the side table, `s`, with rows of the live table, `l`. The
+//! comparison runs on the server, so keys are equal exactly when the database considers them equal.
 
 use binlog_catalog::{Column, ColumnType, Table, flag, tp};
 use binlog_database::names::backtick;
@@ -9,7 +9,7 @@ use super::run::TableUndo;
 use super::server::{Server, quoted};
 use super::side_table::{ROW, among};
 
-/// A column of the side table, and the column that it has become in the live table.
+/// A column of the side table, and the corresponding column of the live table.
 #[derive(Clone)]
 pub(super) struct ColumnPair {
     pub(super) side: Column,
@@ -17,7 +17,7 @@ pub(super) struct ColumnPair {
 }
 
 impl ColumnPair {
-    /// Pairs the saved columns. Leaves out the columns that a later DDL has dropped.
+    /// Pairs the saved columns, omitting those that a later DDL has dropped.
     pub(super) async fn all(
         server: &mut Server,
         table: &TableUndo,
@@ -47,7 +47,7 @@ impl ColumnPair {
         format!("l.{}", backtick(&self.live.name))
     }
 
-    /// The condition that an index of the live table takes both values for equal.
+    /// The condition that an index of the live table considers both values equal.
     pub(super) fn equal_sql(&self) -> String {
         let ColumnType { charset, collate, .. } = &self.live.ty;
         let mut old = self.in_side();
@@ -57,7 +57,7 @@ impl ColumnPair {
         format!("{} = {old}", self.in_live())
     }
 
-    /// The condition that both values are the same, also in case and trailing spaces.
+    /// The condition that both values are identical, including case and trailing spaces.
     pub(super) fn same_value_sql(&self) -> String {
         let has_text = |ty: &ColumnType| ty.is_string() || matches!(ty.tp, tp::ENUM | tp::SET);
         let mut values = [self.in_live(), self.in_side()];
@@ -70,8 +70,8 @@ impl ColumnPair {
         values.join(" <=> ")
     }
 
-    /// The condition that the live column's new type would round or cut the old value. Strict mode
-    /// lets much of that pass.
+    /// The condition that the live column's new type would round or truncate the old value. Strict
+    /// mode does not catch many of these cases.
     pub(super) fn would_change(&self) -> Option<String> {
         let old = &self.side.ty;
         let new = &self.live.ty;
@@ -117,13 +117,13 @@ pub(super) fn zero_value(ty: &ColumnType) -> &'static str {
 
 /// Both tables, joined by the columns of an index of the live one.
 pub(super) struct Join {
-    /// Makes TiDB look each key up.
+    /// The optimizer hint that makes TiDB use an index lookup join.
     pub(super) hint: String,
     pub(super) tables: String,
 }
 
 impl Join {
-    /// Makes the join for the side table's `rows`, or for some of them.
+    /// Builds a join that is valid for the side table's `rows`, or any subset of them.
     pub(super) async fn new(
         server: &mut Server,
         table: &TableUndo,
@@ -171,10 +171,10 @@ impl Join {
     }
 }
 
-/// Returns conditions that list the values of `rows` in the first columns of the key. Without them,
-/// TiDB may scan a partitioned table for each batch, because its static pruning has no index join:
-/// <https://docs.pingcap.com/tidb/stable/partitioned-table/#dynamic-pruning-mode>. One list of
-/// whole keys would be more exact, but TiDB takes seconds to plan it.
+/// Returns IN conditions on the leading key columns, with the values of `rows`. Without them, TiDB
+/// may scan a partitioned table for each batch, because static pruning does not support index
+/// joins: <https://docs.pingcap.com/tidb/stable/partitioned-table/#dynamic-pruning-mode>. A single
+/// list of whole keys would be more selective, but TiDB takes seconds to plan it.
 async fn lists_of_values(
     server: &mut Server,
     side: &str,
@@ -210,7 +210,7 @@ fn force_index(table: &Table, key: &[ColumnPair]) -> Option<String> {
     Some(format!(" FORCE INDEX ({})", backtick(&index.name)))
 }
 
-/// Returns the expression with which the server writes the old value as a literal.
+/// Returns the expression that makes the server format the old value as a literal.
 fn literal_expression(pair: &ColumnPair) -> Option<String> {
     let ty = &pair.side.ty;
     let value = pair.in_side();

@@ -1,8 +1,8 @@
-//! The table in which an undo saves how far it is with each table.
+//! The journal table, in which a DDL undo persists its progress for each table.
 //!
-//! Each transaction of the undo updates its entry, which fences off a second process. It also
-//! writes a mark into the table of undos, which tells readers of the binlogs that it is no
-//! accident.
+//! Each transaction of the undo increments the revision of its entry, which fences off any second
+//! process. It also writes a marker row into the undo table, so that readers of the binlogs do not
+//! report it as an accident.
 
 use binlog_catalog::Ddl;
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
@@ -17,7 +17,8 @@ use binlog_types::{CommitTs, TableId};
 use super::server::{Server, failed, parse, text_rows, unreadable};
 use super::side_table::SideTable;
 
-/// The suffix is the version of this format, and of the side tables' format.
+/// The journal. The suffix of the name is the format version of both the journal and the side
+/// tables.
 pub(super) const JOURNAL: OwnTable = OwnTable::new(
     SCHEMA,
     "undo_ddl_1",
@@ -28,7 +29,7 @@ pub(super) const JOURNAL: OwnTable = OwnTable::new(
      reported_rows BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (job_id, table_id)",
 );
 
-/// The ids that a rescue has replaced. The suffix of the name is the format version.
+/// The row IDs that a rescue has replaced. The suffix of the name is the format version.
 pub(super) const NEW_IDS: OwnTable = OwnTable::new(
     SCHEMA,
     "new_ids_1",
@@ -37,7 +38,7 @@ pub(super) const NEW_IDS: OwnTable = OwnTable::new(
 )
 .with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
 
-/// The state in the mark of a transaction that fills a side table.
+/// The state in the marker row of a transaction that fills a side table.
 pub const DDL_UNDO_COPYING: &str = "ddl-copying";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +46,7 @@ pub(super) enum Stage {
     /// The side table is missing or incomplete.
     #[default]
     Copying,
-    /// The same, but the scratch database has the old table.
+    /// The side table is still incomplete, but the old table is in the scratch database.
     Restored,
     /// The side table is complete, and the live table is untouched.
     Copied,
@@ -75,24 +76,25 @@ pub(super) struct Entry {
     commit_ts: CommitTs,
     job_id: i64,
     table_id: i64,
-    /// Counts the writes of the row. 0: the journal does not have it yet.
+    /// Incremented by each write of the row. 0 if the row is not in the journal yet.
     revision: u64,
     pub(super) stage: Stage,
     pub(super) side: SideTable,
-    /// SHOW CREATE TABLE from before the DDL. Empty: a backup lacked this view or sequence.
+    /// SHOW CREATE TABLE from before the DDL. Empty if this view or sequence was missing from a
+    /// backup.
     pub(super) definition: String,
     /// The side table has the keys that its rows had at this commit_ts.
     pub(super) followed: CommitTs,
     pub(super) copied_rows: u64,
     pub(super) returned_rows: u64,
-    /// The rows that have left the side table because the live table does not need them.
+    /// The rows that were removed from the side table because the live table does not need them.
     pub(super) needless_rows: u64,
     /// `returned_rows` at the end of the last run that was not interrupted.
     pub(super) reported_rows: u64,
 }
 
 impl Entry {
-    /// Reads an entry, or else makes a new one with the side table `side`.
+    /// Reads an entry, or creates a new one in memory with the side table `side`.
     pub(super) async fn open(
         server: &mut Server,
         ddl: &Ddl,
@@ -140,7 +142,7 @@ impl Entry {
         format!("WHERE job_id = {} AND table_id = {}", self.job_id, self.table_id)
     }
 
-    /// Adds a new entry to the journal, or takes an old one over.
+    /// Adds a new entry to the journal, or takes over an existing one.
     pub(super) async fn insert(&mut self, server: &mut Server) -> Result<(), Error> {
         if !self.is_new() {
             return self.save(server).await;
@@ -160,7 +162,7 @@ impl Entry {
         Ok(())
     }
 
-    /// Writes the entry, unless another process has written it since this one did.
+    /// Writes the entry. Fails if another process has written it since this one did.
     pub(super) async fn save(&mut self, server: &mut Server) -> Result<(), Error> {
         let Entry { followed, copied_rows, returned_rows, needless_rows, reported_rows, .. } =
             *self;
@@ -205,7 +207,7 @@ pub(super) async fn create_tables(server: &mut Server) -> Result<(), Error> {
     Ok(())
 }
 
-/// Changes the mark of the undo of the DDL at `ddl`. Other undos ignore these states.
+/// Updates the marker row for the undo of the DDL at `ddl`. Other undos ignore these states.
 pub(super) async fn write_mark(
     server: &mut Server,
     ddl: CommitTs,

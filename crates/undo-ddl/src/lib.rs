@@ -1,14 +1,21 @@
-//! `reparo undo -with-ddl`: takes back a DDL that has removed rows or columns, and keeps what was
-//! written since. `docs/design/undo-ddl.md` has the reasons for each step.
+//! `reparo undo -with-ddl`: undoes a DDL that removed rows or columns, while keeping everything
+//! that has been written since. `docs/design/undo-ddl.md` explains each step.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! 1. `search` finds the DDL, and `lineage` follows its tables through later DDLs.
-//! 2. `old_rows` copies what is lost into a `side_table` beside each live one.
-//! 3. `rows` or `columns` creates what is missing, and moves the rows back in `batches`.
-//! 4. `verdict` counts what is still in the side tables, for the `report`.
+//! The binlog of a DROP or TRUNCATE does not contain the removed data, and the application keeps
+//! writing afterwards. The undo therefore recovers the old rows from another source into a staging
+//! table, the *side table*, and merges them into the live table in batches. It uses only CREATE,
+//! ALTER, INSERT and UPDATE on the live table, rather than swapping in a recovered table with
+//! RENAME or FLASHBACK, which could leave a replica without the rows.
 //!
-//! `steps` runs the last three, on the state in `run`. The `journal` saves how far each table is.
+//! 1. `search` finds the DDL, and `lineage` follows its tables through later DDLs.
+//! 2. `old_rows` copies the lost data into a `side_table` next to each live table.
+//! 3. `rows` or `columns` recreates what is missing, and moves the rows back in `batches`.
+//! 4. `verdict` counts what remains in the side tables, for the `report`.
+//!
+//! `steps` runs the last three on the shared state in `run`. The `journal` persists the progress of
+//! each table, so that an interrupted undo can resume.
 
 mod batches;
 mod binlogs;
@@ -56,19 +63,19 @@ pub use report::{DdlUndoReport, OldRowCount};
 pub use rescue_step::{Goal, RescueStep};
 pub use rows::orphan_sql;
 
-/// Takes back the DDL that `settings.transactions` names. Adds an entry to `log` before it changes
-/// the database. The same call resumes an interrupted undo, or retries the rows that are left.
+/// Undoes the DDL that `settings.transactions` names. Adds an entry to `log` before it modifies the
+/// database. Repeating the call resumes an interrupted undo, or retries the rows that are left.
 ///
 /// # Errors
 /// [`DdlUndoError::Incomplete`] or [`DdlUndoError::Signal`] if the database may have changed. After
-/// any other error, it has not.
+/// any other error, it is unchanged.
 pub async fn undo_ddl(
     settings: &UndoSettings,
     options: UndoOptions,
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<DdlUndoReport, Error> {
-    // Each step survives a crash, so a signal may drop it at any point.
+    // Every step is crash-safe, so a signal may cancel the future at any point.
     tokio::select! {
         biased;
         () = context.stopped() => Err(DdlUndoError::Signal.into()),
@@ -81,7 +88,7 @@ pub async fn undo_ddl(
 /// Like [`undo_ddl`], as a step of a rescue.
 ///
 /// # Errors
-/// The same.
+/// As for `undo_ddl`.
 pub async fn undo_ddl_in_rescue(
     settings: &UndoSettings,
     options: UndoOptions,
@@ -93,11 +100,11 @@ pub async fn undo_ddl_in_rescue(
         .map_err(explained)
 }
 
-/// Gives `each` the rows that the step of a rescue would copy into side tables. Changes nothing.
-/// Returns false if some are missing, because only the undo itself can restore them.
+/// Calls `each` for the rows that a rescue step would copy into side tables, without changing
+/// anything. Returns false if some rows are missing because only the undo itself can restore them.
 ///
 /// # Errors
-/// The errors of `each`, and the errors of a dry run.
+/// Any error from `each`, and the errors of a dry run.
 pub async fn read_old_rows(
     settings: &UndoSettings,
     options: UndoOptions,
@@ -118,7 +125,8 @@ pub async fn read_old_rows(
     Ok(has_all)
 }
 
-/// Connects, and finds the DDL. TiKV keeps its old versions until the second result is dropped.
+/// Connects and finds the DDL. The second result is a guard that holds back TiKV's GC until it is
+/// dropped.
 async fn begin<'a>(
     settings: &'a UndoSettings,
     options: UndoOptions,

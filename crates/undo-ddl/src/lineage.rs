@@ -1,7 +1,8 @@
 //! Follows a table and its columns from the DDL to the present.
 //!
-//! The DDLs of an undo carry a marker. A table or a column that such a DDL creates continues
-//! the dropped one. Any other one only has its name, unless a rescue *adopts* it.
+//! The DDLs that an undo executes carry a marker comment. A table or column created by such a DDL
+//! is the successor of the dropped one. Any other table or column merely shares its name, unless a
+//! rescue *adopts* it as the successor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +23,8 @@ pub(super) struct ColumnLineage {
     pub(super) old: Column,
     /// Its last version.
     pub(super) now: Column,
-    /// Its ids since it was last created, by the id of its table. A change of the type may give it
-    /// a new one, and a table that is created again numbers its columns anew.
+    /// Its IDs since it was last created, by table ID. A type change may assign a new ID, and a
+    /// recreated table renumbers its columns.
     ids: BTreeMap<TableId, BTreeSet<i64>>,
     pub(super) dropped_by: Option<JobId>,
 }
@@ -45,33 +46,33 @@ impl ColumnLineage {
 pub(super) struct Lineage {
     /// The DDL to undo.
     job: JobId,
-    /// All DDLs up to here are added.
+    /// The commit_ts up to which all DDLs have been applied.
     pub(super) position: CommitTs,
     /// The last version of the table.
     pub(super) table: TableRef,
     pub(super) ids: BTreeSet<TableId>,
     pub(super) names: BTreeSet<QualifiedName>,
     pub(super) columns: Vec<ColumnLineage>,
-    /// The positions in `columns` of a key that the DDL has kept. Empty: there is none.
+    /// The positions in `columns` of a key that survived the DDL. Empty if there is none.
     pub(super) key: Vec<usize>,
-    /// Why the binlogs no longer tell which row is which.
+    /// Set to the reason if rows can no longer be identified from the binlogs.
     pub(super) lost_track: Option<String>,
     dropped_by: Option<JobId>,
     /// Whether another table has the name of the dropped one.
     pub(super) is_name_taken: bool,
-    /// The tables that had the name in between, under their next names.
+    /// The tables that held the name in the meantime, under the names that they were renamed to.
     pub(super) renamed_namesakes: Vec<TableRef>,
     /// Whether RECOVER or FLASHBACK has undone the DDL.
     pub(super) is_recovered: bool,
-    /// Whether FLASHBACK has put truncated rows into another table.
+    /// Whether FLASHBACK has recovered the truncated rows into another table.
     pub(super) has_recovered_copy: bool,
-    /// Whether a table or a column that is created under a dropped one's name continues it.
+    /// Whether a table or column created under a dropped one's name is adopted as its successor.
     pub(super) adopts: bool,
     /// Whether the table, or the dropped column, is adopted.
     pub(super) is_adopted: bool,
     /// The dropped table and its columns, while another one is adopted in its place.
     before_adoption: Option<(TableRef, Vec<ColumnLineage>)>,
-    /// The damaged columns that the DDL has not dropped.
+    /// The columns that the DDL narrowed rather than dropped.
     pub(super) narrowed: Vec<Column>,
     /// Whether this undo has altered the table.
     pub(super) has_own_alter: bool,
@@ -80,7 +81,7 @@ pub(super) struct Lineage {
 }
 
 impl Lineage {
-    /// Begins with the table `before` the DDL to undo, and applies that DDL.
+    /// Starts from the table as it was `before` the DDL to undo, and applies that DDL.
     pub(super) fn new(before: &TableRef, ddl: &Ddl, damaged: &[Column]) -> Self {
         let table = &before.table;
         let begin = |old: &Column| ColumnLineage {
@@ -94,7 +95,7 @@ impl Lineage {
             SchemaChange::AlterTable { after, .. } => narrowed_columns(table, &after.table, ddl),
             _ => Vec::new(),
         }));
-        // Dropped values need a key to find their rows, even a narrowed one.
+        // Dropped values need a key to locate their rows, even if that key was narrowed.
         let dropped = Vec::from_iter(damaged.iter().filter(|old| !narrowed.contains(old)).cloned());
         let key = Damage::kept_key(if dropped.is_empty() { damaged } else { &dropped }, table);
         let position = |at| columns.iter().position(|column| column.offset_in(table) == Some(at));
@@ -155,7 +156,7 @@ impl Lineage {
     }
 
     pub(super) fn add_doubt(&mut self, doubt: &Doubt) {
-        // That doubt is about the order of rows and DDL, which does not change any key.
+        // That cause only concerns the order of rows and DDL, which does not affect any key.
         if doubt.cause != DoubtCause::DdlUnderWrites
             && self.names.iter().any(|name| name.is_affected_by(doubt))
         {
@@ -229,7 +230,7 @@ impl Lineage {
                 self.is_adopted =
                     !undoes(ddl, dropped_by) || self.is_adopted && dropped_by != self.job;
                 self.revive(table);
-                // As after a TRUNCATE, the binlogs tell the rows of an undo from new ones.
+                // As after a TRUNCATE, the binlogs distinguish the rows of an undo from new ones.
                 if !self.has_same_key() {
                     self.lose_track("it was dropped and created again since");
                 }
@@ -325,7 +326,7 @@ impl Lineage {
     }
 }
 
-/// Whether a key keeps its values, and what is equal to them, when its type changes like this.
+/// Whether this type change preserves the values of a key and their equality.
 fn compare_alike(old: &ColumnType, new: &ColumnType) -> bool {
     let is_same_kind = old.tp == new.tp && old.collate == new.collate;
     let has_same_values = old.decimal == new.decimal && new.elems.starts_with(&old.elems);

@@ -1,4 +1,4 @@
-//! Chooses the placement policy of a side table, so that old rows stay where they were:
+//! Chooses the placement policy of a side table, so that the old rows keep their placement:
 //! <https://docs.pingcap.com/tidb/stable/placement-rules-in-sql>.
 
 use binlog_accidents::damage::json_of;

@@ -6,21 +6,21 @@ use binlog_catalog::Ddl;
 use binlog_task::bookkeeping::action_log::ActionOutcome;
 use binlog_types::{Range, local_time};
 
-/// The result of [`undo_ddl`](crate::undo_ddl). It shows no values of rows.
+/// The result of [`undo_ddl`](crate::undo_ddl). It contains no row values.
 #[derive(Clone, Debug)]
 pub struct DdlUndoReport {
     pub(super) range: Range,
-    /// The rows that this run has brought back.
+    /// The number of rows that this run restored.
     pub returned_rows: u64,
-    /// The rows that wait in side tables.
+    /// The number of rows that remain in side tables.
     pub left_rows: u64,
-    /// The tables in which `-new-ids` would bring more rows back.
+    /// The tables in which `-new-ids` would restore more rows.
     pub tables_for_new_ids: Vec<String>,
     /// The columns for which `-keep-newer` would leave fewer rows.
     pub newer_columns: std::collections::BTreeSet<String>,
-    /// The lines that the user must read although nothing is left.
+    /// The lines that the user must read even if no rows are left.
     pub warnings: Vec<String>,
-    /// The problems, and where the left rows are.
+    /// The problems, and the locations of the remaining rows.
     pub differences: Vec<String>,
     /// After [`Goal::Copy`](crate::Goal::Copy): the first free id of each table.
     pub next_ids: Vec<(binlog_catalog::internals::QualifiedName, u64)>,
@@ -38,7 +38,7 @@ pub struct OldRowCount {
     pub table: binlog_catalog::internals::QualifiedName,
     /// `None`: only the undo itself can count them.
     pub rows: Option<u64>,
-    /// The rows still exist, and have lost only some columns.
+    /// The rows still exist, and have only lost some columns.
     pub are_columns: bool,
 }
 
@@ -67,7 +67,7 @@ impl DdlUndoReport {
         self.lines.push(line);
     }
 
-    /// Names something that is not as it was before the DDL.
+    /// Reports something that differs from its state before the DDL.
     pub(super) fn problem(&mut self, text: String) {
         self.problem_count += 1;
         self.lines.push(format!("NOT UNDONE: {text}"));
@@ -79,13 +79,14 @@ impl DdlUndoReport {
         self.lines.push(line);
     }
 
-    /// Says where some rows wait, and why.
+    /// Reports where some rows remain, and why.
     pub(super) fn leave(&mut self, text: String) {
         self.lines.push(format!("LEFT: {text}"));
         self.differences.push(text);
     }
 
-    /// Whether all rows and definitions are back. For a dry run: whether no obstacle is known.
+    /// Whether all rows and definitions have been restored. For a dry run, whether no obstacle is
+    /// known.
     pub fn is_complete(&self) -> bool {
         self.left_rows == 0 && self.problem_count == 0
     }
@@ -95,7 +96,7 @@ impl DdlUndoReport {
         &self.lines[1..]
     }
 
-    /// Returns the last line.
+    /// Returns the summary line.
     pub fn outcome(&self) -> String {
         let DdlUndoReport { returned_rows, left_rows, .. } = self;
         match (self.is_dry_run, self.problem_count) {

@@ -1,20 +1,20 @@
-//! What the undo of a DDL does differently in a rescue.
+//! How a DDL undo behaves differently as part of a rescue.
 
 use std::collections::BTreeMap;
 
 use binlog_catalog::internals::QualifiedName;
 
-/// One call in a rescue. It also fills a table or a column that has taken the name of a dropped
-/// one, and lets a required column return as nullable.
+/// One DDL undo call within a rescue. Unlike a plain undo, it also fills a table or column that has
+/// reused the name of a dropped one, and may re-add a required column as nullable.
 #[derive(Clone, Debug, Default)]
 pub struct RescueStep {
-    /// Where the call ends.
+    /// The stage after which the call returns.
     pub goal: Goal,
-    /// The tables whose old rows get new ids if newer rows have theirs, as `DB.TABLE`.
+    /// The tables whose old rows get new IDs if newer rows have reused theirs, as `DB.TABLE`.
     pub new_ids: Vec<String>,
-    /// The columns whose newer values are right, as `DB.TABLE.COLUMN`.
+    /// The columns whose newer values are correct, as `DB.TABLE.COLUMN`.
     pub keep_newer: Vec<String>,
-    /// The ids below these belong to rows that other DDLs have removed. The names are folded.
+    /// IDs below these values belong to rows that other DDLs removed. The names are case-folded.
     pub next_ids: BTreeMap<QualifiedName, u64>,
     /// An earlier call has raised the id counters, such as AUTO_INCREMENT.
     pub has_counters: bool,
@@ -25,9 +25,9 @@ pub struct RescueStep {
 pub enum Goal {
     /// The side tables have the old rows.
     Copy,
-    /// The tables, partitions and columns exist, and hand out no old ids.
+    /// The tables, partitions and columns exist, and no longer allocate old IDs.
     Definitions,
-    /// The rows that still wait are back, and then the indexes.
+    /// The remaining rows have been restored, followed by the indexes.
     #[default]
     Rows,
 }

@@ -44,7 +44,7 @@ pub(crate) struct TableUndo {
     pub(super) damage: Damage,
     pub(super) lineage: Lineage,
     pub(super) entry: Entry,
-    /// What this run could not bring back, besides single rows.
+    /// What this run could not restore, apart from individual rows.
     pub(super) problems: Vec<String>,
     /// Whether one of the problems keeps all rows in the side table.
     pub(super) is_blocked: bool,
@@ -68,7 +68,7 @@ impl TableUndo {
         self.lineage.narrowed.contains(old)
     }
 
-    /// Whether this undo brings a narrowed column back.
+    /// Whether this undo restores a narrowed column.
     pub(super) fn widens(&self) -> bool {
         self.damage.columns().iter().any(|old| self.is_narrowed(old))
     }
@@ -77,12 +77,13 @@ impl TableUndo {
         self.damage.columns().iter().filter(|old| !self.is_narrowed(old)).collect()
     }
 
-    /// A narrowed column that cannot return must not keep the dropped ones of its ALTER away.
+    /// Whether `old` may be omitted from the undo. A narrowed column that cannot be restored must
+    /// not block the columns that the same ALTER dropped.
     pub(super) fn can_do_without(&self, old: &Column) -> bool {
         self.is_narrowed(old) && !self.dropped_columns().is_empty()
     }
 
-    /// Takes such columns out of the undo. The verdict names them.
+    /// Removes such columns from the undo if they cannot be restored. The verdict lists them.
     pub(super) fn leave_narrow(&mut self, cannot_return: impl Fn(&Column) -> bool) {
         if let Damage::Columns(all) = &self.damage {
             let kept = all.iter().filter(|old| !(self.can_do_without(old) && cannot_return(old)));
@@ -90,7 +91,7 @@ impl TableUndo {
         }
     }
 
-    /// Returns the present name, for people.
+    /// Returns the current name, for display.
     pub(super) fn name(&self) -> String {
         full_name(&self.lineage.table.schema, &self.lineage.table.table.name)
     }
@@ -116,7 +117,8 @@ impl TableUndo {
         self.before.table.columns.iter().filter(|c| c.is_writable()).filter(is_saved).collect()
     }
 
-    /// Names the defaults that the saved definition lacks, because a backup had no sequence.
+    /// Reports the defaults that are missing from the saved definition because a backup did not
+    /// include their sequence.
     pub(super) fn check_defaults(&mut self) -> Result<(), Error> {
         let columns = match &self.damage {
             Damage::Dropped => &self.before.table.columns,
@@ -195,7 +197,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         if table.entry.stage < Stage::Copied {
-            // Only the binlogs tell which values are newer.
+            // Only the binlogs show which values are newer.
             table.leave_narrow(|_| self.binlogs_end.is_some());
             return Ok(());
         }
@@ -291,7 +293,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// The only pump with a saved copy may not run any more. Returns where the binlogs end then.
+    /// Returns where the binlogs end if a pump has stopped. The only pump with a saved copy may no
+    /// longer be running.
     async fn early_end(&mut self, range: &RangeSettings) -> Result<Option<CommitTs>, Error> {
         if self.binlogs_end.is_none()
             && let Some(stopped) = StoppedPump::find(range).await?
@@ -316,7 +319,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Alters the live table. Returns the server's message if it refuses.
+    /// Alters the live table. Returns the server's message if it rejects the statement.
     pub(super) async fn alter(
         &mut self,
         table: &TableUndo,

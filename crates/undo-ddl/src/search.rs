@@ -10,8 +10,8 @@ use binlog_types::{ClusterId, CommitTs, Ts};
 
 use super::binlogs::Binlogs;
 
-/// How long before `-txn` the first search begins, and the last one. A job may wait for a
-/// transaction, and TiDB limits a transaction to an hour.
+/// How long before `-txn` the first and the last search begin. A job may wait for a transaction,
+/// and TiDB limits a transaction to an hour.
 const USUAL_JOB_MILLIS: u64 = 60_000;
 pub(super) const LONG_JOB_MILLIS: u64 = 3_700_000;
 
@@ -22,9 +22,9 @@ pub(super) struct FoundDdl {
 
 /// Finds the DDL `id`.
 ///
-/// The search must begin before the DDL's job, or else the schema already lacks what the job drops.
-/// For such a reader, some DDLs move to the first transaction that saw their effect: see
-/// [`binlog_catalog::Interpreter::move_ddls_early`]. `id` may name either position.
+/// The search must begin before the DDL's job, or what the job drops is already missing from the
+/// schema. For such a reader, some DDLs are moved to the first transaction that saw their effect:
+/// see [`binlog_catalog::Interpreter::move_ddls_early`]. `id` may name either position.
 pub(super) async fn find(source: &RangeSettings, id: TransactionId) -> Result<FoundDdl, Error> {
     let at = Ts::new(id.earliest_commit());
     let before = |millis| Ts::compose(at.physical().saturating_sub(millis), 0);

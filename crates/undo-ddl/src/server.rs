@@ -1,4 +1,4 @@
-//! The database in which the undo works.
+//! The connection to the database that the undo modifies.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;
@@ -15,13 +15,13 @@ use binlog_task::error::undo_ddl::DdlUndoError;
 use binlog_task::source_cluster::is_source;
 use binlog_types::{ClusterId, CommitTs, server_message_without_values};
 
-/// Not the lock of restores, because the undo may run one.
+/// Distinct from the restore lock, because the undo may itself run a restore.
 const LOCK: &str = "tidb_binlog_reparo_undo_ddl";
 
 pub(super) struct Server {
     pub(super) session: Session,
     pub(super) address: MySqlDestination,
-    /// Whether it is the TiDB that the binlogs come from, so that it knows their timestamps.
+    /// Whether this is the upstream TiDB, so that the timestamps in the binlogs are valid there.
     pub(super) is_source: bool,
 }
 
@@ -37,7 +37,7 @@ pub(super) fn parse<T: FromStr>(text: &str) -> Result<T, Error> {
     text.parse().map_err(|_| unreadable(text))
 }
 
-/// Turns the result of a query into rows of `N` texts. NULL becomes the empty text.
+/// Converts a query result into rows of `N` strings. NULL becomes the empty string.
 pub(super) fn text_rows<const N: usize>(
     rows: Vec<Vec<Option<String>>>,
 ) -> Result<Vec<[String; N]>, Error> {
@@ -68,7 +68,7 @@ impl Server {
         Ok(kept)
     }
 
-    /// Keeps other undos of DDLs out, until the connection ends.
+    /// Locks out other DDL undos until the connection ends.
     pub(super) async fn lock(&mut self) -> Result<(), Error> {
         let is_locked = self.session.lock(LOCK, LOCK_TIMEOUT_SECONDS, MAX_IDLE_SECONDS).await;
         if is_locked.map_err(failed)? { Ok(()) } else { Err(DdlUndoError::Running.into()) }
@@ -90,12 +90,12 @@ impl Server {
         }
     }
 
-    /// Returns a timestamp above all commits so far. `None`: the server is not the source.
+    /// Returns a timestamp above all commits so far, or `None` if the server is not the upstream.
     pub(super) async fn now(&mut self) -> Result<Option<CommitTs>, Error> {
         if !self.is_source {
             return Ok(None);
         }
-        // A connection of its own, because the session may be in a transaction.
+        // Use a separate connection, because the session may be in a transaction.
         let mut reader = SnapshotReader::connect(&self.address).await?;
         reader.read_now().await?;
         let now = reader.position();
@@ -103,12 +103,12 @@ impl Server {
         Ok(now)
     }
 
-    /// Runs a statement once. Returns the number of matched rows.
+    /// Runs a statement without retrying. Returns the number of matched rows.
     pub(super) async fn execute(&mut self, sql: &str) -> Result<u64, Error> {
         self.session.execute(sql).await.map_err(failed)
     }
 
-    /// Runs a query once, in the open transaction if there is one.
+    /// Runs a query without retrying, in the open transaction if there is one.
     pub(super) async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
         self.session.fetch_in_transaction(sql).await.map_err(failed)
     }
@@ -133,7 +133,7 @@ impl Server {
         self.session.read(query(&table.schema, &table.table.name)).await.map_err(failed)
     }
 
-    /// Runs a query with one column. Leaves out NULL.
+    /// Runs a query and returns its non-NULL values.
     pub(super) async fn values<T: FromStr>(&mut self, sql: &str) -> Result<Vec<T>, Error> {
         self.fetch(sql).await?.iter().flatten().flatten().map(|text| parse(text)).collect()
     }
@@ -143,7 +143,7 @@ impl Server {
         Ok(self.values(sql).await?.pop().unwrap_or(0))
     }
 
-    /// Runs a DDL in `database`. Returns the server's message if it refuses the DDL.
+    /// Runs a DDL in `database`. Returns the server's message if it rejects the DDL.
     pub(super) async fn try_ddl(
         &mut self,
         database: &str,
@@ -151,8 +151,8 @@ impl Server {
     ) -> Result<Option<String>, Error> {
         tracing::info!("running {sql}");
         if self.is_source {
-            // Our sessions ignore placement policies, because a replica lacks them. TiDB 5 has
-            // neither.
+            // Our sessions ignore placement policies by default, because a replica does not have
+            // them. TiDB 5 supports neither the policies nor this variable.
             if let Err(error) = self.execute("SET SESSION tidb_placement_mode = 'strict'").await {
                 tracing::debug!(%error, "the server has no placement policies");
             }
@@ -175,7 +175,7 @@ impl Server {
         self.session.has_table(schema, name).await.map_err(failed)
     }
 
-    /// Reads the present columns and indexes of the table with the name of `table`.
+    /// Reads the current columns and indexes of the table that has the name of `table`.
     pub(super) async fn describe(&mut self, table: &TableRef) -> Result<Table, Error> {
         let found = self.session.describe(&table.schema, &table.table.name).await;
         let missing = || Error::NoSuchTable { tables: quoted(table) };
@@ -187,7 +187,7 @@ impl Server {
         statement.ok_or_else(|| unreadable(quoted(table)))
     }
 
-    /// See [`definitions::storage_ids`]. Empty for other servers than TiDB.
+    /// See [`definitions::storage_ids`]. Empty for servers other than TiDB.
     pub(super) async fn storage_ids(&mut self, table: &TableRef) -> Result<BTreeSet<i64>, Error> {
         if !self.session.is_tidb() {
             return Ok(BTreeSet::new());

@@ -1,7 +1,8 @@
-//! The table beside the live one, in which old rows wait.
+//! The side table: a staging table next to the live one, which holds the old rows until they are
+//! restored.
 //!
-//! **Invariant:** a row leaves it in the transaction that puts the row back. So no row returns
-//! twice, and what the table has is what is left.
+//! **Invariant:** a row is removed from it in the same transaction that restores the row. No row is
+//! therefore restored twice, and the table always contains exactly the rows that are left.
 
 use std::fmt;
 
@@ -18,12 +19,12 @@ use super::server::{Server, failed, parse, text_rows, unreadable};
 pub(super) const ROW: &str = "_reparo_row";
 /// The column with the [`RowState`].
 pub(super) const STATE: &str = "_reparo_state";
-/// The column that lists the old ids of the dropped columns that have newer values in this row.
-/// With a minus sign, it lists the columns that are back while the row waits for another column.
+/// The column that lists the old IDs of the dropped columns that have newer values in this row. A
+/// negative ID marks a column that has been restored while the row is waiting for another column.
 pub(super) const WRITTEN: &str = "_reparo_written";
-/// The condition for the rows that may still return.
+/// The condition for the rows that may still be restored.
 pub(super) const MAY_RETURN: &str = "_reparo_state NOT IN ('deleted', 'reused', 'ambiguous')";
-/// The condition for the values whose rows were deleted since.
+/// The condition for the values whose rows have since been deleted.
 pub(super) const IS_DELETED: &str = "_reparo_state IN ('deleted', 'reused')";
 
 const MAX_NAME_CHARS: usize = 64;
@@ -38,7 +39,7 @@ pub(super) enum RowState {
     /// Deleted, and another row has had its key since.
     Reused,
     Ambiguous,
-    /// A rescue has found that it must not return as it is.
+    /// A rescue determined that the row must not be restored as it is.
     Held,
 }
 
@@ -65,7 +66,7 @@ impl RowState {
         }
     }
 
-    /// Returns a condition, which is also an assignment.
+    /// Returns SQL that is valid both as a condition and as an assignment.
     pub(super) fn sql(self) -> String {
         format!("{STATE} = '{}'", self.text())
     }
@@ -85,7 +86,7 @@ impl RowState {
     }
 }
 
-/// Returns the condition for the rows with these numbers, which must ascend.
+/// Returns the condition for the rows with these numbers, which must be in ascending order.
 pub(super) fn among(rows: &[u64]) -> String {
     match rows {
         [] => "FALSE".to_owned(),
@@ -99,7 +100,7 @@ pub(super) fn among(rows: &[u64]) -> String {
     }
 }
 
-/// Removes `taken`, which must ascend, from `rows`.
+/// Removes `taken`, which must be sorted, from `rows`.
 pub(super) fn subtract(rows: &mut Vec<u64>, taken: &[u64]) {
     rows.retain(|row| taken.binary_search(row).is_err());
 }
@@ -144,8 +145,9 @@ impl SideTable {
         Ok(has_column && !self.find(server, &is_set, 1).await?.is_empty())
     }
 
-    /// Creates the table with the columns and indexes `parts`, besides its own columns. If the
-    /// server refuses the placement `policy`, the table gets none, and this returns the reason.
+    /// Creates the table with the columns and indexes in `parts`, in addition to its own columns.
+    /// If the server rejects the placement `policy`, creates the table without one and returns the
+    /// reason.
     pub(super) async fn create(
         &self,
         server: &mut Server,

@@ -1,4 +1,4 @@
-//! The order of the steps, and their description for `-dry-run`.
+//! Runs the steps of an undo in order, and describes them for `-dry-run`.
 
 use binlog_accidents::damage::Damage;
 use binlog_catalog::Column;
@@ -78,8 +78,8 @@ pub(super) async fn show_plan(
     Ok(())
 }
 
-/// Has a line for the missing columns, and one for the columns that are narrowed, or are there
-/// again.
+/// Returns one line for the missing columns, and one for the columns that are narrowed or have
+/// already been re-added.
 pub(super) fn column_plan(table: &TableUndo) -> Vec<String> {
     let exists =
         |old: &Column| table.lineage.column(&old.name).is_some_and(|c| c.dropped_by.is_none());
@@ -106,7 +106,7 @@ fn filling_plan(table: &TableUndo, columns: &[Column]) -> String {
     )
 }
 
-/// Does all that earlier runs have not done.
+/// Performs all work that earlier runs have not completed.
 pub(super) async fn undo(
     run: &mut Run<'_>,
     tables: &mut [TableUndo],
@@ -151,7 +151,7 @@ pub(super) async fn undo(
     Ok(())
 }
 
-/// Returns the reason why nothing can return to the live table.
+/// Returns the reason why nothing can be restored to the live table, if there is one.
 async fn obstacle(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<String>, Error> {
     if table.lineage.is_dropped_later() {
         return Ok(Some("a later DDL has dropped the table: undo that one first".to_owned()));

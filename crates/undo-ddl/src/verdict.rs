@@ -33,7 +33,7 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     if waiting == 0 {
         entry.side.remove(&mut run.server).await?;
     }
-    // Whoever removes the last rows has dealt with them. The report says that once.
+    // Rows that someone else removed count as resolved, so they are reported only once.
     if waiting == 0 && (table.problems.is_empty() || entry.unsettled_rows() > 0) {
         entry.stage = Stage::Complete;
     }
@@ -41,9 +41,10 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     entry.save(&mut run.server).await
 }
 
-/// Somebody else has created the table or the column. The rescue adds missing indexes later.
+/// Compares the definitions of an adopted table or column, which another client created. The rescue
+/// adds missing indexes later.
 async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
-    // The old definition may be in the words of `described`, which needs the present table.
+    // The old definition may use the syntax of `described`, which needs the current table.
     run.catch_up(std::slice::from_mut(table)).await?;
     let live = run.server.show_create(&table.lineage.table).await?;
     let Some((old, live)) =
@@ -76,7 +77,8 @@ async fn compare_definitions(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     Ok(())
 }
 
-/// A definition that comes from the binlogs may lack parts. An earlier run may have used it.
+/// Reports the parts that a definition reconstructed from the binlogs omits. An earlier run may
+/// have used such a definition.
 async fn name_omissions(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     for omission in described::describe(&table.before, 0).omissions {
         let live = run.server.show_create(&table.lineage.table).await?;

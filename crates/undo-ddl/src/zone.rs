@@ -8,7 +8,7 @@ use binlog_undo::WriteZone;
 
 use super::run::{Run, TableUndo};
 
-/// Gives 1 if the session's zone agrees with UTC both in January and in July.
+/// Returns 1 if the session's time zone matches UTC in both January and July.
 const IS_LIKE_UTC: &str = "SELECT FROM_UNIXTIME(1767225600) = '2026-01-01 00:00:00' AND \
                            FROM_UNIXTIME(1782864000) = '2026-07-01 00:00:00'";
 
@@ -16,7 +16,7 @@ fn depends_on_zone(table: &TableUndo) -> bool {
     zoned_columns(&table.lineage.table.table).next().is_some()
 }
 
-/// Fails if the zone matters, and the user has not named it.
+/// Fails if the time zone matters and the user has not specified it.
 pub(super) async fn check_known(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
     if run.options.app_zone.is_some() {
         return Ok(());

@@ -1,5 +1,5 @@
-//! Records the key events of the rows in the side table, so that each old value has the key that
-//! its row has now. The side table holds this state, so memory does not grow with the rows.
+//! Applies key events to the side table, so that each old value is stored under the current key of
+//! its row. The state lives in the side table, so memory use does not grow with the row count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +27,7 @@ pub(super) enum Commits {
     Forbidden,
 }
 
-/// Replays row changes into the side table, up to `lineage.position`. Needs an open transaction.
+/// Replays row changes into the side table, up to `lineage.position`. Requires an open transaction.
 pub(super) async fn follow(
     run: &mut Run<'_>,
     table: &mut TableUndo,
@@ -46,7 +46,7 @@ pub(super) async fn follow(
     while let Some(batch) = binlogs.next().await? {
         for event in &batch.events {
             let Event::Transaction(txn) = event else { continue };
-            // The journal saves only a commit_ts, so a commit must not split the chunks or the
+            // The journal stores only a commit_ts, so a commit must not fall between chunks or
             // transactions that share one.
             let may_commit = commits == Commits::Allowed && txn.commit_ts > position;
             if may_commit && uncommitted >= EVENTS_PER_COMMIT {
@@ -103,9 +103,9 @@ struct KeyEventReader {
     columns: ImageColumns,
     statements: Statements,
     is_captured: bool,
-    /// The captured transactions of several chunks that both delete and insert rows.
+    /// The captured multi-chunk transactions that both delete and insert rows.
     unpaired: BTreeSet<StartTs>,
-    /// The transaction whose chunks are arriving, and who wrote it.
+    /// The transaction whose chunks are currently being read, and its author.
     start_ts: Option<StartTs>,
     author: Author,
 }
@@ -182,16 +182,16 @@ impl KeyEventReader {
     }
 }
 
-/// Collects the key events between two moves, and writes them with few statements.
+/// Buffers the key events between two moves, and writes them in a few batched statements.
 struct KeyEventWriter {
     side: SideTable,
     /// The quoted columns of the key.
     key_columns: Vec<String>,
-    /// These three are written in this order.
+    /// The keys of deleted rows. `deleted`, `taken` and `restored` are flushed in that order.
     deleted: Vec<Key>,
-    /// The keys that another row has, or may have.
+    /// The keys that another row has, or may have, taken.
     taken: BTreeSet<Key>,
-    /// The keys whose rows an undo has brought back.
+    /// The keys whose rows an undo has restored.
     restored: BTreeSet<Key>,
     moved_rows: usize,
     written: BTreeMap<i64, Vec<Key>>,
@@ -242,8 +242,8 @@ impl KeyEventWriter {
         if self.count >= KEYS_PER_STATEMENT { self.flush(server).await } else { Ok(()) }
     }
 
-    /// Records that other rows have these keys. If an old row was not deleted before, it has gone
-    /// without a binlog, as by TRUNCATE.
+    /// Records that other rows now have these keys. If no delete was seen for the old row, it was
+    /// removed without a binlog, for example by TRUNCATE.
     async fn take_keys(&self, server: &mut Server, keys: &[Key]) -> Result<(), Error> {
         self.update(server, &RowState::Ambiguous.sql(), keys, MAY_RETURN).await?;
         self.update(server, &RowState::Reused.sql(), keys, &RowState::Deleted.sql()).await
@@ -270,7 +270,7 @@ impl KeyEventWriter {
         keys: &[Key],
         condition: &str,
     ) -> Result<(), Error> {
-        // Look the rows up first: in an UPDATE, a key beyond the old type may be an error.
+        // Look the rows up first, because an UPDATE may fail on a key that exceeds the old type.
         let rows = self.find(server, keys, condition).await?;
         if rows.is_empty() {
             return Ok(());
@@ -302,8 +302,9 @@ impl KeyEventWriter {
         self.key_columns.iter().zip(key).map(|(name, value)| format!("{name} = {value}")).collect()
     }
 
-    /// First takes all rows off their keys, because one may move to the key of another. A row stays
-    /// ambiguous if its new key does not fit the old type.
+    /// Moves rows to their new keys. All rows are detached from their old keys first, because one
+    /// may move to the key of another. A row stays ambiguous if its new key does not fit the old
+    /// type.
     async fn move_rows(&mut self, server: &mut Server, moves: &[Move]) -> Result<(), Error> {
         let mut moving = Vec::new();
         for Move { from, .. } in moves {
@@ -327,12 +328,13 @@ impl KeyEventWriter {
     }
 }
 
-/// Returns an assignment.
+/// Returns the SQL assignment that adds `column` to a row's list of written columns.
 pub(super) fn note_as_written(column: i64) -> String {
     format!("{WRITTEN} = CONCAT_WS(',', {WRITTEN}, '{column}')")
 }
 
-/// Returns the condition that nobody has written the column with this old id since it returned.
+/// Returns the condition that the column with this old ID has not been written since it was
+/// re-added.
 pub(super) fn unwritten_sql(column: i64) -> String {
     format!("FIND_IN_SET('{column}', COALESCE({WRITTEN}, '')) = 0")
 }

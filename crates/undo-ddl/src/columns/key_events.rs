@@ -1,8 +1,9 @@
-//! Reads from the changes of a transaction what became of each row.
+//! Derives from the changes of a transaction what happened to each row and its key.
 //!
-//! Binlogs have the update of a clustered key as a delete, followed at once by an insert. Capture
-//! has only the net change of each key. Both look like a row that was replaced by another. They
-//! count as a move only if all other values are the same. Otherwise the row is ambiguous.
+//! Binlog mode logs the update of a clustered key as a delete immediately followed by an insert,
+//! and capture mode delivers only the net change of each key. In both cases a key update looks like
+//! one row being replaced by another. It counts as a move only if all other values are equal.
+//! Otherwise the row is ambiguous.
 
 use std::collections::HashMap;
 
@@ -22,26 +23,26 @@ pub(super) struct Move {
     pub(super) to: Key,
 }
 
-/// What a later transaction has done to the row with some key.
+/// What a later transaction did to the row with a given key.
 #[derive(Debug, PartialEq)]
 pub(super) enum KeyEvent {
     Deleted(Key),
     /// A new row has this key.
     Inserted(Key),
     Ambiguous(Key),
-    /// Rows that change their keys at the same moment.
+    /// Rows that change their keys simultaneously.
     Moved(Vec<Move>),
-    /// The returned column with this old id has a newer value.
+    /// The re-added column with this old ID has been given a newer value.
     Written(Key, i64),
 }
 
-/// What matters of a row before or after a change.
+/// The relevant parts of a row before or after a change.
 #[derive(Clone)]
 pub(super) struct Image {
     key: Key,
-    /// The other values, except the values that the database computes.
+    /// The non-key values, except those that the database computes.
     content: Vec<u8>,
-    /// The values of the returned columns, by their old ids.
+    /// The values of the re-added columns, by their old IDs.
     returned: Vec<(i64, Vec<u8>)>,
 }
 
@@ -60,7 +61,7 @@ pub(super) struct ImageColumns {
 }
 
 impl ImageColumns {
-    /// Returns `None` if the binlog lacks a value of the key.
+    /// Returns `None` if a key value is missing from the binlog.
     pub(super) fn read(&self, change: &RowChange) -> Option<Change> {
         let image = |row| self.image(&change.table.table, row).map(Some);
         Some(match &change.kind {
@@ -82,8 +83,8 @@ impl ImageColumns {
         }
         for (offset, (column, value)) in table.columns.iter().zip(row).enumerate() {
             let Some(value) = value else { continue };
-            // While the DROP runs, only some images have the column.
-            // A narrowed column may keep its id.
+            // While the DROP is running, only some images have the column. A narrowed column may
+            // keep its ID.
             if table.id == self.old_table
                 && self
                     .returned
@@ -114,7 +115,7 @@ fn add_written(key_events: &mut Vec<KeyEvent>, before: &Image, after: &Image) {
     key_events.extend(changed.map(|(id, _)| KeyEvent::Written(before.key.clone(), *id)));
 }
 
-/// Adds the key events of a change that stands for itself.
+/// Adds the key events of a change that needs no pairing.
 fn add_change(key_events: &mut Vec<KeyEvent>, change: Change) {
     match (change.before, change.after) {
         (Some(before), Some(after)) => {
@@ -132,7 +133,7 @@ fn is_same_row(before: &Image, after: &Image) -> bool {
     !before.content.is_empty() && before.content == after.content
 }
 
-/// Reads the binlog of a transaction, which may come in several chunks.
+/// Derives key events from a transaction in binlog mode, which may arrive in several chunks.
 #[derive(Default)]
 pub(super) struct Statements {
     /// A delete whose insert may follow.
@@ -160,7 +161,8 @@ impl Statements {
     }
 }
 
-/// Reads a captured transaction, or a chunk of one that does not both delete and insert.
+/// Derives key events from a captured transaction, or from a chunk of one that does not both delete
+/// and insert.
 pub(super) fn from_net_changes(changes: Vec<Change>) -> Vec<KeyEvent> {
     let changes = pair_equal_keys(changes);
     let has_deletes = changes.iter().any(|change| change.after.is_none());
@@ -178,13 +180,14 @@ pub(super) fn from_net_changes(changes: Vec<Change>) -> Vec<KeyEvent> {
     key_events
 }
 
-/// Reads a chunk of a captured transaction whose deletes and inserts are too many to pair.
+/// Handles a chunk of a captured transaction that has too many deletes and inserts to pair, by
+/// marking all of its keys as ambiguous.
 pub(super) fn from_unpaired_changes(changes: Vec<Change>) -> Vec<KeyEvent> {
     let images = changes.into_iter().flat_map(|change| [change.before, change.after]);
     images.flatten().map(|image| KeyEvent::Ambiguous(image.key)).collect()
 }
 
-/// Capture splits the update of a unique value into a delete and an insert. This joins them again.
+/// Rejoins the delete and the insert into which capture mode splits the update of a unique value.
 fn pair_equal_keys(changes: Vec<Change>) -> Vec<Change> {
     let mut paired: Vec<Change> = Vec::new();
     let mut deletes: HashMap<Key, usize> = HashMap::new();
@@ -204,7 +207,7 @@ fn pair_equal_keys(changes: Vec<Change>) -> Vec<Change> {
     paired
 }
 
-/// Follows each row whose content occurs once before the transaction, and once after it.
+/// Pairs each row whose content occurs exactly once before the transaction and once after it.
 fn pair_equal_contents(changes: &[Change]) -> Vec<KeyEvent> {
     let old_rows = by_content(changes.iter().filter_map(|change| change.before.as_ref()));
     let new_rows = by_content(changes.iter().filter_map(|change| change.after.as_ref()));

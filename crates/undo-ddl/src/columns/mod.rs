@@ -1,8 +1,9 @@
-//! Takes back DROP COLUMN, or a narrowing MODIFY: adds or widens the columns, then their values,
-//! and then their indexes.
+//! Undoes DROP COLUMN or a narrowing MODIFY COLUMN: re-adds or widens the columns, backfills their
+//! values, and then recreates their indexes.
 //!
-//! `key_events` reads from the later binlogs what became of each row, `follow` records that in the
-//! side table, and `values` writes the old values into the rows that are still the same.
+//! The application keeps updating, deleting and rekeying rows in the meantime. `key_events` derives
+//! from the later binlogs what happened to each row, `follow` records that in the side table, and
+//! `values` writes the old values into the rows that have not changed since.
 
 mod follow;
 mod key_events;
@@ -21,7 +22,7 @@ use super::run::{Run, TableUndo};
 use crate::definition::{split_after_type, without_default};
 use crate::join::is_required;
 
-/// Returns the reason why the columns cannot return.
+/// Returns the reason why the columns cannot be restored, if there is one.
 pub(super) async fn obstacle(
     run: &mut Run<'_>,
     table: &TableUndo,
@@ -45,7 +46,7 @@ pub(super) async fn obstacle(
     Ok(None)
 }
 
-/// Warns of the columns whose return stops an application that no longer writes them.
+/// Warns about columns whose restoration breaks an application that no longer writes them.
 pub(super) fn warnings(table: &TableUndo) -> impl Iterator<Item = String> {
     let returns_unchanged = !table.lineage.adopts;
     let required = table
@@ -62,7 +63,7 @@ pub(super) fn warnings(table: &TableUndo) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns the reason why dropped columns return without their values.
+/// Returns the reason, if any, why dropped columns are re-added without their values.
 pub(super) fn why_values_stay(table: &TableUndo) -> Option<String> {
     if table.damage.columns().is_empty() || !table.has_side_table() {
         return None;
@@ -72,7 +73,7 @@ pub(super) fn why_values_stay(table: &TableUndo) -> Option<String> {
     Some(format!("the old values cannot find their rows: {why}"))
 }
 
-/// Adds the columns that the live table lacks.
+/// Adds the columns that are missing from the live table, and widens the narrowed ones.
 pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     for old in table.lineage.dropped_later() {
         run.report.say(format!(
@@ -105,8 +106,9 @@ pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(
     Ok(())
 }
 
-/// ADD COLUMN refuses a default such as `UUID()`, but MODIFY COLUMN takes it: see `CreateNewColumn`
-/// in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/add_column.go>.
+/// Restores an expression default. ADD COLUMN rejects a default such as `UUID()`, but MODIFY COLUMN
+/// accepts it: see `CreateNewColumn` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/add_column.go>.
 async fn add_default(run: &mut Run<'_>, table: &mut TableUndo, old: &Column) -> Result<(), Error> {
     if !gets_default_later(run, old) || table.is_narrowed(old) || table.entry.returned_rows > 0 {
         return Ok(());
@@ -169,7 +171,7 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     add_indexes(run, table).await
 }
 
-/// Adds the indexes and constraints that went with the columns.
+/// Recreates the indexes and constraints that were dropped with the columns.
 async fn add_indexes(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let live = run.server.show_create(&table.lineage.table).await?;
     let live = Definition::parse(&live)?;

@@ -1,4 +1,4 @@
-//! Gives a column that exists its old type again, or its NOT NULL.
+//! Restores the old type or the NOT NULL constraint of an existing column.
 
 use binlog_accidents::narrows;
 use binlog_catalog::sql::{backtick, tokens};
@@ -11,7 +11,8 @@ use crate::join::{ColumnPair, is_required};
 use crate::run::{Run, TableUndo};
 use crate::server::quoted;
 
-/// Returns `None` if the column's expression uses a column that no longer exists.
+/// Returns the column's old definition, or `None` if its expression uses a column that no longer
+/// exists.
 pub(crate) fn definition_of(table: &TableUndo, old: &Column) -> Result<Option<String>, Error> {
     let lineage = &table.lineage;
     let mut text = Definition::parse(&table.entry.definition)?.column(&old.name)?.to_owned();
@@ -27,7 +28,7 @@ pub(crate) fn definition_of(table: &TableUndo, old: &Column) -> Result<Option<St
     Ok(Some(text))
 }
 
-/// Spells out the collation, which SHOW CREATE TABLE omits if it is the table's.
+/// Adds the collation explicitly, because SHOW CREATE TABLE omits it if it is the table's default.
 fn with_collation(column: &str, ty: &ColumnType) -> String {
     let (name_and_type, attributes) = split_after_type(column);
     if ty.charset == "binary" || tokens(attributes).any(|word| word.is_word("collate")) {
@@ -36,8 +37,8 @@ fn with_collation(column: &str, ty: &ColumnType) -> String {
     format!("{name_and_type} COLLATE {}{attributes}", ty.collate)
 }
 
-/// Returns the clause that gives the live column `name` the definition of `old`. A wider type
-/// stays, because newer values may need it.
+/// Returns the clause that gives the live column `name` the definition of `old`. A wider type is
+/// kept, because newer values may need it.
 fn modify_clause(table: &TableUndo, old: &Column, name: &str) -> Result<String, Error> {
     let text = definition_of(table, old)?.unwrap_or_default();
     if let Some(now) = table.lineage.column(&old.name).map(|column| &column.now)
@@ -51,18 +52,18 @@ fn modify_clause(table: &TableUndo, old: &Column, name: &str) -> Result<String, 
     Ok(format!("MODIFY COLUMN {}{after_name}", backtick(name)))
 }
 
-/// Whether `now` has more values than `old`, and compares them alike.
+/// Whether `now` can hold more values than `old`, and compares them in the same way.
 fn is_wider(now: &ColumnType, old: &ColumnType) -> bool {
     now.collate == old.collate && narrows(now, old) && !narrows(old, now)
 }
 
-/// Whether a wider type is all that tells `now` from `old`.
+/// Whether `now` differs from `old` only in having a wider type.
 pub(crate) fn is_only_wider(now: &Column, old: &Column) -> bool {
     let [present, earlier] = [now, old].map(tidb_column_definition);
     is_wider(&now.ty, &old.ty) && split_after_type(&present).1 == split_after_type(&earlier).1
 }
 
-/// Blocks the table if that would change a newer value.
+/// Restores the old type of a narrowed column. Blocks the table if that would alter a newer value.
 pub(super) async fn widen(
     run: &mut Run<'_>,
     table: &mut TableUndo,
@@ -96,12 +97,14 @@ pub(super) async fn widen(
     Ok(())
 }
 
-/// The release that no longer writes the column may be running.
+/// Whether a required column is first re-added as nullable, because a version of the application
+/// that no longer writes it may be running.
 pub(super) fn returns_as_nullable(table: &TableUndo, old: &Column) -> bool {
     table.lineage.adopts && is_required(old) && !table.is_narrowed(old)
 }
 
-/// Adds the NOT NULL of a column, unless the application has inserted rows without it.
+/// Restores the NOT NULL constraint of a column, unless the application has inserted rows without a
+/// value for it.
 pub(super) async fn require_values(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let live = run.server.describe(&table.lineage.table).await?;
     let name = quoted(&table.lineage.table);

@@ -1,9 +1,9 @@
-//! Writes the old values into their rows.
+//! Backfills the old values into their rows while the application continues to write.
 //!
-//! The side table knows the keys as of its position P, but the application goes on. So a batch
-//! locks its live rows, and writes only the rows that equal TiDB's snapshot at P. The others wait
-//! for the next round, with a later P. If rounds no longer help, a batch first locks its rows, and
-//! then follows the binlogs up to that moment.
+//! The side table knows the keys as of its position P. Each batch therefore locks its live rows,
+//! and writes only those that still equal TiDB's snapshot at P. The others wait for the next round,
+//! which has a later P. Once the rounds stop making progress, each batch locks its rows first, and
+//! then follows the binlogs up to the time of the lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ use crate::server::{parse, quoted, text_rows};
 use crate::side_table::{IS_DELETED, MAY_RETURN, ROW, RowState, among, subtract};
 use crate::zone;
 
-/// After so many rounds that lock first, only rows whose keys keep changing are left.
+/// After this many lock-first rounds, only rows whose keys keep changing remain.
 const MAX_LOCKING_ROUNDS: u32 = 3;
 
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
@@ -68,16 +68,17 @@ impl BatchWork for Discard {
 
 struct ReturnedColumn {
     pair: ColumnPair,
-    /// The id before the DDL.
+    /// The column ID before the DDL.
     id: i64,
-    /// The condition that neither others nor this undo have written it.
+    /// The condition that neither another client nor this undo has written the column.
     unwritten_sql: String,
-    /// Tells a newer value by the default, if the binlogs do not show the returned column.
+    /// Detects a newer value by comparing with the default, for when the binlogs do not show the
+    /// re-added column.
     other_value_sql: Option<String>,
 }
 
 impl ReturnedColumn {
-    /// The condition that others have written it before the old value was back.
+    /// The condition that another client wrote the column before its old value was restored.
     fn newer_value_sql(&self) -> String {
         format!("NOT ({}) AND {}", self.unwritten_sql, not_back_sql(self.id))
     }
@@ -91,7 +92,7 @@ struct BackfillPass {
     kept_times: BTreeMap<String, String>,
     /// The expression for a hash of a live row.
     digest: String,
-    /// `None`: the server is not the source, or the binlogs do not reach the present.
+    /// `None` if the server is not the upstream TiDB, or the binlogs do not reach the present.
     snapshot: Option<SnapshotReader>,
     locks_first: bool,
     changed_rows: u64,
@@ -135,7 +136,7 @@ impl BackfillPass {
         })
     }
 
-    /// Locks the live rows, and follows the binlogs up to that moment.
+    /// Locks the live rows, and follows the binlogs up to the time of the lock.
     async fn lock_and_follow(
         &mut self,
         run: &mut Run<'_>,
@@ -151,7 +152,7 @@ impl BackfillPass {
         Ok(())
     }
 
-    /// Locks the live rows. Returns the rows that are as they were at the side table's position.
+    /// Locks the live rows, and returns those that are unchanged since the side table's position.
     async fn lock_unchanged(
         &mut self,
         run: &mut Run<'_>,
@@ -170,8 +171,9 @@ impl BackfillPass {
         Ok(present.into_keys().collect())
     }
 
-    /// Returns the rows with a newer value that `-keep-newer` does not confirm, and asks about
-    /// their columns. Such a value may come from the damaged one, or from the same migration.
+    /// Returns the rows with a newer value that `-keep-newer` does not confirm, and reports their
+    /// columns to the user. Such a value may be derived from the damaged one, or come from the same
+    /// migration.
     async fn ask_about_newer_values(
         &self,
         run: &mut Run<'_>,
@@ -204,8 +206,8 @@ impl BackfillPass {
         Ok(Vec::from_iter(unconfirmed))
     }
 
-    /// Keeps rows in the side table, and notes that their other columns are back. The undo of an
-    /// older DDL may write these next.
+    /// Keeps rows in the side table, and records that their other columns have been restored,
+    /// because the undo of an older DDL may write those columns next.
     async fn hold_back(
         &self,
         run: &mut Run<'_>,
@@ -238,7 +240,7 @@ impl BackfillPass {
         )
     }
 
-    /// Writes the values, and reads them again.
+    /// Writes the values, and reads them back to verify them.
     async fn write(
         &mut self,
         run: &mut Run<'_>,

@@ -1,6 +1,6 @@
-//! Writes the CREATE statement of an object that no server shows any more, from TiDB's JSON. It has
-//! what `ConstructResultOfShowCreateTable` prints, partly in other words:
-//! <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/executor/show.go>.
+//! Reconstructs the CREATE statement of an object that no longer exists on any server, from TiDB's
+//! JSON metadata. It covers what `ConstructResultOfShowCreateTable` prints, though not always in
+//! the same syntax: <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/executor/show.go>.
 
 pub mod parts;
 
@@ -17,9 +17,9 @@ use serde_json::Value as Json;
 
 #[derive(Default)]
 pub(crate) struct Described {
-    /// Empty: the JSON does not describe this view or sequence.
+    /// Empty if the JSON does not describe this view or sequence.
     pub(crate) statement: String,
-    /// What the statement leaves out.
+    /// The parts that the statement omits.
     pub(crate) omissions: Vec<Omission>,
 }
 
@@ -31,7 +31,7 @@ pub(crate) enum Omission {
 }
 
 impl Omission {
-    /// Names the part, unless the output of SHOW CREATE TABLE has it.
+    /// Returns a description of the part, unless it appears in the output of SHOW CREATE TABLE.
     pub(crate) fn missing_in(&self, shown: &str) -> Option<String> {
         match self {
             Omission::Index(name) => {
@@ -45,7 +45,7 @@ impl Omission {
     }
 }
 
-/// `next_id` is the table's counter, or 0.
+/// Reconstructs the CREATE statement. `next_id` is the table's auto-ID counter, or 0.
 pub(crate) fn describe(table: &TableRef, next_id: u64) -> Described {
     let json = json_of(&table.table);
     let statement = match table.table.kind {
@@ -75,7 +75,7 @@ fn create_table(named: &TableRef, json: &Json, next_id: u64) -> Described {
             table.primary_key().filter(|key| part.kind == PartKind::Index && key.name == part.name);
         match (key, parts::definition(&part)) {
             (Some(key), line) => {
-                // The JSON has no index for an integer that is the handle.
+                // The JSON has no index entry for an integer primary key that is the row handle.
                 let line = line
                     .unwrap_or_else(|| format!("PRIMARY KEY ({})", backtick(&key.columns[0].name)));
                 let is_clustered = table.pk_is_handle || table.is_common_handle;
@@ -145,7 +145,7 @@ fn table_options(table: &Table, json: &Json, next_id: u64) -> String {
     sql
 }
 
-/// Of a table or a partition.
+/// Returns the COMMENT and PLACEMENT POLICY options of a table or a partition.
 fn comment_and_placement(json: &Json) -> String {
     let comment = text(&json["comment"]).map(|text| format!(" COMMENT={}", literal::text(text)));
     let policy = text(&json["policy_ref_info"]["name"]["O"]).map(backtick);
@@ -153,7 +153,7 @@ fn comment_and_placement(json: &Json) -> String {
     comment.into_iter().chain(policy).collect()
 }
 
-/// Whether [`describe`] gives a column, an index or a constraint of `table` these words.
+/// Whether [`describe`] produces exactly this text for a column, index or constraint of `table`.
 pub(crate) fn has_part(table: &TableRef, text: &str) -> bool {
     let described = binlog_database::shown_table::ShownTable::parse(&describe(table, 0).statement);
     described.is_some_and(|described| described.parts.iter().any(|part| part.text == text))

@@ -1,4 +1,4 @@
-//! Writes an index or a constraint from TiDB's own description of its table, which outlives GC. See
+//! Reconstructs an index or a constraint from TiDB's metadata for its table, which outlives GC. See
 //! `TableInfo` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/meta/model/table.go>.
 
 use binlog_accidents::incidents::{LostPart, PartKind};
@@ -9,11 +9,11 @@ use binlog_database::literal;
 use binlog_database::names::backtick;
 use serde_json::Value;
 
-/// By the numbers of `ReferOptionType`. 0 is no clause.
+/// The referential actions in the order of `ReferOptionType`, starting at 1. 0 means no clause.
 const ACTIONS: [&str; 5] = ["RESTRICT", "CASCADE", "SET NULL", "NO ACTION", "SET DEFAULT"];
 
-/// Returns what follows ADD in an ALTER TABLE. `None`: TiDB has not enforced this foreign key, or
-/// the index is of a kind that needs more than its columns.
+/// Returns the text that follows ADD in an ALTER TABLE. Returns `None` for a foreign key that TiDB
+/// did not enforce, and for a kind of index that needs more than a column list.
 pub fn definition(part: &LostPart) -> Option<String> {
     let table = &part.table.table;
     let json: Value = serde_json::from_slice(&table.json).ok()?;

@@ -32,16 +32,17 @@ use crate::rows::create_database;
 use crate::run::{Run, TableUndo};
 use crate::server::failed;
 
-/// Fewer connections than a restore has by default, because the database is in use.
+/// Fewer connections than a restore uses by default, because the database is serving traffic.
 const WORKERS: usize = 4;
 
 pub(crate) struct BackupSource {
     restore: RestoreSettings,
     moment: CommitTs,
     steps: JobSteps,
-    /// Without a backup: the defaults of the scratch databases.
+    /// The default options of the scratch databases. Only set if there is no backup.
     defaults: Option<Database>,
-    /// The first one has the tables in the end. The others are for their earlier databases.
+    /// The tables end up in the first one. The others correspond to databases that the tables
+    /// belonged to earlier.
     pub(super) scratch_databases: Vec<String>,
 }
 
@@ -73,7 +74,8 @@ impl BackupSource {
             tables.iter().map(|table| NameHistory::trace_back(table, &writes.ddls)).collect();
         let mut source = Self::new(run, &histories, &writes, Some(backup))?;
         source.restore.range.bounds.cluster = metadata.cluster;
-        // Without a key, the check for live data takes a second copy of a row for a foreign change.
+        // In a keyless table, the live-data check mistakes a second copy of a row for an external
+        // change.
         source.restore.overwrite_live = tables
             .iter()
             .any(|table| table.has_side_table() && table.before.table.key_columns().is_none());
@@ -86,7 +88,7 @@ impl BackupSource {
         Ok(source)
     }
 
-    /// The last resort.
+    /// Rebuilds the tables from the binlogs since their `creation`. This is the last resort.
     pub(super) async fn since(
         run: &mut Run<'_>,
         tables: &[&TableUndo],
@@ -243,7 +245,7 @@ pub(super) async fn drop_scratch_databases(run: &mut Run<'_>) -> Result<(), Erro
 
 /// The binlogs that the restore applies to the backup.
 struct SinceBackup {
-    /// It ends before the DDL, or before the first row that may lack a dropped column.
+    /// It ends before the DDL, or before the first row that may be missing a dropped column.
     range: Range,
     ddls: Vec<Ddl>,
     steps: JobSteps,
@@ -280,9 +282,9 @@ impl SinceBackup {
     }
 }
 
-/// A table between the backup and the DDL.
+/// The history of a table between the backup and the DDL.
 struct NameHistory {
-    /// Its names, from the last to the first.
+    /// Its names, newest first.
     names: Vec<QualifiedName>,
     /// Whether the backup must have it.
     is_required: bool,

@@ -1,4 +1,4 @@
-//! Finds out whether the binlogs reach back to the creation of the tables.
+//! Determines whether the binlogs reach back to the creation of the tables.
 
 use std::collections::HashMap;
 
@@ -22,7 +22,7 @@ pub(super) struct Creation {
 }
 
 impl Creation {
-    /// Returns a database in which the same statements create the same tables.
+    /// Returns a database whose defaults make the same statements create the same tables.
     pub(super) fn database(&self, ddl: &Ddl) -> Database {
         if let Some(SchemaChange::DropDatabase { database, .. }) = ddl.changes.first() {
             return Database::clone(database);
@@ -36,7 +36,7 @@ impl Creation {
     }
 }
 
-/// `None`: a table with rows is older than the binlogs, or a gap follows its creation.
+/// Returns `None` if a table with rows predates the binlogs, or a gap follows its creation.
 pub(super) async fn find(run: &Run<'_>, tables: &[&TableUndo]) -> Result<Option<Creation>, Error> {
     if run.settings.range.source == Source::Tikv {
         return Ok(None);
@@ -77,7 +77,7 @@ async fn search(run: &Run<'_>, tables: &[&TableUndo]) -> Result<Option<Creation>
 fn follow(ddl: &Ddl, created: &mut HashMap<TableId, Creation>) {
     for change in &ddl.changes {
         match change {
-            // Other jobs, too, look like a creation if the reader did not know the table.
+            // Other jobs also look like a creation if the reader did not know the table before.
             SchemaChange::CreateTable(table) if job_type::creates(ddl.job_type) => {
                 created.insert(
                     table.table.id,
@@ -94,7 +94,7 @@ fn follow(ddl: &Ddl, created: &mut HashMap<TableId, Creation>) {
     }
 }
 
-/// Tells the user what this source may lack.
+/// Warns the user about what may be missing from this source.
 pub(super) fn note(run: &mut Run<'_>) {
     let text = "NOTE: the old rows are rebuilt from the binlogs since the CREATE TABLE. They lack \
                 any change by a physical import or by BR. Without capture, they also lack those \
@@ -106,14 +106,14 @@ fn mark_id(run: &Run<'_>) -> String {
     format!("rebuilt-{}", run.ddl.commit_ts)
 }
 
-/// Leaves a mark for [`repeat_note`], because the journal does not name the source.
+/// Writes a marker row for [`repeat_note`], because the journal does not record the source.
 pub(super) async fn remember(run: &mut Run<'_>) -> Result<(), Error> {
     let id = mark_id(run);
     let mark = mark_statement(&run.server.session, &id, "ddl", &id, run.ddl.commit_ts);
     run.server.execute(&mark).await.map(drop)
 }
 
-/// For a run that finds the side tables filled.
+/// Repeats the warning in a later run that finds the side tables already filled.
 pub(super) async fn repeat_note(run: &mut Run<'_>) -> Result<(), Error> {
     let condition = format!("WHERE id = '{}'", mark_id(run));
     let marks = UNDO.select_column(&mut run.server.session, "id", &condition).await;

@@ -21,8 +21,9 @@ use crate::side_table::ROW;
 
 const BATCH_BYTES: usize = 512 << 10;
 
-/// Copies the table from the database `schema` of `reader`. Replaces what an interrupted run has
-/// copied. With `is_searched`, the side table gets an index even if it needs none later.
+/// Copies the table from the database `schema` of `reader`, replacing anything that an interrupted
+/// run copied. With `is_searched`, the side table gets an index even if later steps do not need
+/// one.
 pub(super) async fn fill(
     run: &mut Run<'_>,
     table: &mut TableUndo,
@@ -33,7 +34,7 @@ pub(super) async fn fill(
     let name = table.before.table.name.clone();
     let definition = reader.create_table_statement(schema, &name).await;
     table.entry.definition = match definition {
-        // A backup may lack views and sequences. That must not keep the tables away.
+        // A backup may omit views and sequences, which must not prevent restoring the tables.
         Err(_)
             if table.before.table.kind != TableKind::Table && *schema != *table.before.schema =>
         {
@@ -54,7 +55,7 @@ pub(super) async fn fill(
     copy_rows(run, table, reader, &table_of(schema, &name, columns)).await
 }
 
-/// Replaces the side table by an empty one. The entry must have the old definition.
+/// Replaces the side table with an empty one. The entry must contain the old definition.
 pub(super) async fn create_side_table(
     run: &mut Run<'_>,
     table: &mut TableUndo,
@@ -76,7 +77,8 @@ pub(super) async fn create_side_table(
     Ok(())
 }
 
-/// Checks the number of rows, and records that the side table has the rows as of `moment`.
+/// Verifies the row count, and records that the side table has the rows as of the snapshot
+/// timestamp `moment`.
 pub(super) async fn finish(
     run: &mut Run<'_>,
     table: &mut TableUndo,
@@ -95,7 +97,7 @@ fn saved_columns(table: &TableUndo, source: &Table) -> Option<Vec<Column>> {
     table.saved_columns().iter().map(|old| source.column(&old.name).cloned()).collect()
 }
 
-/// The columns keep only their types, so that the side table never computes or refuses a value.
+/// The columns keep only their types, so that the side table never computes or rejects a value.
 fn column_definitions(statement: &str, columns: &[Column]) -> Result<Vec<String>, Error> {
     let definition = Definition::parse(statement)?;
     let define = |column: &Column| {

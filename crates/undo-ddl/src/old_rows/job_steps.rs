@@ -1,4 +1,4 @@
-//! Decides what a transaction that committed during the DDL says about the old rows.
+//! Classifies how a transaction that committed during the DDL affects the old rows.
 
 use binlog_accidents::damage::Damage;
 use binlog_catalog::meta::job_type;
@@ -10,18 +10,18 @@ use binlog_types::{ClusterId, CommitTs, Range, SchemaVersion};
 use super::replay::{new_image, old_image, value_of};
 use crate::run::TableUndo;
 
-/// DROP COLUMN makes four schema versions. Under the last three, TiDB writes rows without the
+/// DROP COLUMN creates four schema versions. Under the last three, TiDB writes rows without the
 /// column: see `onDropColumn` in <https://github.com/pingcap/tidb/blob/v7.1.0/ddl/column.go>.
 const VERSIONS_WITHOUT_VALUES: i64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
-    /// It has changed the old rows as its images say.
+    /// It changed the old rows exactly as its images show.
     Certain,
     Possible,
-    /// It has not touched them.
+    /// It did not affect the old rows.
     Unrelated,
-    /// Neither it nor a later transaction has seen the dropped columns.
+    /// Neither it nor any later transaction saw the dropped columns.
     TooLate,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Effect {
 #[derive(Clone)]
 pub(super) struct JobSteps {
     ddl: Ddl,
-    /// From the job's start to its end, as far as the source tells.
+    /// The period from the job's start to its end, as far as the source shows.
     pub(super) period: Range,
     pub(super) cluster: ClusterId,
     pub(super) is_captured: bool,
@@ -82,7 +82,7 @@ impl JobSteps {
         }
     }
 
-    /// Judges a transaction of the user's source.
+    /// Classifies a transaction from the user's configured source.
     pub(super) fn effect(&self, txn: &Transaction, table: &TableUndo) -> Effect {
         if changes_of(txn, table).next().is_none() {
             return Effect::Unrelated;
@@ -93,7 +93,7 @@ impl JobSteps {
                 Effect::Certain
             }
             Damage::Columns(_) => self.effect_on_columns(txn, table),
-            // A binlog does not name the partition of a row.
+            // A binlog does not identify the partition of a row.
             _ if txn.schema_version < self.ddl.schema_version => Effect::Possible,
             _ => Effect::Unrelated,
         }
@@ -132,8 +132,9 @@ impl JobSteps {
         (table.before.table.version.0 + 1..txn.schema_version.0).contains(&last_with_values)
     }
 
-    /// Capture has the default in the place of a missing value. If other DDLs have made versions,
-    /// too, only the first version since the job's start is known to have all values.
+    /// Whether the images may contain defaults that capture mode substituted for missing values. If
+    /// other DDLs also created schema versions, only the first version after the job's start is
+    /// known to have all values.
     fn may_have_false_defaults(&self, txn: &Transaction, table: &TableUndo) -> bool {
         let at_start = self.version_at_start.max(table.before.table.version);
         self.is_captured

@@ -1,9 +1,9 @@
-//! The transactions that commit into data which the DDL has hidden already.
+//! Handles the transactions that commit to data that the DDL has already hidden.
 //!
 //! TiDB hides the data first, and then waits for the transactions that have used the table:
-//! <https://docs.pingcap.com/tidb/stable/metadata-lock/>. No snapshot shows their rows. Binlogs
-//! have them, but a capture leaves out the transactions after the DDL's record, so that only TiKV
-//! has their rows.
+//! <https://docs.pingcap.com/tidb/stable/metadata-lock/>. Their rows are not visible in any
+//! snapshot. Binlog mode records them, but capture mode omits the transactions after the DDL's
+//! record, in which case only TiKV has their rows.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use crate::binlogs::{Binlogs, open_with_recorded_gaps, range_of};
 use crate::run::{Run, TableUndo};
 use crate::search::LONG_JOB_MILLIS;
 
-/// A capture never gives up on a TiKV that it cannot reach.
+/// A capture retries an unreachable TiKV forever, so it needs a timeout.
 const TIKV_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LastWrites {
-    /// It begins at the moment of the copied rows.
+    /// It begins at the snapshot timestamp of the copied rows.
     pub(super) range: Range,
     steps: JobSteps,
     /// `None`: there is nothing to read.
@@ -61,7 +61,7 @@ impl LastWrites {
             written_tables: BTreeSet::new(),
         };
         match tables {
-            // Later transactions have written the narrow column, so their values stay.
+            // Later transactions wrote to the narrowed column, so their values are kept.
             [table] if table.widens() && table.dropped_columns().is_empty() => {
                 writes.range.through = after
             }
@@ -83,7 +83,7 @@ impl LastWrites {
         table: &TableUndo,
     ) -> Result<(), Error> {
         if !self.steps.is_captured && self.steps.has_records {
-            // A DDL does not move forward in a stream that stops before the end of its job.
+            // A DDL is not moved forward in a stream that stops before the end of its job.
             let before_end = CommitTs::from(self.steps.period.through.ts().prev());
             let through = self.steps.end_of_wait.unwrap_or(table.lineage.position);
             self.read_with_old_schema(run, table, through.min(before_end)).await?;
@@ -116,8 +116,8 @@ impl LastWrites {
     ) -> Result<(), Error> {
         self.range.through = through.max(self.range.after);
         let mut range = self.range;
-        // Begin after the DDL's record, which would change the schema. In binlogs, the record of an
-        // ALTER with several parts comes last, and the DDL may have the commit_ts of a transaction.
+        // Start after the DDL's record, which would change the schema. In binlog mode, the record
+        // of a multi-part ALTER comes last, and the DDL may share a transaction's commit_ts.
         let may_be_record = self.steps.is_captured || table.damage.columns().is_empty();
         if may_be_record && range.after.ts() == run.ddl.commit_ts.ts().prev() {
             range.after = run.ddl.commit_ts;
@@ -130,7 +130,7 @@ impl LastWrites {
         self.scan(Binlogs::with_schema(&settings, version).await?, &[table]).await
     }
 
-    /// Returns whether TiKV has delivered the changes.
+    /// Tries to read the changes directly from TiKV, and returns whether that succeeded.
     async fn read_tikv(&mut self, run: &mut Run<'_>, table: &TableUndo) -> Result<bool, Error> {
         let Some(through) = self.steps.end_of_wait else { return Ok(false) };
         let range = Range { through, ..self.range };
@@ -179,12 +179,12 @@ impl LastWrites {
         table.has_side_table() && self.written_tables.contains(&table.before.table.id)
     }
 
-    /// The moment whose rows the side table has after [`LastWrites::apply`].
+    /// The snapshot timestamp of the side table's rows after [`LastWrites::apply`].
     pub(super) fn moment_of(&self, table: &TableUndo) -> CommitTs {
         if table.widens() { self.range.after } else { self.range.through }
     }
 
-    /// Repeats the changes in the side table, which has the rows from the start of the range.
+    /// Replays the changes into the side table, which holds the rows as of the start of the range.
     pub(super) async fn apply(
         &mut self,
         run: &mut Run<'_>,
@@ -219,7 +219,7 @@ impl LastWrites {
             }
             for change in changes_of(txn, replay.table) {
                 if replay.table.widens() {
-                    // These images may lack the wide values, so they must not replace a row.
+                    // These images may not have the wide values, so they must not replace a row.
                     if replay.writes_dropped_values(txn, change) {
                         replay.keep_both(change, &may_be_lost).await?;
                     }
@@ -234,8 +234,8 @@ impl LastWrites {
     }
 }
 
-/// Names the transactions whose rows a capture has left out, unless the side table has got them.
-/// Each run does so, because the journal does not have them.
+/// Reports the transactions whose rows a capture omitted, unless the side table has them. Every run
+/// repeats this, because the journal does not record them.
 pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let range = Range { after: run.ddl.commit_ts, through: latest_commit(run, table) };
     let has_them = table.entry.followed >= range.after;
@@ -243,10 +243,10 @@ pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Re
     {
         return Ok(());
     }
-    // From TiKV, only a range with the DDL has the old ids.
+    // When reading from TiKV, only a range that includes the DDL has the old IDs.
     let with_ddl = Range { after: range.after.ts().prev().into(), ..range };
     let settings = settings_of(run, &[table], with_ddl)?;
-    // The report already says what it assumes of a gap.
+    // The report already states its assumptions about gaps.
     let checked = open_with_recorded_gaps(&settings).await?;
     if let RangeFeed::Pumps(pumps) = &checked.feed
         && checked.feed.is_captured()
@@ -280,7 +280,7 @@ fn lost_ids(table: &TableUndo) -> Vec<i64> {
     table.damage.storage_ids(&table.before.table)
 }
 
-/// Returns a test that is false for the rows that are known to lie in other partitions.
+/// Returns a predicate that is false for rows that are known to be in other partitions.
 fn lost_rows(table: &TableUndo) -> impl Fn(&Row) -> bool + use<> {
     let partitioning = Partitioning::new(&table.before.table, &table.before.table);
     let ids = lost_ids(table);

@@ -1,10 +1,10 @@
-//! Copies what the DDL has removed into the side tables.
+//! Copies the data that the DDL removed into the side tables.
 //!
-//! The rows come from a `snapshot` of TiKV's old versions, or from a pump's `saved` copy. Otherwise
-//! a `backup`, or the binlogs since the table's `creation`, are first restored into a scratch
-//! database. `fill` writes the side tables. `last_writes` deals with the
-//! transactions that committed while the DDL was running: `job_steps` judges them, and `replay`
-//! repeats them.
+//! In order of preference, the rows come from a `snapshot` of TiKV's old MVCC versions, a pump's
+//! `saved` copy, a `backup`, or the binlogs since the table's `creation`. The last two are first
+//! restored into a scratch database. `fill` writes the side tables. `last_writes` handles the
+//! transactions that committed while the DDL was running: `job_steps` classifies them, and `replay`
+//! applies them.
 
 mod backup;
 mod creation;
@@ -38,12 +38,13 @@ use super::server::{parse, quoted, text_rows};
 const STALE_SCHEMA: &str = "this TiDB server reads their old versions with an older schema, or \
     hides a table from the account (try another server, or restart this one)";
 
-/// Takes an old row. The table has the id from before the DDL, and only the columns of the row.
+/// A callback for each old row. The table has its ID from before the DDL, and only the columns that
+/// the row contains.
 pub type OldRowVisitor<'a> = &'a mut (dyn FnMut(&TableRef, Row) -> Result<(), Error> + Send);
 
-/// Where the old rows are.
+/// The source of the old rows.
 pub(super) enum OldRows {
-    /// In the side tables already.
+    /// They are already in the side tables.
     Copied,
     Tikv(Box<TikvSource>),
     Saved(SavedSource),
@@ -136,8 +137,8 @@ impl OldRows {
         rows.pop().map(|[count]| parse(&count)).transpose()
     }
 
-    /// Gives `each` the old rows of a table. Returns false if they need a restore. The rows from
-    /// TiKV lack the commits during the DDL.
+    /// Calls `each` for the old rows of a table. Returns false if that would require a restore.
+    /// Rows from TiKV do not include the commits during the DDL.
     pub(super) async fn read(
         &mut self,
         table: &TableUndo,
@@ -191,8 +192,8 @@ impl OldRows {
     }
 }
 
-/// Takes the remaining tables from saved copies, after TiDB has failed to read its snapshot.
-/// Returns that `failure` if there are none.
+/// Falls back to saved copies for the remaining tables, after a snapshot read from TiDB has failed.
+/// Returns that `failure` if there are no copies.
 async fn copy_saved(run: &mut Run<'_>, all: &mut [TableUndo], failure: Error) -> Result<(), Error> {
     let rest = Vec::from_iter(all.iter_mut().filter(|table| table.entry.stage < Stage::Copied));
     let tables = Vec::from_iter(rest.iter().map(|table| &**table));

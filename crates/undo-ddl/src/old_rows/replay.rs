@@ -1,4 +1,4 @@
-//! Repeats row changes in a side table.
+//! Replays row changes into a side table.
 
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Transaction, Value};
 use binlog_database::literal::push_literal;
@@ -35,7 +35,7 @@ pub(super) fn value_of<'a>(change: &RowChange, row: &'a Row, column: &Column) ->
 pub(super) struct Replay<'a> {
     pub(super) server: &'a mut Server,
     pub(super) table: &'a mut TableUndo,
-    /// The side table had the rows of this moment.
+    /// The snapshot timestamp of the side table's rows before the replay.
     moment: CommitTs,
     last_row: u64,
     /// The last transaction that has deleted a row. Its inserts may be old rows with new keys.
@@ -80,7 +80,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Keeps both images of a change that may or may not count, and marks them as ambiguous.
+    /// Keeps both images of a change that may or may not apply, and marks them as ambiguous.
     pub(super) async fn keep_both(
         &mut self,
         change: &RowChange,
@@ -98,7 +98,7 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Whether the DDL has dropped columns, and this is an update of other ones.
+    /// Whether the DDL dropped columns, and this is an update that leaves them unchanged.
     pub(super) fn keeps_dropped_values(&self, change: &RowChange) -> bool {
         let ChangeKind::Update { before, after } = &change.kind else { return false };
         let dropped = self.table.damage.columns();
@@ -135,7 +135,7 @@ impl<'a> Replay<'a> {
         format!("{WRITTEN} = '{}'", ids.join(","))
     }
 
-    /// Like [`Replay::keep_defaults`], for a new row that the side table has already.
+    /// Like [`Replay::keep_defaults`], for a new row that is already in the side table.
     pub(super) async fn mark_unseen(&mut self, change: &RowChange, row: &Row) -> Result<(), Error> {
         let rows = self.find(change, row).await?;
         let dropped = self.table.damage.columns().iter().filter(|column| column.is_writable());
@@ -154,7 +154,8 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Like [`Replay::find`], but the row must be there if the side table's rows are to return.
+    /// Like [`Replay::find`], but a missing row is an error if the side table's rows are going to
+    /// be restored.
     async fn require(&mut self, change: &RowChange, row: &Row) -> Result<Vec<u64>, Error> {
         let rows = self.find(change, row).await?;
         if rows.is_empty() && why_values_stay(self.table).is_none() {
@@ -163,7 +164,8 @@ impl<'a> Replay<'a> {
         Ok(rows)
     }
 
-    /// Returns the number of one row with the key of `row`, or without a key with all its values.
+    /// Returns the number of one row that matches `row` by key or, in a keyless table, by all
+    /// values.
     async fn find(&mut self, change: &RowChange, row: &Row) -> Result<Vec<u64>, Error> {
         let key = self.table.lineage.key_columns();
         let key: Vec<&Column> = key.iter().map(|part| &part.old).collect();
@@ -197,7 +199,7 @@ impl<'a> Replay<'a> {
         Ok(assignments)
     }
 
-    /// Only a dropped column may lack its value.
+    /// Formats a value as a SQL literal. Only a dropped column may have no value.
     fn literal(
         &self,
         change: &RowChange,

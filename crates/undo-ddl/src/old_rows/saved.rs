@@ -1,5 +1,5 @@
-//! Fills the side tables from the copies that pumps have saved. They already have what was
-//! committed during the DDL.
+//! Fills the side tables from the copies that pumps have saved. These copies already include what
+//! was committed during the DDL.
 
 use std::collections::HashMap;
 
@@ -20,13 +20,14 @@ use crate::binlogs::Binlogs;
 use crate::described::describe;
 use crate::run::{Run, TableUndo};
 
-/// Pumps that share a cluster each have some tables of a dropped database.
+/// The saved copies for one DDL. If the tables are split across pumps, each pump has only some
+/// tables of a dropped database.
 #[derive(Default)]
 pub(crate) struct SavedSource {
     tables: HashMap<TableId, SavedTable>,
     /// Why other copies cannot be used.
     pub(super) problems: Vec<String>,
-    /// Whether a later run may find a good copy.
+    /// Whether a later run may find a usable copy.
     pub(super) may_improve: bool,
 }
 
@@ -76,7 +77,7 @@ impl SavedSource {
         self.tables.is_empty()
     }
 
-    /// Returns a table whose values no copy has.
+    /// Returns a table whose values are not in any copy.
     pub(super) fn lacks<'a>(&self, tables: &[&'a TableUndo]) -> Option<&'a TableUndo> {
         let has = |table: &TableUndo| {
             let Some(saved) = self.tables.get(&table.before.table.id) else { return false };
@@ -137,7 +138,7 @@ impl SavedSource {
     }
 }
 
-/// Returns the tables that the copy has to their ends.
+/// Returns the tables that the copy contains in full.
 async fn tables_in(copy: &FoundCopy) -> anyhow::Result<HashMap<TableId, SavedTable>> {
     let mut tables = HashMap::new();
     let mut progress = Progress::start(0, copy.header.pages);
@@ -219,7 +220,7 @@ impl SavedTable {
 }
 
 /// A row that was inserted while its column was `hidden` has NULL in the copy. It must get the
-/// default, as all later rows do.
+/// default instead, like all later rows.
 async fn keep_defaults(
     run: &mut Run<'_>,
     table: &mut TableUndo,

@@ -1,4 +1,4 @@
-//! Finds the last snapshot of TiDB that has all that the DDL has removed.
+//! Finds the last TiDB snapshot that still contains all data that the DDL removed.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use crate::definition::Definition;
 use crate::run::{Run, TableUndo};
 use crate::server::failed;
 
-/// The search ends a day before the DDL's commit.
+/// The search goes back at most one day before the DDL's commit.
 const MAX_JOB_MILLIS: u64 = 24 * 3600 * 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,16 +30,16 @@ enum Snapshot {
     Damaged,
 }
 
-/// Pins `reader` to that snapshot, and returns its moment. `None`: TiKV no longer has it.
+/// Pins `reader` to that snapshot and returns its timestamp, or `None` if TiKV no longer has it.
 ///
-/// A DDL takes effect some steps before its commit_ts. TiDB's list of jobs tells when, but not for
-/// each kind, version and account. So the table's ids and columns have the last word.
+/// A DDL takes effect several steps before its commit_ts. TiDB's job list shows when, but not for
+/// every DDL type, version and account, so the table's IDs and columns are authoritative.
 pub(super) async fn find(
     run: &mut Run<'_>,
     reader: &mut SnapshotReader,
     tables: &[&TableUndo],
 ) -> Result<Option<CommitTs>, Error> {
-    // One job removes all its tables at the same moment.
+    // A job removes all of its tables at the same time.
     let Some(table) = tables.first() else { return Ok(None) };
     let mut before_commit = run.ddl.commit_ts.ts().prev().into();
     if !table.damage.partitions().is_empty() && reader.running_ddl_jobs().await.is_err() {
@@ -50,7 +50,7 @@ pub(super) async fn find(
     let Some(latest) = read_before_drops(reader, before_commit, &filter).await? else {
         return Ok(None);
     };
-    // Go back in growing steps until the table is intact, and then bisect.
+    // Step back exponentially until the table is intact, and then bisect.
     let mut first_damaged = latest.raw() + 1;
     let mut earlier = latest.raw();
     let mut millis = 1;
@@ -73,8 +73,8 @@ pub(super) async fn find(
     Ok(is_intact.then_some(CommitTs::new(earlier)))
 }
 
-/// The last moment at which the partitions are known to be readable, if TiDB does not show its jobs.
-/// In the first step of DROP PARTITION, a partition keeps its id, but reads as empty: see
+/// The last timestamp at which the partitions are known to be readable, for when TiDB does not show
+/// its jobs. In the first step of DROP PARTITION, a partition keeps its ID but reads as empty: see
 /// `onDropTablePartition` in <https://github.com/pingcap/tidb/blob/v8.5.3/pkg/ddl/partition.go>.
 async fn start_of_job(run: &mut Run<'_>, table: &TableUndo) -> Result<CommitTs, Error> {
     let commit_ts = run.ddl.commit_ts;
@@ -89,8 +89,9 @@ async fn start_of_job(run: &mut Run<'_>, table: &TableUndo) -> Result<CommitTs, 
     Ok(steps.period.after)
 }
 
-/// Whether the snapshot has the tables as the binlogs describe them before the DDL. TiDB may take
-/// an older schema from its cache. [`binlog_snapshot::check_schema`] cannot tell while a job runs.
+/// Whether the snapshot shows the tables as the binlogs describe them before the DDL. TiDB may use
+/// an older schema from its cache, which [`binlog_snapshot::check_schema`] cannot detect while a
+/// job is running.
 pub(super) async fn has_right_schema(
     reader: &mut SnapshotReader,
     tables: &[&TableUndo],
@@ -107,11 +108,12 @@ pub(super) async fn has_right_schema(
     Ok(true)
 }
 
-/// Returns the last commit_ts before the job went on from the step that followed `moment`. Each
-/// step rewrites the job's row, and first waits for the transactions with an older schema: see
-/// `HandleDDLJobTable` in <https://github.com/pingcap/tidb/blob/v7.1.0/ddl/ddl_worker.go>.
+/// Returns the last commit_ts before the job advanced past the step that followed the snapshot
+/// timestamp `moment`. Each step first waits for the transactions with an older schema, and then
+/// rewrites the job's row: see `HandleDDLJobTable` in
+/// <https://github.com/pingcap/tidb/blob/v7.1.0/ddl/ddl_worker.go>.
 ///
-/// `None`: TiDB does not show the job.
+/// Returns `None` if TiDB does not show the job.
 pub(super) async fn end_of_wait(
     run: &mut Run<'_>,
     moment: CommitTs,

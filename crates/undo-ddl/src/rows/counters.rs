@@ -1,4 +1,4 @@
-//! Lets AUTO_INCREMENT, AUTO_RANDOM and sequences continue above the old rows.
+//! Advances AUTO_INCREMENT, AUTO_RANDOM and sequences past the IDs of the old rows.
 
 use std::fmt;
 
@@ -77,7 +77,7 @@ fn bits_of(column: &Column) -> u64 {
     }
 }
 
-/// Tells a rescue which ids the undo of a later DDL must not hand out.
+/// Tells a rescue which IDs the undo of a later DDL must not allocate.
 pub(crate) async fn report_next_ids(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
     for table in tables.iter().filter(|table| table.damage.columns().is_empty()) {
         if let Some(counter) = above_old_rows(run, table).await? {
@@ -89,10 +89,10 @@ pub(crate) async fn report_next_ids(run: &mut Run<'_>, tables: &[TableUndo]) -> 
     Ok(())
 }
 
-/// Raises the counter of a truncated table, before its rows return.
+/// Raises the counter of a truncated table before its rows are restored.
 ///
-/// The ALTER is needed even if the shown counter is higher, because each TiDB server hands out ids
-/// from its own cache: <https://docs.pingcap.com/tidb/stable/auto-increment/>.
+/// The ALTER is needed even if the reported counter is higher, because each TiDB server allocates
+/// IDs from its own cache: <https://docs.pingcap.com/tidb/stable/auto-increment/>.
 pub(super) async fn raise(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     if table.entry.returned_rows > 0 || run.rescue.is_some_and(|step| step.has_counters) {
         return Ok(());
@@ -100,7 +100,8 @@ pub(super) async fn raise(run: &mut Run<'_>, table: &mut TableUndo) -> Result<()
     let Some(mut counter) = above_old_rows(run, table).await? else { return Ok(()) };
     let live = run.server.show_create(&table.lineage.table).await?;
     counter.next = counter.next.max(Definition::parse(&live)?.option(counter.option));
-    // Beyond the cache of a narrow column, no id is left. The inserts move that cache instead.
+    // A narrow column may have no IDs left beyond the cached range. In that case, the inserts
+    // advance the cache instead.
     if counter.next <= counter.max
         && let Some(refusal) = run.alter(table, &counter.to_string()).await?
     {

@@ -1,4 +1,4 @@
-//! Names the rows whose foreign keys point at a reused id, or at nothing.
+//! Reports the rows whose foreign keys reference a reused ID or a missing row.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_database::definitions::{self, ForeignKey, Reference};
@@ -28,7 +28,8 @@ pub fn orphan_sql(key: &ForeignKey) -> String {
     format!("{}NOT {}", key.columns.iter().map(is_set).collect::<String>(), parent_exists_sql(key))
 }
 
-/// Returns `None` if the side table lacks one of the columns.
+/// Returns the condition that the child row `c` references an ID that both an old and a new row
+/// have, or `None` if the side table is missing one of the columns.
 fn reused_id_sql(key: &ForeignKey, table: &TableUndo) -> Option<String> {
     let old_name = |reference: &Reference| {
         let mut columns = table.lineage.columns.iter().filter(|c| c.old.is_writable());
@@ -53,7 +54,7 @@ async fn report(key: &ForeignKey, run: &mut Run<'_>, condition: &str, target: &s
     run.report.warn(format!("FOREIGN KEY {name}: {finding}"));
 }
 
-/// Call this after the rows of all tables have returned.
+/// Call this after the rows of all tables have been restored.
 pub(crate) async fn check_foreign_keys(
     run: &mut Run<'_>,
     table: &mut TableUndo,

@@ -1,4 +1,4 @@
-//! Moves rows from the side table into the live table. It never changes a row that is there.
+//! Moves rows from the side table into the live table, without ever modifying an existing row.
 
 use binlog_accidents::damage::Damage;
 use binlog_catalog::internals::SqlName as _;
@@ -20,16 +20,17 @@ const ROWS_PER_MARK: usize = 2000;
 struct Insert {
     /// `INSERT … SELECT`, without its condition.
     statement: String,
-    /// The live table's unique indexes over old columns. The INSERT itself meets the others.
+    /// The live table's unique indexes on old columns. The INSERT itself detects violations of the
+    /// others.
     unique_indexes: Vec<Vec<ColumnPair>>,
     /// What identifies a row, if both the old and the live table have a key.
     key: Option<Vec<ColumnPair>>,
     same_value_sql: String,
-    /// A new row may equal an old one by chance, if a counter has given it the same id.
+    /// A new row may equal an old one by chance, if a counter assigned it the same ID.
     has_id_counter: bool,
     /// The sorted result of [`mark_reused_ids`].
     reused_ids: Vec<u64>,
-    /// Empty: no column has another type.
+    /// The condition that a changed column type would alter a value. Empty if no type change can.
     would_change: String,
 }
 
@@ -48,8 +49,8 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     for_each_batch(run, table, &condition, &mut insert).await
 }
 
-/// Marks the old rows whose generated id a newer row has received. A unique index does not detect
-/// them if it has further columns, as every unique index of a partitioned table may have.
+/// Marks the old rows whose generated ID has been reused by a newer row. A unique index does not
+/// detect this if it has additional columns, as any unique index of a partitioned table may.
 async fn mark_reused_ids(
     run: &mut Run<'_>,
     table: &TableUndo,
@@ -72,7 +73,7 @@ async fn mark_reused_ids(
     let live = quoted(&table.lineage.table);
     let mut is_reused =
         format!("{may_return} AND EXISTS (SELECT 1 FROM {live} l WHERE {})", id.equal_sql());
-    // Old rows may share an id, so once some have returned, only the earlier marks count.
+    // Old rows may share an ID, so once some have been restored, only the earlier marks count.
     if table.entry.returned_rows > 0 {
         is_reused += &format!(" AND {}", RowState::Conflict.sql());
     }
@@ -107,7 +108,8 @@ impl Insert {
         }
     }
 
-    /// Returns the rows that the live table has with all their values. `None`: it has no key.
+    /// Returns the rows that already exist in the live table with identical values, or `None` if it
+    /// has no key.
     async fn find_same(
         &self,
         run: &mut Run<'_>,
@@ -119,7 +121,7 @@ impl Insert {
         join.find(&mut run.server, rows, &self.same_value_sql).await.map(Some)
     }
 
-    /// Removes from `rows` the rows whose key or unique value a live row has.
+    /// Removes from `rows` those whose key or unique value is held by a live row.
     async fn leave_conflicts(
         &self,
         run: &mut Run<'_>,
@@ -172,7 +174,7 @@ impl BatchWork for Insert {
     }
 }
 
-/// The statement leaves the column `generated` to the server.
+/// Builds the `INSERT … SELECT` from the side table. The server assigns the column `generated`.
 pub(super) fn insert_statement(
     table: &TableUndo,
     pairs: &[ColumnPair],

@@ -1,7 +1,7 @@
-//! Takes back a DROP or TRUNCATE of tables or partitions.
+//! Undoes a DROP or TRUNCATE of tables or partitions.
 //!
-//! `objects` and `partitions` create what is missing, and `counters` keeps new ids away from the
-//! old ones. `insert` then moves the rows, and `foreign_keys` looks at the tables around them.
+//! `objects` and `partitions` recreate what is missing, and `counters` prevents new rows from
+//! reusing old IDs. `insert` then moves the rows, and `foreign_keys` checks the related tables.
 
 mod counters;
 mod foreign_keys;
@@ -23,7 +23,7 @@ pub use self::foreign_keys::orphan_sql;
 
 pub(super) use self::objects::{create_database, create_databases, sort_for_creation};
 
-/// Returns the reason why no row can return.
+/// Returns the reason why no row can be restored, if there is one.
 pub(super) async fn obstacle(
     run: &mut Run<'_>,
     table: &TableUndo,
@@ -55,7 +55,7 @@ pub(super) async fn obstacle(
     Ok(Some(why.to_owned()))
 }
 
-/// Names a column that a later DDL has dropped, if the old rows would lose values with it.
+/// Reports a column that a later DDL dropped, if the old rows would lose values because of it.
 async fn dropped_column_obstacle(
     run: &mut Run<'_>,
     table: &TableUndo,

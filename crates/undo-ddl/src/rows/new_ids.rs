@@ -1,4 +1,4 @@
-//! Gives an old row a new id if the table's counter has given its own one to a newer row.
+//! Assigns a new ID to an old row whose original ID the table's counter has given to a newer row.
 
 use crate::journal::NEW_IDS;
 use binlog_catalog::Table;
@@ -21,7 +21,7 @@ struct InsertWithoutId {
     old_id: String,
 }
 
-/// Without `-new-ids`, only tells the report that the flag would help.
+/// Restores such rows with new IDs. Without `-new-ids`, only reports that the flag would help.
 pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let (Some(rules), Some((column, _))) = (run.rescue, id_counter_of(table)) else {
         return Ok(());
@@ -72,7 +72,7 @@ async fn may_move(
     let name = &table.lineage.table;
     let has_row =
         |condition: String| format!("EXISTS (SELECT 1 FROM {} l WHERE {condition})", quoted(name));
-    // An identical row may be a copy that somebody has put back.
+    // An identical row may be a copy that someone has already restored.
     let same_value_sql: Vec<String> =
         others.iter().chain([id]).map(ColumnPair::same_value_sql).collect();
     let mut conditions = vec![
@@ -102,7 +102,7 @@ async fn may_move(
 }
 
 impl BatchWork for InsertWithoutId {
-    /// One row at a time, because the ids of one statement need not be consecutive.
+    /// Inserts one row at a time, because the IDs of one statement need not be consecutive.
     async fn apply(
         &mut self,
         run: &mut Run<'_>,

@@ -14,9 +14,9 @@ use crate::journal::Stage;
 use crate::run::{Run, TableUndo};
 use crate::server::{failed, quoted};
 
-/// TiDB shows a new table before it sets its counter: see `createTableWithInfoPost` in
-/// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/ddl_api.go>. Until then, this column
-/// makes the application's inserts fail, because it has no default.
+/// A temporary column without a default, which makes the application's inserts fail until the
+/// table's counter is set. TiDB makes a new table visible before it sets the counter: see
+/// `createTableWithInfoPost` in <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/ddl_api.go>.
 const GATE: &str = "_reparo_gate";
 
 /// Creates the dropped database, and the databases of the side tables, unless they exist.
@@ -45,7 +45,7 @@ pub(crate) fn create_database(database: &Database) -> String {
     sql
 }
 
-/// Puts sequences before tables, and each view after all that its definition names.
+/// Orders sequences before tables, and each view after everything that its definition references.
 pub(crate) fn sort_for_creation(tables: &mut [TableUndo]) {
     let name_of = |table: &TableUndo| table.before.table.name.folded();
     let views = tables.iter().filter(|table| table.before.table.kind == TableKind::View);
@@ -73,8 +73,8 @@ fn rank_view(
     ranks.insert(name, ranks.len());
 }
 
-/// Creates the object under its own name. A rename would hide its rows from a replica that filters
-/// out the first name.
+/// Creates the object directly under its own name. A rename would hide its rows from a replica that
+/// filters out the temporary name.
 pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
     let live = table.lineage.table.clone();
     if run.server.has_table(&live.schema, &live.table.name).await? {

@@ -1,4 +1,4 @@
-//! Adds dropped partitions again, unless others have taken their names or their values.
+//! Re-adds dropped partitions, unless other partitions have taken their names or values.
 
 use binlog_accidents::damage::{Damage, json_of, partitions_of};
 use binlog_catalog::Table;
@@ -19,7 +19,7 @@ const BY_RANGE: u64 = 1;
 #[derive(Debug, PartialEq)]
 struct MissingPartitions {
     names: Vec<String>,
-    /// The partition into which their range has fallen.
+    /// The partition that now covers their range.
     successor: Option<String>,
 }
 
@@ -60,7 +60,8 @@ pub(super) async fn obstacle(
     Ok(is_taken.then(|| format!("the range of the partitions {} is taken again", lost.join(", "))))
 }
 
-/// Returns `None` if a newer partition has values of a missing one.
+/// Groups the missing partitions by ALTER. Returns `None` if a newer partition covers values of a
+/// missing one.
 fn gaps(table: &TableUndo, live: &[String]) -> Option<Vec<MissingPartitions>> {
     let mut missing = lowercase(table.damage.partitions());
     missing.retain(|name| !live.contains(name));
@@ -77,7 +78,7 @@ fn gaps(table: &TableUndo, live: &[String]) -> Option<Vec<MissingPartitions>> {
     is_free.then(|| vec![MissingPartitions { names: missing, successor }])
 }
 
-/// Beside a DEFAULT partition, TiDB refuses ADD PARTITION:
+/// Returns the DEFAULT partition, in whose presence TiDB rejects ADD PARTITION:
 /// <https://docs.pingcap.com/tidb/stable/partitioned-table/#default-list-partition>.
 fn default_partition(table: &Json) -> Option<String> {
     let is_default = |partition: &&Json| {
@@ -96,7 +97,7 @@ fn listed_values(table: &Table, names: &[String]) -> Vec<Json> {
     named.filter_map(|json| json["in_values"].as_array()).flatten().cloned().collect()
 }
 
-/// A range is free if its old neighbours are still next to each other.
+/// A range is free if its old neighbors are still adjacent.
 fn holes_in_ranges(
     old: &[String],
     missing: &[String],
