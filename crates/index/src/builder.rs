@@ -55,7 +55,7 @@ struct KnownTable {
     table: TableRef,
 }
 
-/// The block that gets the next records.
+/// The block to which records are currently being added.
 #[derive(Debug)]
 struct OpenBlock {
     entry: BlockEntry,
@@ -147,7 +147,7 @@ impl FileBuilder {
         block.entry.is_always_read |= is_ddl;
     }
 
-    /// Makes every reader read the current block.
+    /// Marks the current block as one that no scan may skip.
     pub(crate) fn mark_always_read(&mut self) {
         if let Some(block) = &mut self.block {
             block.entry.is_always_read = true;

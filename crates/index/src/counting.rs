@@ -15,8 +15,8 @@ use crate::selection::{Counting, SelectedRows};
 pub(crate) struct CountedBlock<'a> {
     pub(crate) entry: &'a BlockEntry,
     pub(crate) counts: &'a BlockCounts,
-    /// Whether the block has a transaction of an undo. The reader must see it, because counts
-    /// cannot tell its rows from the rows of a mistake.
+    /// Whether the block contains a transaction written by an undo. Such a block must be read,
+    /// because counts cannot distinguish the undo's rows from those of a mistake.
     pub(crate) has_undo: bool,
     /// For each table in the file: whether it is a system table.
     pub(crate) is_system: &'a [bool],
@@ -138,7 +138,7 @@ impl CountedBlock<'_> {
     }
 }
 
-/// Whether a block has a transaction of an undo. `tables` is the table list of its file.
+/// Whether a block contains a transaction written by an undo. `tables` is its file's table list.
 pub(crate) fn has_undo(tables: &[TableEntry], block: &BlockEntry) -> bool {
     let mut changed = block.table_numbers().filter_map(|number| tables.get(number));
     changed.any(|table| is_undo_mark(&table.database, &table.name))
@@ -152,7 +152,7 @@ pub(crate) fn count_at(list: &[u64], position: usize) -> u64 {
     list.get(position).copied().unwrap_or(0)
 }
 
-/// Sums up the changes of blocks of one file.
+/// Accumulates the change counts of the blocks in one file.
 #[derive(Debug, Default)]
 pub(crate) struct CountSum {
     intervals: BTreeMap<u64, IntervalSum>,

@@ -20,9 +20,10 @@ use prost::Message as _;
 use crate::error::Error;
 use crate::records::{Payload, StoredRecord};
 
-/// The default budget for definitions of tables.
+/// The default memory budget for table definitions.
 const DEFINITION_BYTES: usize = 128 << 20;
-/// So many tables stay in any case, so that a few huge ones are not loaded for each record.
+/// This many tables stay cached regardless of the budget, so that a few huge definitions are not
+/// reloaded for every record.
 const MIN_CACHED_TABLES: usize = 16;
 
 /// Decodes the rows of a store.
@@ -39,7 +40,7 @@ pub struct Decoder {
     loaded_version: SchemaVersion,
     /// The tables whose definitions the interpreter has loaded.
     loaded_tables: HashSet<TableId>,
-    /// About how much memory these definitions take, and may take.
+    /// The approximate memory usage of these definitions, and its limit.
     definition_bytes: usize,
     max_definition_bytes: usize,
     /// Maps each schema version to the id of the DDL job that created it.
@@ -55,7 +56,7 @@ pub(crate) enum Decoded {
     Done,
     /// The pump does not have the schema of the record yet.
     NeedsSchema,
-    /// The record cannot be decoded. The text says why.
+    /// The record cannot be decoded, for the given reason.
     Undecodable(String),
     /// The indexer has to stop.
     Stopped,
@@ -67,7 +68,7 @@ impl Decoder {
         Self::within(DEFINITION_BYTES, store, after)
     }
 
-    /// Like [`Decoder::new`], with another budget for definitions.
+    /// Like [`Decoder::new`], but with a custom memory budget for table definitions.
     pub(crate) fn within(max_definition_bytes: usize, store: Store, after: CommitTs) -> Self {
         let interpreter = Interpreter::new(Start::At(after));
         Decoder {
@@ -87,7 +88,7 @@ impl Decoder {
         self.skipped_before + self.interpreter.skipped_rows()
     }
 
-    /// Returns a DDL job. `None`: the store does not have it yet, or it cannot be read.
+    /// Returns a DDL job, or `None` if the store does not have it yet or it cannot be parsed.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -96,9 +97,10 @@ impl Decoder {
         Ok(objects.first().and_then(|object| Job::parse(&object.json).ok()))
     }
 
-    /// Decodes a DDL. `None`: it has no effect, or the store lacks something that it needs.
+    /// Decodes a DDL. Returns `None` if it has no effect, or if the store is missing a schema
+    /// object that it needs.
     ///
-    /// This has an interpreter of its own, because other pumps may have the DDLs before it.
+    /// This uses a separate interpreter, because the preceding DDLs may be in other pumps.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -126,7 +128,8 @@ impl Decoder {
         })
     }
 
-    /// `objects` must have the job. For a dropped database, the result may have other tables, too.
+    /// Returns the tables that a job affects. `objects` must contain the job. For a dropped
+    /// database, the result may also include unrelated tables.
     fn tables_of(&self, job: &Job, objects: &[SchemaObject]) -> Result<BTreeSet<TableId>, Error> {
         let jobs = objects.iter().filter(|object| object.kind() == ObjectKind::Job);
         let described = jobs.flat_map(|job| objects_of_job(&job.json).unwrap_or_default());
@@ -313,7 +316,7 @@ impl Decoder {
                 Ok(ObjectKind::Table) if self.loaded_tables.contains(&TableId(id.id)) => {
                     changed.insert(TableId(id.id));
                 }
-                // A marker has a negative id, and counts only until its version has a job.
+                // A marker has a negative ID, and is superseded once its version has a real job.
                 Ok(ObjectKind::Job) => {
                     let job = self.jobs.entry(id.schema_version.0).or_insert(id.id);
                     *job = id.id.max(*job);
@@ -386,7 +389,7 @@ impl Decoder {
     }
 }
 
-/// The versions of a table stay packed, but for the one in use.
+/// Estimates the memory usage of a table's history. All versions stay packed except the one in use.
 fn memory_of(history: &[SchemaObject]) -> usize {
     let in_use = history.first().map_or(0, |table| definition_bytes(&unpack_json(&table.json)));
     in_use + history.iter().map(|object| object.json.len()).sum::<usize>()

@@ -16,10 +16,10 @@ use crate::source::{self, FileId, IndexSource, Level};
 
 pub(crate) const EVERYTHING: Range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
 
-/// A cold network disk opens so many files well before a reader gives up.
+/// Even a cold network disk can open this many files well before a client times out.
 const FILES_PER_WINDOW: usize = 2048;
 
-/// The index files of a store. Clones share one list of them.
+/// The index files of a store. Clones share the cached file list.
 #[derive(Clone, Debug)]
 pub struct IndexDirectory {
     store: StoreUuid,
@@ -66,7 +66,7 @@ impl IndexDirectory {
         ))
     }
 
-    /// Where the files are.
+    /// The directory that contains this level's files.
     pub(crate) fn path(&self) -> &Path {
         self.list().dir()
     }
@@ -127,7 +127,7 @@ impl IndexDirectory {
         })
     }
 
-    /// Deletes the temporary files of a killed indexer, and reads the list of files again.
+    /// Deletes temporary files left by a crashed indexer, and invalidates the cached file list.
     pub(crate) fn recover(&self) -> Result<(), Error> {
         self.list().forget();
         let Ok(entries) = fs::read_dir(self.path()) else { return Ok(()) };
@@ -165,7 +165,7 @@ impl IndexSource for IndexDirectory {
     }
 }
 
-/// Deletes a file that may be gone already.
+/// Deletes a file if it still exists.
 fn remove(path: &Path) -> Result<(), Error> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::file(path)(error)),

@@ -10,15 +10,15 @@ use binlog_types::Range;
 use crate::format::BlockEntry;
 use crate::source::{self, IndexSource, Level, overview};
 
-/// Limits the size of the result, which is sent to the other pumps. Above the limit, neighbouring
+/// Limits the size of the result, which is sent to the other pumps. Above the limit, adjacent
 /// ranges are merged.
 const MAX_RANGES: usize = 10_000;
 
-/// Returns the parts of `range` in which another store may have the same records. Includes the
-/// parts without an index.
+/// Returns the parts of `range` in which another store may have the same records. Unindexed parts
+/// are always included.
 ///
 /// If two stores have the same record, at least one of them returns a range that contains the
-/// record. Once `is_stopped`, the rest of `range` counts as such a part.
+/// record. Once `is_stopped` returns true, the rest of `range` is included without being examined.
 pub fn possible_duplicates(
     index: &dyn IndexSource,
     range: Range,
@@ -43,7 +43,8 @@ pub fn possible_duplicates(
     condensed(found, range)
 }
 
-/// Covers the parts that overlap `range` with few enough ranges to send them.
+/// Merges the parts that overlap `range` until they are few enough to send. The result covers at
+/// least those parts.
 pub fn condensed(mut found: Vec<Range>, range: Range) -> Vec<Range> {
     found.retain(|part| !part.is_empty() && part.overlaps(range));
     Range::join(&mut found);

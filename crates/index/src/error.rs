@@ -13,7 +13,7 @@ pub enum Error {
         /// The cause.
         source: std::io::Error,
     },
-    /// The content of a file is not what the indexer wrote.
+    /// A file is corrupt.
     #[error("{}: {problem}", .path.display())]
     Damaged {
         /// The file.
@@ -21,7 +21,7 @@ pub enum Error {
         /// What is wrong with it.
         problem: String,
     },
-    /// The bucket with the file does not answer.
+    /// The bucket that holds the file is not responding.
     #[error("the archive does not answer")]
     Unavailable,
     /// The store cannot be read.
@@ -33,7 +33,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Adds the path to an error of the file system.
+    /// Adds the path to a file system error.
     pub(crate) fn file(path: &Path) -> impl FnOnce(std::io::Error) -> Error + '_ {
         move |source| Error::File { path: path.to_owned(), source }
     }

@@ -1,4 +1,5 @@
-//! Makes up the index of an old store, for the benchmark `age`.
+//! Generates a synthetic index that resembles that of a long-running store, for the `age`
+//! benchmark.
 
 use std::fs;
 
@@ -10,7 +11,7 @@ use crate::format::{self, FileCounts};
 use crate::source::IndexSource as _;
 
 /// Writes a file for each of `ranges` into `target`, with the tables and counts of the first file
-/// in `template`. The files have no filters of keys, and describe no real records.
+/// in `template`. The files have no key filters, and describe no real records.
 ///
 /// # Errors
 /// When `template` has no intact file, or a file cannot be written.

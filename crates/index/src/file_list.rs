@@ -1,8 +1,9 @@
-//! Keeps the list of index files in memory, because each step of a following scan needs it.
+//! Caches the list of index files in memory, because a scan that tails the log needs it at every
+//! step.
 //!
-//! An operator may delete files at any time. So the list is read again if the directory has another
-//! modification time than after our own last change. A list that is outdated all the same hides no
-//! record: a scan reads the range of a file that is not listed, or cannot be opened.
+//! An operator may delete files at any time, so the list is reloaded whenever the directory's
+//! modification time differs from the one seen after our own last change. Even a stale list cannot
+//! hide a record: if a file is not listed or cannot be opened, the scan reads its whole range.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -24,9 +25,10 @@ pub(crate) struct FileList {
 struct State {
     /// Sorted by [`sort_key`].
     ranges: Vec<Range>,
-    /// The modification time of the directory that `ranges` describes. `None`: it must be read.
+    /// The directory's modification time to which `ranges` corresponds, or `None` if the list must
+    /// be reloaded.
     modified: Option<SystemTime>,
-    /// The number of our own changes that are running.
+    /// The number of our own changes in progress.
     changes: usize,
 }
 
@@ -55,8 +57,8 @@ impl FileList {
         Ok(candidates.filter(|range| range.overlaps(wanted)).collect())
     }
 
-    /// Runs `work`, which changes the directory and this list alike. It runs without the lock, so
-    /// that no scan waits for a sync of the indexer.
+    /// Runs `work`, which must make the same change to the directory and to this list. The lock is
+    /// not held meanwhile, so that scans never wait for the indexer's fsync.
     pub(crate) fn change<E>(&self, work: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         let mut state = self.state.lock();
         self.expire_if_modified(&mut state);
@@ -83,7 +85,7 @@ impl FileList {
         ranges.retain(|range| removed.binary_search_by_key(&sort_key(range), sort_key).is_err());
     }
 
-    /// Makes the next call read the directory.
+    /// Invalidates the list, so that the next lookup rereads the directory.
     pub(crate) fn forget(&self) {
         self.state.lock().modified = None;
     }

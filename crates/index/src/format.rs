@@ -23,7 +23,7 @@ use crate::key_filter;
 const MAGIC: &[u8; 8] = b"binlogix";
 /// Increment this whenever the content changes, including changes to row decoding or key hashing.
 const VERSION: u32 = 3;
-/// Version 2 differs only in its weaker filters.
+/// Version 2 differs only in its filters, which have a higher false-positive rate.
 const REMAINDER_BITS_OF_VERSION_2: u32 = 7;
 const HEADER_LEN: usize = 48;
 const COMPRESSION_LEVEL: i32 = 3;
@@ -125,7 +125,7 @@ pub(crate) struct FileCounts {
     pub(crate) blocks: Vec<BlockCounts>,
 }
 
-/// The numbers of changes in a block. The lists have an element for each table, in the order of
+/// The change counts of a block. Each list has one element per table, in the order of
 /// [`BlockEntry::tables`].
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct BlockCounts {
@@ -156,14 +156,15 @@ pub(crate) struct BlockCounts {
     pub(crate) table_most_deleted: Vec<u64>,
     #[prost(uint64, repeated, tag = "11")]
     pub(crate) table_longest_millis: Vec<u64>,
-    /// Only in a summary. Per table: bounds for the most updated rows of a transaction.
+    /// Per table, and only in summaries: bounds on the maximum number of rows that a single
+    /// transaction updated.
     #[prost(uint64, repeated, tag = "12")]
     pub(crate) table_updated_at_least: Vec<u64>,
     #[prost(uint64, repeated, tag = "13")]
     pub(crate) table_updated_at_most: Vec<u64>,
 }
 
-/// Where a compressed part of the file is.
+/// The location of a compressed part of the file.
 #[derive(Clone, Copy, Debug, Default)]
 struct Part {
     offset: u64,
@@ -274,7 +275,7 @@ impl IndexFile {
         }
     }
 
-    /// Whether the file has the weaker filters of version 2.
+    /// Whether the file is of version 2, whose filters have a higher false-positive rate.
     pub(crate) fn is_outdated(&self) -> bool {
         self.remainder_bits == REMAINDER_BITS_OF_VERSION_2
     }

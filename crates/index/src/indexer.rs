@@ -1,4 +1,9 @@
-//! Builds the index of a store, file by file, behind the watermark.
+//! Builds the index of a store in the background, one file at a time, trailing the watermark.
+//!
+//! The indexer has no persistent state other than the files themselves: it finds the first
+//! unindexed records, decodes them as a consumer would, and writes the next file atomically. The
+//! same mechanism therefore resumes after a crash, indexes an existing store, and replaces files
+//! that were deleted or found to be corrupt.
 
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range, Ts};
@@ -40,7 +45,7 @@ pub struct Indexer {
     directory: IndexDirectory,
     unfinished: Option<UnfinishedFile>,
     last_undecodable: Option<CommitTs>,
-    /// The files of an earlier version, in order.
+    /// The files in an older format version, in order.
     outdated: Vec<Range>,
 }
 
@@ -94,8 +99,9 @@ impl Indexer {
         ))
     }
 
-    /// Reads new records until a file is written or everything is read. Also deletes the files of
-    /// purged records. Without new records, replaces a file of an earlier version.
+    /// Reads new records until a file is written or the indexer has caught up. Also deletes the
+    /// files of purged records. If there are no new records, rebuilds one file that has an older
+    /// format.
     ///
     /// # Errors
     /// When the store or the index cannot be read or written. The indexer then restarts the
@@ -109,7 +115,7 @@ impl Indexer {
         {
             let rebuilt = self.rebuild(range, is_stopped);
             if !matches!(rebuilt, Ok(Progress::FileWritten)) {
-                // The next start goes on with this file.
+                // After a restart, the indexer resumes with this file.
                 self.outdated.clear();
             }
             return rebuilt;
@@ -117,7 +123,8 @@ impl Indexer {
         Ok(progress)
     }
 
-    /// Scans use the old file until the new one takes its name.
+    /// Rebuilds the file for `range`. Scans use the old file until the new one atomically replaces
+    /// it.
     fn rebuild(&self, range: Range, is_stopped: &dyn Fn() -> bool) -> Result<Progress, Error> {
         let mut file = self.empty_file(range.after, range.through);
         file.decoder.load_schema()?;
@@ -173,7 +180,7 @@ impl Indexer {
         Ok(progress)
     }
 
-    /// About how far it has read. `None`: it has not begun a file.
+    /// The approximate read position, or `None` if no file is in progress.
     pub fn position(&self) -> Option<CommitTs> {
         self.unfinished.as_ref().map(|file| file.records.progress())
     }

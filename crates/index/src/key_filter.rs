@@ -3,9 +3,11 @@
 //!
 //! With a remainder of r bits, the hashes of n keys are scaled to the range `0..n << r`, sorted,
 //! and delta-encoded. Each delta is Golomb-Rice coded: its upper bits in unary (ones, then a zero),
-//! then the remainder. The filter takes r + 1.6 bits per key, and lets one in 2^r other keys pass.
+//! then the remainder. The filter takes r + 1.6 bits per key, and has a false-positive rate of one
+//! in 2^r.
 
-/// An undo asks each filter for all its rows. With 100 rows, one block in 164 passes by chance.
+/// An undo probes each filter with all of its keys. With 100 keys, one block in 164 is a false
+/// positive.
 pub(crate) const REMAINDER_BITS: u32 = 14;
 /// Zeros after the last delta, so that the decoder can always read 8 bytes.
 const PADDING: usize = 8;

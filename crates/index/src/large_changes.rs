@@ -13,7 +13,8 @@ use crate::format::{BlockCounts, BlockEntry, TableEntry};
 /// only bounds, and no exact size.
 const MAX_INEXACT_BLOCKS: usize = 16;
 
-/// The most rows that one transaction of a block has updated, in the table at `position`.
+/// Bounds on the maximum number of rows that a single transaction of the block updated in the table
+/// at `position`.
 pub(crate) fn most_updated(counts: &BlockCounts, position: usize) -> Maximum {
     let of = |list: &[u64]| count_at(list, position);
     if let Some(&at_most) = counts.table_updated_at_most.get(position) {
@@ -67,7 +68,7 @@ impl LargeChanges {
         counts: &BlockCounts,
         is_selected: impl Fn(usize) -> bool,
     ) {
-        // The batches of an undo would pass for the usual size, and hide the next accident.
+        // An undo's batches would inflate the usual transaction size, and mask the next accident.
         if has_undo(tables, block) {
             return;
         }
@@ -101,18 +102,18 @@ impl LargeChanges {
             .map(|candidate| candidate.block)
     }
 
-    /// The blocks that decide [`LargeChanges::usual_rows`].
+    /// The blocks that determine [`LargeChanges::usual_rows`].
     pub(crate) fn usual_blocks(&self) -> impl Iterator<Item = u64> {
         self.0.values().flat_map(|bounds| &bounds.lower.0).map(|candidate| candidate.block)
     }
 
-    /// Forgets the tables that [`LargeChanges::blocks`] leaves out. A scan has not read their
-    /// blocks, so these must not keep later ones out.
+    /// Drops the tables that [`LargeChanges::blocks`] omits. The scan has not read their blocks, so
+    /// those must not displace later candidates.
     pub(crate) fn forget_small_tables(&mut self) {
         self.0.retain(|_, bounds| bounds.has_large_change);
     }
 
-    /// Takes over which tables have a large change in `other`.
+    /// Marks each table that has a large change in `other` as having one here too.
     pub(crate) fn add_large_tables_of(&mut self, other: &LargeChanges) {
         for (table, _) in other.0.iter().filter(|(_, bounds)| bounds.has_large_change) {
             self.0.entry(*table).or_default().has_large_change = true;

@@ -1,8 +1,9 @@
-//! Asks the summaries of days first, then the summaries of hours, and the other files only where no
-//! summary is enough.
+//! Plans a scan across the index levels: it consults the daily summaries first, then the hourly
+//! ones, and opens block-level files only where the summaries are insufficient.
 //!
-//! Each layer *delegates* the parts that it can neither skip nor count to the next one. It takes
-//! its files in *windows*, so that the scan advances long before it has seen them all.
+//! Each layer *delegates* the parts that it can neither skip nor count to the next finer layer. It
+//! processes its files in *windows*, so that the scan makes progress long before it has opened them
+//! all.
 
 use std::collections::VecDeque;
 
@@ -18,9 +19,9 @@ pub(crate) struct LayeredPlan {
     search: Search,
     level: Level,
     plan: Plan,
-    /// The parts of the log that this layer decides about, in order.
+    /// The parts of the log for which this layer is responsible, in order.
     parts: Vec<Range>,
-    /// Their files after the current window.
+    /// The files of those parts that follow the current window.
     later_files: VecDeque<FileId>,
     window_end: CommitTs,
     rehearsal: Option<Rehearsal>,
@@ -28,8 +29,9 @@ pub(crate) struct LayeredPlan {
     delegated_through: CommitTs,
 }
 
-/// The more blocks a layer ranks together, the fewer it reads. So a scan that counts first walks
-/// through its window, and gives the next layer all its parts at once.
+/// A dry run over one window. The more blocks a layer ranks together, the fewer it has to read, so
+/// a counting scan first walks its whole window and then delegates all parts to the next layer at
+/// once.
 #[derive(Debug)]
 struct Rehearsal {
     remaining: VecDeque<Range>,
@@ -81,8 +83,8 @@ impl LayeredPlan {
         if remaining.after >= self.window_end {
             self.begin_window(remaining.after);
             if self.rehearsal.is_some() {
-                // The rehearsal drops its counts, so the counts of the last window must leave
-                // first.
+                // The dry run discards counts, so the caller must first collect those of the
+                // previous window.
                 return Err(Pause);
             }
         }

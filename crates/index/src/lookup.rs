@@ -1,7 +1,7 @@
-//! Asks the index for transactions, and for the rows of several tables at once.
+//! Index lookups by transaction, or for the rows of several tables at once.
 //!
-//! A lookup travels as a [`RowKey`] with column names that no table can have. A pump that does not
-//! know these names sends more records, but never fewer.
+//! On the wire, a lookup is encoded as a [`RowKey`] with column names that no table can have. A
+//! pump that does not recognize these names returns more records than necessary, but never fewer.
 
 use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
@@ -49,12 +49,12 @@ impl From<Lookup> for RowKey {
     }
 }
 
-/// The keys of a selection, sorted by what they ask for.
+/// The keys of a selection, grouped by kind of lookup.
 #[derive(Debug, Default)]
 pub(crate) struct Lookups {
     /// The selection has no keys.
     wants_all: bool,
-    /// Sorted and joined.
+    /// Sorted and merged.
     committed: Vec<Range>,
     /// Sorted.
     started: Vec<StartTs>,
@@ -89,7 +89,7 @@ impl Lookups {
         }
     }
 
-    /// Says which rows of a selected table are wanted, in whatever transaction.
+    /// Returns which rows of a selected table are wanted, regardless of their transaction.
     pub(crate) fn rows_of(&self, table: &TableEntry) -> SelectedRows {
         if self.wants_all || self.whole_tables.contains(&table.id) {
             return SelectedRows::All;
@@ -99,7 +99,7 @@ impl Lookups {
         let Some(mut hashes) = hashes.collect::<Option<Vec<u64>>>() else {
             return SelectedRows::All;
         };
-        // Each filter needs them in order.
+        // Every filter probe needs the hashes sorted.
         hashes.sort_unstable();
         SelectedRows::Keys(hashes)
     }
@@ -119,7 +119,7 @@ impl Lookups {
         if overlaps_any(&self.committed, range) {
             return true;
         }
-        // No transaction of the block began earlier than its longest one can have.
+        // The duration of the block's longest transaction gives a lower bound on all its start_ts.
         let longest = counts.and_then(|counts| counts.table_longest_millis.iter().copied().max());
         let earliest = range.after.ts().physical().saturating_sub(longest.unwrap_or(u64::MAX));
         let next = self.started.partition_point(|start_ts| start_ts.ts().physical() < earliest);

@@ -19,7 +19,8 @@ use crate::selection::{Counting, SelectedRows, Selection};
 use crate::source::{self, FileId, IndexSource, Level};
 use crate::table_names::table_names;
 
-/// How many files a scan ranks before it answers its client, and so notices if that has left.
+/// The number of files that a scan ranks between responses to its client. Responding is how it
+/// detects that the client has disconnected.
 const FILES_PER_BATCH: usize = 64;
 
 /// What to do with the next part of the log.
@@ -34,22 +35,22 @@ pub(crate) struct Step {
     pub(crate) ends_file: bool,
 }
 
-/// The plan has no step yet. The scan answers its client, and then asks again.
+/// The plan cannot produce a step yet. The scan responds to its client, and then asks again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pause;
 
-/// What all plans of a scan have in common.
+/// The parameters that all plans of a scan share.
 #[derive(Clone, Debug)]
 pub(crate) struct Search {
     pub(crate) store: Store,
     pub(crate) index: Arc<dyn IndexSource>,
-    /// Where to delete damaged files, so that the indexer writes them again.
+    /// The directory from which to delete corrupt files, so that the indexer rebuilds them.
     pub(crate) repairs: Option<IndexDirectory>,
     pub(crate) selection: Arc<Selection>,
     pub(crate) range: Range,
 }
 
-/// Decides about the blocks of a list of files.
+/// Decides whether to read, skip or count each block in a list of files.
 #[derive(Debug)]
 pub(crate) struct Plan {
     search: Search,
@@ -60,7 +61,7 @@ pub(crate) struct Plan {
     /// The position of the first file that the scan has not opened yet.
     next_file: usize,
     open: Option<OpenFile>,
-    /// The files that a scan that counts must still see before its next step.
+    /// The files that a counting scan must still rank before its next step.
     unranked: VecDeque<FileId>,
     ranked_through: CommitTs,
     large_changes: LargeChanges,
@@ -110,7 +111,8 @@ impl Plan {
         }
     }
 
-    /// Goes on with later files. Their blocks must beat the blocks that the scan has read so far.
+    /// Continues with later files. Their blocks are ranked against those that the scan has already
+    /// read.
     pub(crate) fn set_files(&mut self, files: Vec<FileId>) {
         if self.search.selection.counting.is_some() {
             let is_new = |file: &FileId| file.range.after >= self.ranked_through;
@@ -121,7 +123,8 @@ impl Plan {
         self.next_file = 0;
     }
 
-    /// A coarser plan sees further ahead. So it tells which tables need their usual sizes.
+    /// Learns which tables need their usual transaction sizes from a coarser plan, which sees
+    /// further ahead.
     pub(crate) fn learn_from(&mut self, coarser: &Plan) {
         self.large_changes.add_large_tables_of(&coarser.large_changes);
     }
@@ -146,7 +149,7 @@ impl Plan {
         let Search { selection, range, .. } = &self.search;
         let Some(counting) = &selection.counting else { return };
         for block in (0..open.counts.len()).filter_map(|index| open.block(index)) {
-            // The part of a minute that lies outside must not take the ranks of what is inside.
+            // A summary block that extends beyond the range must not displace blocks inside it.
             let is_inside = match open.id.level {
                 Level::Blocks => range.overlaps(block.entry.range()),
                 Level::Hours | Level::Days => range.covers(block.entry.range()),
@@ -164,7 +167,7 @@ impl Plan {
         }
     }
 
-    /// Returns to the first file, and forgets the counts.
+    /// Returns to the first file, and discards the counts.
     pub(crate) fn rewind(&mut self) {
         self.open = None;
         self.next_file = 0;
@@ -195,7 +198,7 @@ impl Plan {
     }
 
     fn selected_rows(&mut self, table: &TableEntry) -> SelectedRows {
-        // The last transaction of an undo may change nothing but its mark.
+        // The last transaction of an undo may change nothing but its marker row.
         if self.search.selection.counting.is_none() && is_undo_mark(&table.database, &table.name) {
             return SelectedRows::All;
         }

@@ -9,7 +9,7 @@ use crate::counting::{BlockMaxima, Maximum};
 /// A client that wants more transactions than this gets all blocks.
 const MAX_TOP: usize = 100_000;
 
-/// The best blocks so far. Add all blocks first, and then ask about each.
+/// The top-ranked blocks so far. Add all blocks before querying any of them.
 #[derive(Debug)]
 pub(crate) struct Ranking {
     rows: Leaders,
@@ -35,7 +35,7 @@ impl Ranking {
     }
 }
 
-/// A smaller rank is a better one. Of two equal sizes, the earlier block wins.
+/// Smaller ranks are better. Ties in size go to the earlier block.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     size: Reverse<u64>,
@@ -62,8 +62,8 @@ impl Leaders {
         }
     }
 
-    /// Each leader has a transaction of at least its rank. So a block is out if even its upper
-    /// bound ranks behind `top` of them.
+    /// Each leader contains a transaction of at least its ranked size, so a block can be excluded
+    /// if even its upper bound ranks behind `top` leaders.
     fn may_include(&self, block: u64, maximum: Maximum) -> bool {
         let best_rank = Rank { size: Reverse(maximum.at_most), block };
         let has_room = self.ranks.len() < self.top;

@@ -1,5 +1,5 @@
-//! Reads whole records from the store. Writes large ones to a file, so that they take little
-//! memory.
+//! Reassembles whole records from the store's fragments. Large records are spilled to a temporary
+//! file to bound memory usage.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -74,7 +74,7 @@ impl RecordReader {
         self.position
     }
 
-    /// About how far it has read, also in the middle of a scan.
+    /// The approximate read position, which also advances in the middle of a scan.
     pub(crate) fn progress(&self) -> CommitTs {
         match (&self.returned, &self.scan) {
             (Some(record), _) => record.id.commit_ts,

@@ -18,7 +18,8 @@ pub(crate) struct RowCounter {
     /// A cache, for the store's schema at `version`.
     names: HashMap<TableId, Option<QualifiedName>>,
     version: SchemaVersion,
-    /// `None`: the open transaction is an undo, or has a table that the store does not know yet.
+    /// `None` if the current transaction is part of an undo, or changes a table that the store does
+    /// not know yet.
     counts: Option<BTreeMap<Effect, u64>>,
 }
 

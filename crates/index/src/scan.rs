@@ -81,8 +81,8 @@ const _: fn() = || {
 };
 
 impl SelectiveScan {
-    /// Starts to read `range`, up to the watermark. With `deletes_damaged`, deletes damaged index
-    /// files, so that the indexer writes them again.
+    /// Starts a scan of `range`, up to the watermark. If `deletes_damaged` is set, the scan deletes
+    /// corrupt index files, so that the indexer rebuilds them.
     ///
     /// # Errors
     /// As [`Store::scan`].

@@ -1,4 +1,4 @@
-//! What a reader looks for: tables and rows.
+//! The tables and rows that a scan selects.
 
 use binlog_catalog::internals::SqlName as _;
 use binlog_catalog::{FilterLists, TableFilter};
@@ -9,7 +9,7 @@ use crate::file_list::overlaps_any;
 use crate::format::TableEntry;
 use crate::key_hash::hash_key;
 
-/// Names a row by its key.
+/// Identifies a row by its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RowKey {
     /// The names of the columns. If empty, `values` refers to the table's key columns, in key
@@ -24,7 +24,7 @@ pub struct RowKey {
 pub struct Selection {
     /// The tables.
     pub tables: TableFilter,
-    /// The rows. Empty: all rows.
+    /// The rows to select. If empty, all rows are selected.
     pub keys: Vec<RowKey>,
     /// Count the changes instead of reading them.
     pub counting: Option<Counting>,

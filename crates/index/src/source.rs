@@ -8,10 +8,10 @@ use binlog_types::{Range, StoreUuid};
 use crate::error::Error;
 use crate::format::IndexFile;
 
-/// How much time an index file sums up. All levels have the same format.
+/// The granularity of an index file. All levels have the same format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// The files with filters of keys, whose blocks have about 1 MiB.
+    /// Files with key filters, whose blocks cover about 1 MiB of payload.
     Blocks,
     /// Summaries of hours, whose blocks are up to a minute long.
     Hours,
@@ -32,7 +32,7 @@ impl Level {
     }
 }
 
-/// Names an index file.
+/// Identifies an index file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileId {
     /// Its level.
@@ -55,7 +55,8 @@ pub trait IndexSource: Debug + Send + Sync {
     /// [`Error::Unavailable`] if a later call may succeed.
     fn fetch(&self, file: FileId) -> Result<PathBuf, Error>;
 
-    /// How many files a scan may fetch before it must advance. It fetches each of them again then.
+    /// The number of files that a scan may fetch ahead before it must advance. It fetches each of
+    /// them a second time as it advances.
     fn files_per_window(&self) -> usize;
 }
 
@@ -63,7 +64,7 @@ pub(crate) fn open(source: &dyn IndexSource, file: FileId) -> Result<IndexFile, 
     IndexFile::open(&source.fetch(file)?, source.store(), file.range)
 }
 
-/// The files of `level` in `range`, and finer ones where it has none. In order.
+/// The files of `level` in `range`, in order. Where that level has none, finer files fill in.
 pub(crate) fn overview(source: &dyn IndexSource, level: Level, range: Range) -> Vec<FileId> {
     let finer_files = |hole: Range| match level.finer() {
         Some(finer) if !hole.is_empty() => overview(source, finer, hole),
@@ -78,7 +79,7 @@ pub(crate) fn overview(source: &dyn IndexSource, level: Level, range: Range) -> 
         after = after.max(own.through);
     }
     files.extend(finer_files(Range { after, ..range }));
-    // A file that was built again may have other bounds. No record must be described twice.
+    // A rebuilt file may have different bounds, and no record may be covered twice.
     files.dedup_by(|file, earlier| file.range.after < earlier.range.through);
     files
 }

@@ -1,4 +1,4 @@
-//! Sums up the index files of a busy hour, or of a day, in one *summary*.
+//! Aggregates the index files of a busy hour, or of a day, into one *summary*.
 //!
 //! A summary is an index file without filters, and with longer blocks.
 
@@ -26,14 +26,15 @@ const HOUR: Period = Period { level: Level::Hours, millis: 3_600_000, block_mill
 /// The offsets of time zones are multiples of 15 minutes, so no block crosses a local midnight.
 const DAY: Period = Period { level: Level::Days, millis: 86_400_000, block_millis: 900_000 };
 
-/// A summary ends early once its blocks list so many tables. This bounds the memory of its readers.
+/// A summary ends early once its blocks have this many table entries in total, which bounds the
+/// memory usage of scans.
 const MAX_ENTRIES: usize = 200_000;
 
-/// Writes the summary of the first past hour, or else day, that has at least `min_files` finer
-/// files without one. Returns `false` if there is none.
+/// Writes the summary of the first past hour (or, if there is none, day) that has at least
+/// `min_files` finer files not yet summarized. Returns `false` if there is no such period.
 ///
 /// # Errors
-/// When a file cannot be read or written. An unreadable file is deleted, and built again.
+/// When a file cannot be read or written. An unreadable file is deleted, so that it is rebuilt.
 pub fn summarize_next(directory: &IndexDirectory, min_files: usize) -> Result<bool, Error> {
     for period in [HOUR, DAY] {
         if let Some(files) = next_run(directory, period, min_files) {
@@ -86,7 +87,8 @@ struct Summary {
     open: Option<MergedBlock>,
 }
 
-/// Neighbours merge only if they agree in this. So a DDL does not make a scan open a whole minute.
+/// Adjacent blocks are merged only if they have the same class, so that a DDL does not force a scan
+/// to open a whole minute.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Class {
     /// The number of the minute, or of the quarter of an hour.

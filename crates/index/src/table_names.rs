@@ -46,7 +46,7 @@ pub fn table_names(store: &Store, id: i64) -> Result<Vec<(String, String)>, Erro
     Ok(names)
 }
 
-/// The newest name of a table, as its owner has spelled it.
+/// The newest name of a table, in its original letter case.
 pub(crate) fn newest_name(store: &Store, id: i64) -> Option<QualifiedName> {
     let table = find_objects(store, ObjectKind::Table, id).ok()?.pop()?;
     let database = find_objects(store, ObjectKind::Database, table.parent_id).ok()?.pop()?;

@@ -26,22 +26,22 @@ use crate::row_counter::RowCounter;
 use crate::source::{self, FileId, Level, overview};
 use crate::table_names::table_names;
 
-/// After a start, read this far back, so that a restart hides no accident.
+/// At startup, the watcher rereads this far back, so that it misses no accident across a restart.
 const REREAD_WINDOW: Duration = Duration::from_secs(10 * 60);
 /// How long an accident is reported.
 const REPORT_WINDOW: Duration = Duration::from_secs(3600);
 /// The detector learns the usual transaction sizes from the last one or two periods of this length.
 const BASELINE_PERIOD: Duration = Duration::from_secs(8 * 24 * 3600);
-/// How long a DDL may hold up the records after it, while the store lacks its job.
+/// How long a DDL whose job is not in the store yet may block the records after it.
 const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
 /// The schema state in which TiDB writes an extra, early binlog for a DROP COLUMN.
 const DELETE_ONLY: i32 = 1;
 
-/// The watcher's budgets. Its counts for each table with large changes come on top.
+/// The watcher's memory budgets. They exclude its counters for each table with large changes.
 const DEFINITION_BYTES: usize = 6 << 20;
 const SAMPLE_BYTES: usize = 4 << 20;
 const INCIDENT_BYTES: usize = 14 << 20;
-/// After so much payload, the watcher reports what it has found.
+/// The watcher reports its findings after reading this many bytes of payload.
 const STEP_BYTES: u64 = 256 << 20;
 
 fn earlier(ts: CommitTs, by: Duration) -> CommitTs {
@@ -77,18 +77,19 @@ fn changes_in(directory: &IndexDirectory, files: Vec<FileId>) -> LargeChanges {
     changes
 }
 
-/// What stands out in the hour before the watermark, in commit order.
+/// The anomalies found in the hour before the watermark, in commit order.
 #[derive(Debug)]
 pub struct Findings {
     /// Single transactions and DDLs.
     pub accidents: Vec<Accident>,
-    /// The open loops and migrations that have no accident.
+    /// Incidents (loops of transactions, and migrations) that are still open and contain no
+    /// accident.
     pub incidents: Vec<Incident>,
-    /// More records can be read at once.
+    /// Whether more records are available immediately.
     pub is_behind: bool,
 }
 
-/// Follows a store, and knows its recent accidents.
+/// Tails a store, and tracks its recent accidents.
 #[derive(Debug)]
 pub struct AccidentWatcher {
     store: Store,
@@ -116,7 +117,8 @@ impl AccidentWatcher {
         for (table, kind, rows) in largest_changes(&directory, baseline).usual_rows() {
             detector.set_usual(table, kind, rows);
         }
-        // A loop just before a restart must not count as usual. A summary spans an hour.
+        // A loop that ran just before a restart must not become part of the baseline. The margin
+        // allows for a summary spanning an hour.
         let before = Range { through: earlier(start, 2 * REPORT_WINDOW), ..baseline };
         for (table, kind, rows) in largest_changes(&directory, before).usual_rows() {
             if let Some(name) = counter.name_of(table) {
@@ -139,7 +141,7 @@ impl AccidentWatcher {
         }
     }
 
-    /// About how far it has read.
+    /// The approximate read position.
     pub fn position(&self) -> CommitTs {
         self.records.progress()
     }
@@ -168,7 +170,7 @@ impl AccidentWatcher {
         Ok(Findings { accidents, incidents, is_behind })
     }
 
-    /// Returns whether it has stopped after a step.
+    /// Reads records up to `through`. Returns whether it stopped because it reached `STEP_BYTES`.
     fn read(&mut self, through: CommitTs, is_stopped: &dyn Fn() -> bool) -> Result<bool, Error> {
         let mut bytes = 0;
         while bytes < STEP_BYTES
