@@ -22,7 +22,7 @@ pub struct Archive {
 
 impl Archive {
     /// Lists the archives under a prefix. The URL may also name the folder of a single archive.
-    /// Missing objects are known as gaps only above `after`.
+    /// Missing objects are detected, and reported as gaps, only above `after`.
     ///
     /// # Errors
     /// When the bucket or a manifest cannot be read.
@@ -68,7 +68,7 @@ impl Archive {
         self.catalog.manifest.is_final
     }
 
-    /// The other pumps that its pump knew.
+    /// The other pumps that were known to the archive's pump.
     pub fn peers(&self) -> KnownPumps {
         let mut peers = KnownPumps::default();
         for (pump, seen) in &self.catalog.manifest.peers {

@@ -1,4 +1,9 @@
 //! Uploads the records of a store to its archive.
+//!
+//! Each upload writes a segment, then the schema history if it has changed and any new index files,
+//! and finally a manifest, which is the commit point. A crash before the manifest leaves a segment
+//! that no manifest covers. The retry may end at a different position, so segments can overlap,
+//! which is harmless because records below the watermark are immutable.
 
 use std::sync::Arc;
 
@@ -19,9 +24,9 @@ use crate::schema::SchemaHistory;
 use crate::snapshot::NOT_ARCHIVED;
 use crate::{Error, History, cleanup};
 
-/// The most objects that one cleanup deletes, to keep the call short.
+/// The maximum number of objects that one cleanup deletes, to keep the call short.
 const MAX_DELETIONS: usize = 5000;
-/// The most index files that one upload includes, to keep the call short.
+/// The maximum number of index files per level in one upload, to keep the call short.
 const MAX_INDEX_UPLOADS: usize = 20;
 
 /// The parameters of one [`Archiver::upload`].
@@ -46,7 +51,8 @@ pub struct Archiver {
     lock: WriterLock,
     manifest: Manifest,
     objects: Objects,
-    /// The index files up to here need no upload. Each cleanup looks again, for rebuilt files.
+    /// Index files up to this commit_ts need no upload. Each cleanup resets it, to pick up rebuilt
+    /// files.
     index_checked_through: CommitTs,
     /// The name after which the next cleanup lists the bucket.
     listed_through: String,
@@ -203,9 +209,8 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Deletes the objects that nobody needs any more. Also compares the next page of the bucket's
-    /// listing with the catalog, so that readers notice objects that somebody else has removed or
-    /// restored.
+    /// Deletes obsolete objects. Also reconciles the catalog with the next page of the bucket
+    /// listing, so that readers notice objects that were removed or restored externally.
     ///
     /// # Errors
     /// When the bucket fails. The archiver can still be used.
@@ -214,14 +219,15 @@ impl Archiver {
         let after = self.listed_through.clone();
         self.listed_through = self.refresh_after(&after, catalog::PAGE_OBJECTS)?;
         if !after.is_empty() || !self.listed_through.is_empty() {
-            // Each new manifest names the schema history, so its loss must not wait for its page.
+            // Every new manifest refers to the schema history object, so detect its loss now rather
+            // than when the listing reaches its page.
             let schema = self.manifest.schema.name.trim_end_matches(".gz").to_owned();
             self.refresh_after(&schema, catalog::REQUEST_OBJECTS)?;
         }
         let mut obsolete = cleanup::obsolete_objects(&self.publish_catalog());
         obsolete.truncate(MAX_DELETIONS);
 
-        // An object that cannot be deleted returns with a later listing.
+        // If a deletion fails, a later listing rediscovers the object.
         obsolete.iter().for_each(|name| self.objects.remove(*name));
         for name in obsolete {
             self.lock.check()?;
@@ -230,7 +236,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Lists the objects after a name again. Returns the last name, or nothing at the end.
+    /// Lists up to `limit` objects after the name `after` again. Returns the last name, or an empty
+    /// string at the end of the listing.
     fn refresh_after(&mut self, after: &str, limit: usize) -> Result<String, Error> {
         let page = self.bucket().list_page(after, limit)?;
         let last = page.last.clone().unwrap_or_default();
@@ -334,13 +341,14 @@ impl Archiver {
         Ok(())
     }
 
-    /// The index of an old copy of the store lacks records that the archive has.
+    /// Whether the store's index covers all archived records in `range`. It does not if the store
+    /// was restored from an old copy.
     fn has_all_records(&self, level: Level, range: Range) -> bool {
         let store = self.history.store();
         let is_harmless =
             |gap: &Gap| gap.reason != GapReason::OtherPump || gap.range.after == CommitTs::ZERO;
         let has_gap = store.first_gap(range, is_harmless).is_some();
-        // A summary may reach back to gaps that GC has made the store forget.
+        // A summary may extend back to gaps that GC has already removed from the store.
         let is_later = |gap: &Gap| !is_harmless(gap) && gap.range.through > range.after;
         let may_have_had_gap = level != Level::Blocks
             && range.after < store.safe_point()

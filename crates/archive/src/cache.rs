@@ -16,7 +16,8 @@ use crate::objects::Listed;
 
 const SEGMENT_FILE: &str = "segment";
 const MAX_BYTES: u64 = 512 << 20;
-/// The most segments in the cache. Each is an open RocksDB database, which holds files open.
+/// The maximum number of cached segments. Each is an open RocksDB database, which holds file
+/// descriptors.
 const MAX_SEGMENTS: usize = 8;
 
 /// The objects of one archive on the local disk. The limits do not count the segments that scans
@@ -91,8 +92,8 @@ impl Cache {
         segments.remove(index).map(|(_, records)| records)
     }
 
-    /// If the error says that the object is damaged, drops it from the cache, because somebody may
-    /// repair it. The returned error then names the object.
+    /// If `error` indicates corruption, evicts the object from the cache, because an operator may
+    /// repair it in the bucket. The returned error then names the object.
     pub(crate) fn evict_if_damaged(&self, name: Name, error: binlog_storage::Error) -> Error {
         if error.kind() != ErrorKind::Corrupted {
             return error.into();

@@ -1,4 +1,4 @@
-//! What an archive has: its newest manifest, and the names of its objects.
+//! The contents of an archive: its newest manifest, and the names of its objects.
 
 use binlog_bucket::Bucket;
 use binlog_types::{CommitTs, Gap, GapReason, Range};
@@ -8,24 +8,25 @@ use crate::manifest::Manifest;
 use crate::names::{Kind, Name};
 use crate::objects::{Listed, Objects};
 
-/// The reason of a gap whose segment somebody has deleted.
+/// The gap reason for a segment that was deleted externally.
 const MISSING_SEGMENT: &str = "an object of the archive is missing";
 
-/// How many objects S3 lists for one request.
+/// The number of objects that one S3 list request returns.
 pub(crate) const REQUEST_OBJECTS: usize = 1000;
 /// How many objects are listed at once.
 pub(crate) const PAGE_OBJECTS: usize = 5 * REQUEST_OBJECTS;
-/// A listing begins so long before a range, to find the summary of its first day.
+/// A listing starts this long before a range, so that it includes the summary of the first day.
 const LISTING_MARGIN_MILLIS: u64 = 25 * 3_600_000;
 
-/// The content of an archive at one moment.
+/// A point-in-time view of an archive's contents.
 #[derive(Debug)]
 pub(crate) struct Catalog {
     pub(crate) manifest: Manifest,
     pub(crate) objects: Objects,
     /// `objects` and `gaps` are complete only above this commit_ts.
     pub(crate) listed_after: CommitTs,
-    /// The segments not to read, in order. The starts and the ends of all others ascend.
+    /// Redundant segments, which scans ignore, in order. The starts and the ends of all other
+    /// segments are ascending.
     needless_segments: Vec<Name>,
     /// The gaps of the manifest, and the ranges without a segment. In order of their start.
     pub(crate) gaps: Vec<Gap>,
@@ -71,8 +72,8 @@ impl Catalog {
             }
         }
         holes.push(Range { after: position, through: range.through });
-        // A hole needs a gap of its own, unless a gap with the reason `Other` covers it. The
-        // original's drainers stop only at that reason.
+        // A hole needs its own gap, unless a gap with the reason `Other` covers it. That is the
+        // only reason at which Go drainers stop.
         let explains = |gap: &Gap, hole: Range| {
             matches!(gap.reason, GapReason::Other(_)) && gap.range.covers(hole)
         };
@@ -85,8 +86,8 @@ impl Catalog {
         Catalog { manifest, objects, listed_after, needless_segments, gaps }
     }
 
-    /// Lists again, for a range that begins before this listing. Fails at a gap that the reader
-    /// cannot know.
+    /// Lists the archive again, for a range that begins before this listing. Fails if that reveals
+    /// a gap that was not reported to the reader.
     pub(crate) fn reaching_back(&self, bucket: &Bucket, range: Range) -> Result<Self, Error> {
         let catalog = Catalog::read(bucket, range.after)?;
         let catalog = catalog.ok_or_else(|| Error::unusable(bucket, "", "it has no manifest"))?;
@@ -116,8 +117,8 @@ struct Listing {
     is_whole: bool,
 }
 
-/// Lists page by page, because a parsed name takes a tenth of the memory of the bucket's answer.
-/// Jumps from the manifests to shortly before `after`.
+/// Lists page by page, because a parsed name takes a tenth of the memory of the bucket's response.
+/// After the manifests, the listing skips ahead to shortly before `after`.
 fn list(bucket: &Bucket, after: CommitTs) -> Result<Listing, Error> {
     let start = after.ts().minus_millis(LISTING_MARGIN_MILLIS).raw();
     let mut listing = Listing { objects: Objects::default(), is_whole: true };

@@ -1,4 +1,4 @@
-//! Decides which objects of an archive nobody needs any more.
+//! Determines which objects of an archive are obsolete.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ pub(crate) fn day(ts: CommitTs) -> u64 {
     ts.ts().physical() / DAY_MILLIS
 }
 
-/// The expired objects, and the manifests and schema histories that later ones replace.
+/// The expired objects, and the manifests and schema histories that have been superseded.
 ///
-/// The last manifest and schema history of each day stay. If later ones are lost, the archive can
-/// be read up to that day.
+/// The last manifest and schema history of each day are retained, so that the archive remains
+/// readable up to that day if later ones are lost.
 pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
     let range = catalog.manifest.range;
     let grace_start = range.through.ts().minus_millis(GRACE_PERIOD.as_millis() as u64);

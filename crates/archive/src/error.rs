@@ -15,7 +15,7 @@ pub enum Error {
     /// The pump has not read its archive since it started.
     #[error("these binlogs are in the archive, which the pump has not reached yet; see its log")]
     NotConnected,
-    /// An object has wrong content.
+    /// An object is corrupt.
     #[error(
         "{url} is damaged: {problem}. If there is no intact copy, move it out of the archive; its \
          range then is a gap"
@@ -34,12 +34,12 @@ pub enum Error {
         /// What is wrong.
         problem: String,
     },
-    /// A temporary file failed.
+    /// An operation on a temporary file failed.
     #[error("cannot keep a part of the archive in {path}: {message}")]
     File {
         /// The file or directory.
         path: String,
-        /// The message of the system.
+        /// The operating system's error message.
         message: String,
     },
 }

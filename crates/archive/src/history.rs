@@ -20,7 +20,7 @@ use crate::{Error, names};
 
 /// The key under which a store remembers the range of each archive that it has written to, by URL.
 const ARCHIVED_RANGES_KEY: &str = "archived-ranges";
-/// The key for the time at which the pump last renewed its list of the other pumps.
+/// The key for the time at which the pump last refreshed its list of the other pumps.
 const PEERS_POLLED_KEY: &str = "peers-polled-at";
 /// How long the store keeps the schema history for an archive that it no longer writes to: a year.
 const MAX_ARCHIVE_PAUSE: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -120,8 +120,8 @@ impl History {
         Some(self.catalog()?.manifest.range)
     }
 
-    /// The range that the store remembers for its archive. `None`: the store has never written to
-    /// this archive.
+    /// The archive's range as last recorded in the store, or `None` if the store has never written
+    /// to this archive.
     pub fn last_archived_range(&self) -> Option<Range> {
         self.remembered_ranges().remove(&self.archive_url()?)
     }
@@ -154,7 +154,7 @@ impl History {
         self.write_meta(ARCHIVED_RANGES_KEY, &ranges)
     }
 
-    /// When the pump last renewed its list of the other pumps. A peer that was last seen before
+    /// When the pump last refreshed its list of the other pumps. A peer that was last seen before
     /// this time had left the cluster by then.
     pub fn peers_polled_at(&self) -> CommitTs {
         let archived = self.catalog().map(|catalog| catalog.manifest.peers_polled_at);
@@ -183,7 +183,7 @@ impl History {
             .put_meta(key, &serde_json::to_vec(value).expect("the value has only texts as keys"))
     }
 
-    /// The TSO after which the pump received its first binlog. 0: not known.
+    /// The TSO after which the pump received its first binlog, or 0 if unknown.
     ///
     /// # Errors
     /// When the store cannot be read.

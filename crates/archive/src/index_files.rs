@@ -14,9 +14,9 @@ use crate::catalog::Catalog;
 use crate::history::SharedArchive;
 use crate::names::{Kind, Name};
 
-/// Each costs a request, and they take about half of [`MAX_BYTES`].
+/// Each file costs one request, and this many files take about half of [`MAX_BYTES`].
 const FILES_PER_WINDOW: usize = 48;
-/// What one scan keeps on the disk.
+/// The disk budget of one scan.
 const MAX_BYTES: u64 = 128 << 20;
 const MAX_FILES: usize = 1000;
 
@@ -27,7 +27,7 @@ pub(crate) struct IndexFiles {
     archive: Arc<SharedArchive>,
     catalog: Arc<Catalog>,
     downloads: Mutex<Downloads>,
-    /// Why the last download has failed, if it may succeed later.
+    /// The error of the last download, if it was transient.
     outage: Mutex<Option<Error>>,
 }
 

@@ -2,20 +2,23 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! The archive is a folder in a bucket. The pump uploads its records there, one *segment* after
-//! another.
+//! The archive is a folder in an object storage bucket, which keeps records available after the
+//! store has purged them or its disk is lost. The pump uploads its records there as a sequence of
+//! *segments*: SST files that each cover one range. Segments are exported by a scan, because the
+//! store's own SST files are rewritten by compactions and so are unsuitable. After each segment the
+//! pump uploads a *manifest*, which describes the whole archive and is the commit point.
 //!
 //! - [`Archiver`] writes the archive.
-//! - [`History`] is a store together with its archive. A [`Snapshot`] of it tells its gaps, and
+//! - [`History`] is a store together with its archive. A [`Snapshot`] of it reports its gaps, and
 //!   starts a [`HistoryScan`].
-//! - [`Archive`] opens the archive of a pump that is gone.
+//! - [`Archive`] opens the archive of a pump that no longer exists.
 //!
 //! `names.rs` describes the objects. After each upload, the archiver publishes a catalog
 //! (`catalog.rs`): the newest manifest and the list of objects. A scan finds its segments in the
 //! catalog, and downloads them through `cache.rs`. `cleanup.rs` picks the objects to delete.
 //!
-//! **Invariant:** the newest manifest says what the archive has. It is uploaded after everything
-//! that it refers to, and before any object that it drops is deleted.
+//! **Invariant:** the newest manifest defines the archive's contents. It is uploaded after
+//! everything that it refers to, and before any object that it drops is deleted.
 //!
 //! **Invariant:** each commit_ts in the manifest's range is in a segment, or in a gap.
 

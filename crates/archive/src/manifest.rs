@@ -14,10 +14,10 @@ use crate::names::Name;
 pub(crate) const FORMAT: u32 = 1;
 /// The format of an archive that has `captured_tables`. Readers refuse later formats.
 pub(crate) const FORMAT_WITH_CAPTURED_TABLES: u32 = 2;
-/// The format of the archive of a pump that shares its cluster: `captured_tables` may except
-/// tables, and other archives may have other rows of the same transactions.
+/// The archive format of a pump that shares its cluster: `captured_tables` may exclude tables, and
+/// other archives may hold other rows of the same transactions.
 pub(crate) const FORMAT_OF_SHARED_CLUSTER: u32 = 3;
-/// Above this number, neighbouring gaps are merged.
+/// Above this number, adjacent gaps are merged.
 const MAX_GAPS: usize = 10_000;
 
 /// Describes the whole archive, so a reader needs only the newest manifest.
@@ -30,9 +30,10 @@ pub(crate) struct Manifest {
     pub(crate) captured_after: Option<CommitTs>,
     #[serde(default, skip_serializing_if = "CapturedTables::is_everything")]
     pub(crate) captured_tables: CapturedTables,
-    /// What the archive has. Earlier records have expired, or were purged before the archive began.
+    /// The range that the archive covers. Earlier records have expired, or were purged before
+    /// archiving began.
     pub(crate) range: Range,
-    /// The pump received its first binlog after this. 0: not known.
+    /// The TSO after which the pump received its first binlog, or 0 if unknown.
     pub(crate) begins_after: CommitTs,
     /// Whether the pump went offline at the end of the range, so that it has no later records.
     pub(crate) is_final: bool,
@@ -87,8 +88,8 @@ impl Manifest {
         binlog_disk::checksum::add_to_json(&text).into_bytes()
     }
 
-    /// The archived ranges that lack tables which `stored` says they have. An old copy of a store
-    /// does not know of a later change of its tables.
+    /// The archived ranges that are missing tables which `stored` claims for them. This happens
+    /// when the store is an old copy, which is unaware of a later selection change.
     pub(crate) fn ranges_lacking_tables_of(&self, stored: &CapturedTables) -> Vec<Range> {
         let archived = &self.captured_tables;
         let mut lacking = Vec::new();
@@ -107,7 +108,7 @@ impl Manifest {
         lacking
     }
 
-    /// Adds gaps, and forgets the gaps before the range.
+    /// Adds gaps, and drops those that precede the manifest's range.
     pub(crate) fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Gap>) {
         self.gaps.extend(gaps);
         self.gaps.retain(|gap| gap.range.through > self.range.after);

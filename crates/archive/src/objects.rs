@@ -9,7 +9,8 @@ use binlog_types::Range;
 
 use crate::names::{Kind, Name};
 
-/// Names that differ only in these bits of their first number share a chunk. That is 70 minutes.
+/// Names whose first numbers differ only in this many low bits share a chunk. For TSOs, a chunk
+/// spans 70 minutes.
 const CHUNK_BITS: u32 = 40;
 
 /// An object, and its size.
@@ -19,8 +20,8 @@ pub(crate) struct Listed {
     pub(crate) size: u64,
 }
 
-/// A sorted set of objects. A clone shares all chunks that stay the same, so each upload can
-/// publish one. Segments with and without records count as one kind.
+/// A sorted, copy-on-write set of objects. Clones share all unchanged chunks, so it is cheap to
+/// publish one after each upload. Empty and non-empty segments are treated as one kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Objects {
     chunks: BTreeMap<ChunkId, Arc<Vec<Listed>>>,
@@ -105,7 +106,7 @@ impl Objects {
     /// Replaces the objects that `page` covers. The page begins after the name `after`.
     pub(crate) fn refresh(&mut self, after: &str, page: Page) {
         let last = page.last.as_deref();
-        // Names sort by their first number, so only few need a comparison as texts.
+        // Names sort by their first number, so only a few need a string comparison.
         let number = |name: &str| name.get(..20)?.parse().ok();
         let numbers = number(after).unwrap_or(0)..=last.and_then(number).unwrap_or(u64::MAX);
         for kind in Kind::ALL {

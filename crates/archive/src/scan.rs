@@ -223,8 +223,8 @@ impl Snapshot {
         HistoryScan::new(self, range, selection, deletes_damaged)
     }
 
-    /// See [`binlog_index::possible_duplicates`]. What the bucket does not tell counts as such a
-    /// part.
+    /// See [`binlog_index::possible_duplicates`]. Parts for which the bucket provides no index are
+    /// included in the result.
     pub fn possible_duplicates(&self, range: Range, is_stopped: &dyn Fn() -> bool) -> Vec<Range> {
         let boundary = self.stored_after.max(range.after).min(range.through);
         let stored = Range { after: boundary, ..range };

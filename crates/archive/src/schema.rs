@@ -21,7 +21,7 @@ const OBJECTS_FIELD: u32 = 1;
 /// The largest message that protobuf allows.
 const MAX_BYTES: u64 = i32::MAX as u64;
 
-/// The schema history of a store at one moment.
+/// A snapshot of a store's schema history.
 #[derive(Clone, Debug)]
 pub(crate) struct SchemaHistory {
     pub(crate) version: SchemaVersion,

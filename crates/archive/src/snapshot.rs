@@ -1,4 +1,4 @@
-//! What a history has at one moment.
+//! A consistent view of a history's contents and gaps.
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use crate::{Error, History};
 /// The reason of a gap between the end of the archive and the start of the store.
 pub(crate) const NOT_ARCHIVED: &str = "GC deleted the binlogs before they were archived";
 
-/// A history at one moment.
+/// A point-in-time view of a history.
 ///
-/// **Invariant:** a scan of a snapshot leaves out only what the same snapshot reports as a gap. If
+/// **Invariant:** a scan of a snapshot omits only what the same snapshot reports as a gap. If
 /// records disappear later, the scan fails.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
@@ -129,8 +129,8 @@ impl Snapshot {
 impl History {
     /// Takes a snapshot of the history.
     pub fn snapshot(&self) -> Snapshot {
-        // Read the safe point before the catalog. GC advances the safe point after the catalog has
-        // the records, so this order shows no false gap.
+        // Read the safe point before the catalog. GC advances the safe point only after the records
+        // are in the catalog, so this order cannot produce a spurious gap.
         let stored_after = self.store.safe_point();
         Snapshot { history: self.clone(), stored_after, catalog: self.catalog() }
     }
