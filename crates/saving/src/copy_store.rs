@@ -11,16 +11,17 @@ use prost::Message as _;
 
 use crate::error::Error;
 
-/// The name of their folder in the data directory.
+/// The name of the saved copies' subdirectory in the data directory.
 pub const DIRECTORY: &str = "dropped";
-/// The newest format of a copy that this release reads.
+/// The newest copy format that this release can read.
 pub const FORMAT: u32 = 1;
 
-/// All methods may wait for the disk.
+/// The saved copies of one pump. All methods may block on disk I/O.
 #[derive(Debug)]
 pub struct CopyStore {
     pub(crate) db: CopyDb,
-    /// The headers in `db`. A writer keeps the lock, so that no page follows a removal.
+    /// A cache of the headers in `db`. Writers hold the lock while they write, so that no page can
+    /// be added to a copy after its removal.
     headers: Mutex<BTreeMap<CopyId, SavedCopy>>,
 }
 
@@ -29,7 +30,7 @@ pub fn id_of(copy: &SavedCopy) -> CopyId {
     CopyId { commit_ts: CommitTs::new(copy.commit_ts), job: JobId(copy.job_id) }
 }
 
-/// Continues a sentence that begins with "the copy".
+/// Describes a copy's state, as the rest of a sentence that begins with "the copy".
 pub fn describe_state(copy: &SavedCopy) -> String {
     let time = local_time(Ts::new(copy.ended_ts));
     match copy.state() {
@@ -75,7 +76,7 @@ impl CopyStore {
         self.headers.lock().values().map(|copy| copy.bytes).sum()
     }
 
-    /// The last time at which a copy got into this state, or 0.
+    /// The last time at which any copy entered `state`, or 0.
     pub fn last_ending(&self, state: State) -> Ts {
         let headers = self.headers.lock();
         let ended = headers.values().filter(|copy| copy.state() == state);
@@ -97,7 +98,8 @@ impl CopyStore {
         Page::decode(bytes::Bytes::from(bytes)).map_err(Error::damaged)
     }
 
-    /// Writes a header, with its newest page if that is new. Does nothing if the copy has ended.
+    /// Writes a header, atomically with `page` if one is given. Does nothing if the copy is already
+    /// in a final state.
     pub(crate) fn put(&self, copy: &SavedCopy, page: Option<&Page>) -> Result<(), Error> {
         let id = id_of(copy);
         let mut headers = self.headers.lock();
@@ -113,7 +115,8 @@ impl CopyStore {
         Ok(())
     }
 
-    /// Deletes the rows of a copy from the disk. Its header says why, until it expires.
+    /// Deletes the rows of a copy from disk. Its header records the reason, and is kept until it
+    /// expires.
     pub fn discard(&self, id: CopyId, state: State, problem: &str, now: Ts) -> Result<(), Error> {
         let mut headers = self.headers.lock();
         let Some(stored) = headers.get_mut(&id) else { return Ok(()) };
@@ -131,7 +134,8 @@ impl CopyStore {
         self.erase_discarded()
     }
 
-    /// A discarded copy counts its pages until they have left the files, so a restart goes on.
+    /// Physically erases the pages of discarded copies. A copy keeps its page count until the pages
+    /// are gone from the files, so an interrupted erase resumes after a restart.
     pub(crate) fn erase_discarded(&self) -> Result<(), Error> {
         let is_discarded =
             |copy: &SavedCopy| !matches!(copy.state(), State::Copying | State::Complete);
@@ -146,7 +150,7 @@ impl CopyStore {
         Ok(())
     }
 
-    /// Deletes the copies whose DDLs the store no longer has.
+    /// Deletes the copies whose DDLs have been purged from the store.
     pub(crate) fn expire(&self, safe_point: CommitTs) -> Result<(), Error> {
         let mut headers = self.headers.lock();
         if headers.first_key_value().is_none_or(|(id, _)| id.commit_ts > safe_point) {

@@ -1,4 +1,4 @@
-//! Finds the DDLs in a pump's store that have removed stored values of the selected tables.
+//! Finds the DDLs in a pump's store that removed data from the selected tables.
 
 use binlog_accidents::damage::{DamagedTable, damaged_tables};
 use binlog_accidents::deletes_data;
@@ -15,9 +15,9 @@ use prost::Message as _;
 use crate::error::Error;
 
 const BATCH_BYTES: usize = 1 << 20;
-/// How much to read before the running copies get their turn.
+/// The number of batches to read before yielding to the running copies.
 const MAX_BATCHES: usize = 256;
-/// The state in the early binlog of a DROP COLUMN. Another one follows.
+/// The schema state in the early binlog of a DROP COLUMN, which is followed by a final binlog.
 const DELETE_ONLY: i32 = 1;
 
 #[derive(Debug)]
@@ -26,10 +26,10 @@ pub(crate) struct DdlRecord {
     body: PrewriteBody,
 }
 
-/// What one job has removed.
+/// The data that one DDL job removed.
 #[derive(Debug)]
 pub(crate) struct Loss {
-    /// Copies with the same subject are repeats.
+    /// Names the removed data. Copies with the same subject are *repeats* of each other.
     pub(crate) subject: String,
     pub(crate) database: i64,
     /// Sorted by id, and not empty.
@@ -37,7 +37,7 @@ pub(crate) struct Loss {
 }
 
 pub(crate) enum Finding {
-    /// The store lacks its job or its tables, at least so far.
+    /// The store does not have the DDL's job or tables, at least not yet.
     Unknown,
     Harmless,
     Loss(Loss),
@@ -59,7 +59,7 @@ pub(crate) fn may_remove_data(kind: u8) -> bool {
     )
 }
 
-/// Adds the first DDLs of `range` to `found`. Returns how far it has read.
+/// Appends the DDLs from a prefix of `range` to `found`, and returns the end of that prefix.
 pub(crate) fn read(
     store: &Store,
     range: Range,
@@ -101,7 +101,8 @@ impl DdlRecord {
         String::from_utf8_lossy(self.body.ddl_query.as_deref().unwrap_or_default()).into_owned()
     }
 
-    /// TiDB sends the value of a sequence as a DDL without a job.
+    /// Whether this is the final binlog of a DDL job. That excludes the early binlog of a DROP
+    /// COLUMN, and sequence values, which TiDB sends as DDLs without a job.
     fn ends_a_job(&self) -> bool {
         self.body.ddl_schema_state != DELETE_ONLY
             && !self.query().to_lowercase().starts_with("select setval")
@@ -137,7 +138,7 @@ impl DdlRecord {
     }
 }
 
-/// Names what a job of this kind has removed, by the first of its tables.
+/// Builds the subject of a copy from the job type and the first affected table.
 pub(crate) fn subject_of(kind: u8, first: &DamagedTable) -> String {
     let name = QualifiedName::of(&first.before);
     let columns = Vec::from_iter(first.damage.columns().iter().map(|column| &*column.name));
@@ -150,7 +151,7 @@ pub(crate) fn subject_of(kind: u8, first: &DamagedTable) -> String {
     }
 }
 
-/// Reparo drops these when it has no more use for them.
+/// Whether a table or database belongs to reparo, which drops it when it is no longer needed.
 fn is_own(name: &str) -> bool {
     name.starts_with(SCRATCH_PREFIX) || name == REPARO_SCHEMA
 }

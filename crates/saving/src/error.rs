@@ -3,7 +3,7 @@
 /// An error of this crate.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A later attempt may succeed.
+    /// A request to the cluster failed. A retry may succeed.
     #[error(transparent)]
     Cluster(#[from] binlog_cluster::Error),
     /// The copies, or the pump's store, cannot be read or written.
@@ -15,10 +15,10 @@ pub enum Error {
     /// A table or a row cannot be decoded.
     #[error(transparent)]
     Undecodable(#[from] binlog_catalog::Error),
-    /// The pump came too late.
+    /// TiKV's GC passed the DDL before the pump could copy the data.
     #[error("TiKV's GC has passed the DDL, and may have deleted the data")]
     Collected,
-    /// The text says why.
+    /// The copy cannot be made or used, for the given reason.
     #[error("{0}")]
     Unusable(String),
 }

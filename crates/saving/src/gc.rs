@@ -1,5 +1,5 @@
-//! Holds TiKV's GC with service safe points: one for the DDLs to come, one for the running ones,
-//! and one for each copy. PD ends each by itself, so a dead pump holds nothing for long.
+//! Holds back TiKV's GC with service safe points: one for future DDLs, one for running DDLs, and
+//! one per copy. Each has a TTL in PD, so a dead pump cannot block GC for long.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -23,7 +23,7 @@ pub(crate) struct GcHolds {
     pd: PdClient,
     service: String,
     limit: Duration,
-    /// These jobs may have ended, but the pump has not read that far.
+    /// The DDL jobs that were seen running. Some may have ended beyond the pump's read position.
     running: HashMap<JobId, RunningJob>,
     is_new: bool,
 }
@@ -61,7 +61,7 @@ impl GcHolds {
         before(position.ts(), MARGIN.min(self.limit / 4))
     }
 
-    /// Keeps the data of all DDLs above `position`.
+    /// Renews the safe points that protect the data of all DDLs above `position`.
     pub(crate) async fn renew(
         &mut self,
         tikv: &Tikv,
@@ -69,7 +69,7 @@ impl GcHolds {
         now: Ts,
     ) -> Result<(), Error> {
         if std::mem::take(&mut self.is_new) {
-            // This stands for the jobs that have ended while the pump was down.
+            // A placeholder for the jobs that ended while the pump was down.
             self.running.insert(JobId(0), RunningJob { start: Ts::ZERO, seen: now });
         }
         let jobs = Capture::read_jobs(&self.pd, now.into(), tikv.rollback_after).await;
@@ -95,12 +95,13 @@ impl GcHolds {
         Ok(())
     }
 
-    /// Whether a job runs, or has only just ended.
+    /// Whether a job is running, or has only just ended.
     pub(crate) fn is_running(&self, job: JobId, now: Ts) -> bool {
         self.running.get(&job).is_some_and(|job| age(job.seen, now) < MARGIN)
     }
 
-    /// Returns the timestamp from which TiKV has all versions: `wanted`, or a later one.
+    /// Sets the copy's safe point. Returns the timestamp from which TiKV still has all versions,
+    /// which is `wanted` or later.
     pub(crate) async fn keep(&self, copy: &SavedCopy, wanted: Ts, now: Ts) -> Result<Ts, Error> {
         let ttl =
             self.limit.saturating_sub(age(Ts::new(copy.began_ts), now)).max(Duration::from_secs(1));

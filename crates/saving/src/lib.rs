@@ -1,14 +1,19 @@
-//! Saves what a DDL has removed, before TiKV's GC deletes it. `docs/design/saving.md` has the
-//! rules.
+//! Saves a copy of the data that a DDL removes, before TiKV's GC deletes it.
+//!
+//! TiKV deletes a dropped table after ten minutes, and the binlog of a DDL does not contain the
+//! removed rows. A longer GC life time would slow down the whole cluster, so the pump instead holds
+//! back GC with service safe points only while it copies the rows into a second RocksDB database.
+//! `docs/design/saving.md` describes the design in detail.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! The [`Saver`] takes one step at a time. `ddls` finds the DDLs in the pump's store, and `gc`
-//! keeps their data in TiKV. `plan` decides what to read at which moment, and `scan` reads it into
-//! `page`s. The [`CopyStore`] keeps the pages, and `room` decides which copy has to go.
+//! The [`Saver`] runs one step at a time. `ddls` finds the DDLs in the pump's store, and `gc`
+//! protects their data in TiKV. `plan` chooses the columns and the snapshot timestamp, and `scan`
+//! reads the rows into `page`s. The [`CopyStore`] stores the pages, and `room` is the eviction
+//! policy.
 //!
-//! **Invariant:** only a complete copy gives out pages. A copy is complete only if, after its last
-//! page, TiKV's GC has not passed its snapshot.
+//! **Invariant:** pages are served only from a complete copy. A copy is complete only if, after its
+//! last page was read, TiKV's GC has not passed its snapshot timestamp.
 
 mod copy_store;
 mod ddls;

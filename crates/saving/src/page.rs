@@ -1,4 +1,4 @@
-//! Packs rows into a page, and checks it. `saved.proto` describes the fields.
+//! Encodes, verifies and decodes pages of rows. `saved.proto` describes the fields.
 
 use binlog_proto::saved::{Page, Rows, StoredRow};
 use prost::Message as _;
@@ -21,10 +21,10 @@ fn checksum(page: &Page) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(numbers.map(u64::to_be_bytes).as_flattened()), &page.rows)
 }
 
-/// Checks that this is the page `number`, as the pump has made it.
+/// Verifies that `page` has the expected `number` and a valid checksum.
 ///
 /// # Errors
-/// If it is not.
+/// If either does not match.
 pub fn check_page(page: &Page, number: u64) -> Result<(), Error> {
     if page.number != number || page.check != checksum(page) {
         return Err(Error::damaged(format_args!("page {number} has a wrong checksum")));
@@ -32,10 +32,10 @@ pub fn check_page(page: &Page, number: u64) -> Result<(), Error> {
     Ok(())
 }
 
-/// Unpacks a checked page.
+/// Decodes the rows of a verified page.
 ///
 /// # Errors
-/// If it has another format.
+/// If the page has an unexpected format.
 pub fn rows_of(page: &Page) -> Result<Vec<StoredRow>, Error> {
     let bytes = zstd::decode_all(&page.rows[..]).map_err(Error::damaged)?;
     Ok(Rows::decode(bytes::Bytes::from(bytes)).map_err(Error::damaged)?.rows)

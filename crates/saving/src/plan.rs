@@ -1,4 +1,4 @@
-//! Decides which columns a copy has, and as of which moment.
+//! Chooses the columns and the snapshot timestamp of a copy.
 
 use binlog_accidents::damage::{Damage, DamagedTable, json_of};
 use binlog_accidents::narrows;
@@ -12,11 +12,11 @@ use crate::ddls::Loss;
 use crate::error::Error;
 use crate::tikv::Tikv;
 
-/// In this state, a dropped column is hidden, but all writers still keep its values: see
+/// In this schema state, a dropped column is hidden, but all writers still maintain its values: see
 /// `onDropColumn` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/column.go>.
 const WRITE_ONLY: u64 = 2;
 
-/// From before the first step of a job to after its last one.
+/// The duration of a DDL job, from before its first step to after its last.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JobPeriod {
     pub(crate) start: Ts,
@@ -24,7 +24,8 @@ pub(crate) struct JobPeriod {
 }
 
 impl JobPeriod {
-    /// `None`: the job still waits for transactions, which may commit into the hidden data.
+    /// Reads the period from TiDB's DDL history. Returns `None` while the job is still waiting for
+    /// transactions, which may commit into the hidden data.
     pub(crate) async fn read(tikv: &Tikv, job: JobId, now: Ts) -> Result<Option<Self>, Error> {
         let Some(json) = tikv.get_meta(&job_key(job), now).await? else { return Ok(None) };
         let job: Value = serde_json::from_slice(&json).unwrap_or_default();
@@ -38,7 +39,8 @@ impl JobPeriod {
     }
 }
 
-/// Fills in the header. `period` must not begin before TiKV's oldest versions.
+/// Sets the columns and timestamps in the copy's header. `period` must not begin before the oldest
+/// versions that TiKV retains.
 pub(crate) async fn choose(
     tikv: &Tikv,
     loss: &Loss,
@@ -59,7 +61,8 @@ pub(crate) async fn choose(
     Ok(())
 }
 
-/// `None`: without a key, only whole rows tell where a value belongs.
+/// The IDs of the key columns and the lost columns. Returns `None` if there is no usable key, in
+/// which case whole rows must be saved to identify where each value belongs.
 fn columns_with_key(DamagedTable { before, damage }: &DamagedTable) -> Option<Vec<i64>> {
     let key = Damage::kept_key(damage.columns(), &before.table)?;
     let key = key.iter().map(|at| &before.table.columns[*at]);
@@ -95,7 +98,7 @@ async fn last_moment(
     Ok(Ts::new(last))
 }
 
-/// The presence of the lost column which the job has taken furthest.
+/// The state at `at` of whichever lost column is furthest along in its removal.
 async fn presence(tikv: &Tikv, loss: &Loss, at: Ts) -> Result<Presence, Error> {
     let DamagedTable { before, damage } = &loss.tables[0];
     let key = table_key(loss.database, before.table.id);
@@ -106,7 +109,7 @@ async fn presence(tikv: &Tikv, loss: &Loss, at: Ts) -> Result<Presence, Error> {
         let mut columns = json["cols"].as_array().into_iter().flatten();
         columns.any(|column| column["id"] == old.id && column["state"] == WRITE_ONLY)
     };
-    // A replaced column gets another name, and from then on the values of its successor.
+    // A replaced column is renamed, and from then on receives the values of its successor.
     let presence = |old: &Column| match table.columns.iter().find(|now| now.id == old.id) {
         Some(now) if now.public && !narrows(&old.ty, &now.ty) => Presence::Visible,
         Some(now) if now.name == old.name && is_write_only(old) => Presence::Kept,

@@ -1,10 +1,11 @@
-//! Decides which copy goes when the room is full.
+//! The eviction policy for when the saved copies exceed their disk quota (the *room*).
 
 use std::collections::BTreeMap;
 
 use binlog_proto::saved::{SavedCopy, State};
 
-/// Returns the oldest copy of the subject that has the most, but never a subject's largest one.
+/// Picks a complete copy to evict: the oldest one of the subject with the most copies. A subject's
+/// largest copy is never picked.
 pub(crate) fn repeated_copy(oldest_first: &[SavedCopy]) -> Option<&SavedCopy> {
     let mut subjects: BTreeMap<&str, Vec<&SavedCopy>> = BTreeMap::new();
     for copy in oldest_first.iter().filter(|copy| copy.state() == State::Complete && copy.rows > 0)
@@ -16,7 +17,8 @@ pub(crate) fn repeated_copy(oldest_first: &[SavedCopy]) -> Option<&SavedCopy> {
     copies.into_iter().find(|copy| copy.job_id != largest)
 }
 
-/// Prefers a repeat, and then the largest one: a huge table must not cost small ones their copies.
+/// Picks an unfinished copy to abandon, preferring repeats and then the largest copy, so that one
+/// huge table does not displace the copies of small ones.
 pub(crate) fn unfinished_copy(copies: &[SavedCopy]) -> Option<&SavedCopy> {
     let is_repeat = |copy: &SavedCopy| {
         let mut complete = copies.iter().filter(|other| other.state() == State::Complete);

@@ -1,4 +1,5 @@
-//! Takes each copy from its DDL to its end. Several copies advance in turns, page by page.
+//! Drives each copy from the discovery of its DDL to a final state. Concurrent copies are
+//! interleaved page by page.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,19 +27,21 @@ use crate::tikv::Tikv;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const NO_DISK: &str = "the binlogs need the rest of the disk";
 const PAGE_BYTES: u64 = 1 << 20;
-/// While the tables of the running copies take so much memory, later DDLs wait, and hold GC.
+/// The memory budget for the table definitions of running copies. While it is exhausted, later DDLs
+/// wait and keep holding back GC.
 const DEFINITION_BYTES: usize = 32 << 20;
 
 /// The limits of a [`Saver`].
 #[derive(Clone, Copy, Debug)]
 pub struct SavingSettings {
-    /// The bytes for all copies. 0: only keep the old ones until they expire.
+    /// The disk quota for all copies, in bytes. With 0, no new copies are made, and existing ones
+    /// are kept until they expire.
     pub room: u64,
-    /// The bytes per second from TiKV. 0: no limit.
+    /// The rate limit for reads from TiKV, in bytes per second. 0 means unlimited.
     pub rate: u64,
-    /// How long one copy, or a pump that does not advance, holds TiKV's GC.
+    /// The maximum time for which one copy, or a stalled pump, holds back TiKV's GC.
     pub gc_ttl: Duration,
-    /// When an expired lock counts as abandoned.
+    /// How long a lock must have been expired before its transaction is rolled back.
     pub rollback_after: Duration,
 }
 
@@ -50,11 +53,11 @@ pub trait Host {
     fn name(&self) -> &str;
     /// The tables that the pump records at this commit_ts.
     fn selection(&self, at: CommitTs) -> TableFilter;
-    /// Asks for a job that the schema history lacks.
+    /// Requests a job that is missing from the schema history.
     fn request_job(&self, job: JobId);
-    /// Whether the binlogs need the rest of the disk.
+    /// Whether the remaining disk space is needed for binlogs.
     fn is_short_of_disk(&self) -> bool;
-    /// Whether an operator has told the pumps to delete nothing.
+    /// Whether an operator has placed a hold, which forbids the pumps to delete anything.
     fn is_held(&self) -> impl Future<Output = Result<bool, binlog_cluster::Error>>;
 }
 
@@ -67,11 +70,11 @@ pub struct Saver<H> {
     tikv: Tikv,
     holds: GcHolds,
     decoder: Decoder,
-    /// Each DDL through here has a header, is in `unexamined`, or needs no copy.
+    /// Every DDL up to this commit_ts has a header, is in `unexamined`, or needs no copy.
     position: CommitTs,
     unexamined: Vec<DdlRecord>,
     running: VecDeque<RunningCopy>,
-    /// The time of the first poll. The schema history may then still lack older jobs.
+    /// The time of the first poll, when older jobs may still be missing from the schema history.
     first_poll: Option<Ts>,
     next_poll: Instant,
     next_renewal: Instant,
@@ -84,7 +87,7 @@ struct RunningCopy {
     scan: Scan,
     definition_bytes: usize,
     next_attempt: Instant,
-    /// What to say if time runs out.
+    /// The reason to report if the copy times out.
     delay: String,
 }
 
@@ -95,7 +98,7 @@ enum Progress {
 }
 
 impl<H: Host> Saver<H> {
-    /// Continues where the last saver of these copies has ended.
+    /// Creates a saver that resumes where the previous saver of these copies stopped.
     ///
     /// # Errors
     /// When the store or the copies cannot be read or written.
@@ -122,11 +125,11 @@ impl<H: Host> Saver<H> {
             } else if through <= store.watermark() {
                 ddls::read(&store, Range { after, through }, &mut unexamined)?;
             } else {
-                // After a crash, a capture repeats its last minutes.
+                // After a crash, the last minutes are captured again, so this DDL will reappear.
                 position = position.min(after);
             }
         }
-        // Once it is turned on again, the DDLs in between must not count as missed.
+        // When saving is re-enabled, the DDLs from while it was off must not be reported as missed.
         copies.db.set_position(if settings.room == 0 { CommitTs::ZERO } else { position })?;
         let now = Instant::now();
         Ok(Saver {
@@ -149,7 +152,7 @@ impl<H: Host> Saver<H> {
     /// Waits at most a second, and then looks for DDLs or copies a page. This blocks its thread.
     ///
     /// # Errors
-    /// When PD or the disk fails. Go on with a new saver.
+    /// When PD or the disk fails. Continue with a new saver.
     pub async fn step(&mut self) -> Result<(), Error> {
         let next_attempt = self.running.iter().map(|copy| copy.next_attempt).min();
         let due =
@@ -166,7 +169,7 @@ impl<H: Host> Saver<H> {
         }
     }
 
-    /// No DDL before this commit_ts still waits for its copy.
+    /// No DDL before this commit_ts is still waiting for its copy.
     pub fn done_through(&self) -> CommitTs {
         if self.settings.room == 0 {
             return self.host.store().watermark();
@@ -191,7 +194,7 @@ impl<H: Host> Saver<H> {
         let range =
             Range { after: self.position.max(store.safe_point()), through: store.watermark() };
         self.position = match ddls::read(&store, range, &mut self.unexamined) {
-            // One damaged binlog must not cost all later DDLs their copies.
+            // One corrupt binlog must not prevent the copies of all later DDLs.
             Err(Error::Store(error @ binlog_storage::Error::Corrupt { .. })) => {
                 let mut copy = new_header(CopyId { commit_ts: range.through, job: JobId(0) }, now);
                 copy.subject = format!("any DDL in {range}");
@@ -224,7 +227,8 @@ impl<H: Host> Saver<H> {
         Ok(())
     }
 
-    /// The last quarter is for the person who hears that a copy was given up.
+    /// Whether three quarters of the time limit have passed. The last quarter gives an operator
+    /// time to react to an abandoned copy.
     fn is_overdue(&self, began: Ts, now: Ts) -> bool {
         age(began, now) > self.settings.gc_ttl / 4 * 3
     }
@@ -240,7 +244,8 @@ impl<H: Host> Saver<H> {
             Finding::Loss(loss) => {
                 copy.subject.clone_from(&loss.subject);
                 self.copies.put(&copy, None)?;
-                // `prepare` raises this. PD would refuse to lower it.
+                // Start as low as possible: `prepare` raises the safe point, but PD would refuse to
+                // lower it.
                 self.holds.keep(&copy, Ts::ZERO, now).await?;
                 tracing::info!(
                     copy.subject,
@@ -341,10 +346,11 @@ impl<H: Host> Saver<H> {
         Ok(Progress::Page)
     }
 
-    /// Returns false while the DDL's job runs.
+    /// Sets the copy's safe point, and chooses its snapshot timestamp. Returns false while the
+    /// DDL's job is still running.
     async fn prepare(&self, scan: &mut Scan, copy: &mut SavedCopy, now: Ts) -> Result<bool, Error> {
         let Some(mut period) = JobPeriod::read(&self.tikv, JobId(copy.job_id), now).await? else {
-            // GC cannot take whole rows before the job's end, so their time has not begun.
+            // GC cannot delete whole rows before the job ends, so the time limit has not started.
             if scan.loss.tables[0].damage.columns().is_empty() {
                 copy.began_ts = now.raw();
                 self.copies.put(copy, None)?;
@@ -363,7 +369,8 @@ impl<H: Host> Saver<H> {
         Ok(true)
     }
 
-    /// TiKV would not report a destroyed range: a scan just finds no rows there.
+    /// Marks a copy as complete, after verifying that GC has not passed its snapshot. The check is
+    /// needed because a scan of a destroyed range returns no rows rather than an error.
     async fn complete(&self, copy: &mut SavedCopy, now: Ts) -> Result<(), Error> {
         let snapshot = Ts::new(copy.snapshot_ts);
         if self.holds.keep(copy, snapshot, now).await? > snapshot {
@@ -377,7 +384,8 @@ impl<H: Host> Saver<H> {
         self.holds.release(copy).await
     }
 
-    /// Fails if `copy` itself has to go.
+    /// Evicts or abandons other copies until `bytes` more fit into the quota. Fails if `copy`
+    /// itself has to be abandoned.
     async fn make_room(&self, copy: &SavedCopy, bytes: u64, now: Ts) -> Result<(), Error> {
         while self.copies.bytes() + bytes > self.settings.room {
             let why = format!("the {} of -save-dropped are full", ByteSize(self.settings.room));
@@ -394,7 +402,7 @@ impl<H: Host> Saver<H> {
         Ok(())
     }
 
-    /// Returns false if all complete copies have to stay.
+    /// Evicts one repeated copy. Returns false if no complete copy may be evicted.
     async fn evict(&self, why: &str, now: Ts) -> Result<bool, Error> {
         let all = self.copies.list();
         let Some(copy) = room::repeated_copy(&all) else { return Ok(false) };
@@ -417,7 +425,8 @@ fn new_header(id: CopyId, now: Ts) -> SavedCopy {
     }
 }
 
-/// The copy's service safe point stays until it expires, so that a rescue can still read TiKV.
+/// Abandons a copy. Its service safe point remains until it expires, so that a rescue can still
+/// read the data from TiKV.
 fn give_up(copies: &CopyStore, copy: &SavedCopy, why: &str, now: Ts) -> Result<(), Error> {
     tracing::error!(
         copy.subject,

@@ -1,4 +1,5 @@
-//! Reads the next page of a copy from TiKV. All that a restart needs is in the copy's header.
+//! Reads the next page of a copy from TiKV. The copy's header holds all the state needed to resume
+//! after a restart.
 
 use binlog_accidents::damage::{DamagedTable, json_of};
 use binlog_catalog::internals::{StoredRows, counter_key};
@@ -17,15 +18,15 @@ const MAX_ROWS_PER_REQUEST: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Scan {
     pub(crate) loss: Loss,
-    /// When the tables still had their counters.
+    /// A timestamp at which the tables' auto-ID counters still existed.
     pub(crate) job_start: Ts,
-    /// A row may have megabytes, so this begins small, and follows their sizes.
+    /// A row can be several megabytes, so this starts small and adapts to the observed row sizes.
     rows_per_request: usize,
 }
 
 pub(crate) struct ScannedPage {
     pub(crate) page: Page,
-    /// What TiKV has sent for it.
+    /// The number of bytes read from TiKV for this page.
     pub(crate) read_bytes: usize,
 }
 
@@ -34,7 +35,8 @@ impl Scan {
         Scan { loss, job_start: Ts::ZERO, rows_per_request: 1 }
     }
 
-    /// Reads about `bytes`, and counts the page in `copy`. `None`: all tables are read.
+    /// Reads a page of about `bytes`, and updates the counters and the cursor in `copy`. Returns
+    /// `None` once all tables have been read.
     pub(crate) async fn next(
         &mut self,
         tikv: &Tikv,
@@ -58,7 +60,7 @@ impl Scan {
         while read_bytes < bytes
             && let Some(id) = next_id(&cursor)
         {
-            // After an error, begin small again.
+            // If the request fails, the next one starts again with a single row.
             let limit = std::mem::replace(&mut self.rows_per_request, 1);
             let found =
                 tikv.rows(id, &cursor.handle, limit as u32, Ts::new(copy.snapshot_ts)).await?;
@@ -92,7 +94,8 @@ impl Scan {
         Ok(Some(ScannedPage { page, read_bytes }))
     }
 
-    /// Other tables may still refer to deleted rows, whose ids must not be used again.
+    /// Reads the table's next AUTO_INCREMENT or AUTO_RANDOM value. Other tables may still reference
+    /// deleted rows, so their IDs must not be reused.
     async fn counter_of(&self, tikv: &Tikv, table: &DamagedTable) -> Result<u64, Error> {
         let table = &table.before.table;
         let json = json_of(table);
@@ -102,7 +105,7 @@ impl Scan {
             None if table.auto_increment => &["IID", "TID"],
             None => &[],
         };
-        // The counter of a renamed table may have stayed in its first database.
+        // The counter of a renamed table may still be stored under its original database.
         let database = is_set("old_schema_id").unwrap_or(self.loss.database);
         for kind in kinds {
             let value =
@@ -116,7 +119,8 @@ impl Scan {
     }
 }
 
-/// Whole rows stay undecoded, so that a type which this release does not know loses nothing.
+/// Reduces the rows to `columns`. If that is empty, whole rows are stored without decoding, so that
+/// values of types unknown to this release are preserved.
 fn with_columns(
     table: &DamagedTable,
     columns: &[i64],

@@ -1,4 +1,4 @@
-//! Reads TiKV, past the locks that TiDB has left behind.
+//! Reads from TiKV, and resolves the locks that TiDB has abandoned.
 
 use std::time::Duration;
 
@@ -24,7 +24,8 @@ impl Tikv {
         self.resolving(result, &KeyRange::of_schema(), at).await
     }
 
-    /// Reads the rows of a table or a partition from the handle `first` on. The keys are handles.
+    /// Reads the rows of a table or a partition, starting at the handle `first`. The returned keys
+    /// are handles.
     pub(crate) async fn rows(
         &self,
         id: i64,
@@ -42,7 +43,8 @@ impl Tikv {
         Ok(rows)
     }
 
-    /// Nobody else reads a dropped table, so its locks would stay. The caller tries again.
+    /// Resolves the locks in `range` if `result` is a lock error. Nothing else reads a dropped
+    /// table, so they would otherwise remain. Returns `result` unchanged, and the caller retries.
     async fn resolving<T>(
         &self,
         result: Result<T, Error>,
