@@ -1,11 +1,11 @@
-//! Collects all committed changes, and returns them by transaction.
+//! Buffers committed changes, and returns them grouped by transaction, in commit order.
 //!
-//! The change feed mixes the changes of all transactions, and does not mark the last one of a
-//! transaction. A transaction is complete when the resolved timestamp of all regions has reached
-//! its commit_ts.
+//! The change feed interleaves the changes of all transactions, and does not mark the last change
+//! of a transaction. A transaction is complete once the resolved timestamp of all regions has
+//! reached its commit_ts.
 //!
-//! After a long pause, the scans return more changes than fit into memory. The assembly then spills
-//! sorted runs to temporary files, and merges the runs when it reads.
+//! After a long outage, the incremental scans can return more changes than fit in memory. The
+//! assembly then spills sorted runs to temporary files, and merges them on read.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -18,7 +18,7 @@ use crate::change::Change;
 use crate::key_range::split_row_key;
 use crate::spool::{SortedRun, SpoolFile};
 
-/// The memory that a transaction takes in addition to its changes.
+/// The per-transaction memory overhead.
 const TRANSACTION_BYTES: usize = 256;
 
 #[derive(Debug, Default)]
@@ -32,13 +32,13 @@ pub(crate) struct Assembly {
     pub(crate) rows_end: Option<CommitTs>,
 }
 
-/// The changes of a transaction, at least one. A region sends them mostly in the order of their
-/// keys, so they are sorted only when they are read.
+/// The changes of a transaction; never empty. A region sends them mostly in key order, so sorting
+/// is deferred until they are read.
 #[derive(Debug, Default)]
 struct Transaction {
     changes: VecDeque<Change>,
     needs_sort: bool,
-    /// The memory of all changes that were added. It counts until the last one is taken.
+    /// The memory of all changes that were added. It is released only when the last one is taken.
     memory: usize,
 }
 
@@ -62,7 +62,7 @@ impl Transaction {
 }
 
 impl Assembly {
-    /// Adds a change. A new subscription repeats changes: these take room until they are read.
+    /// Adds a change. Duplicates that a new subscription redelivers use memory until they are read.
     pub(crate) fn add(&mut self, change: Change) {
         if self.is_unwanted(change.transaction, &change.key) {
             return;
@@ -82,7 +82,7 @@ impl Assembly {
     }
 
     fn is_unwanted(&self, transaction: RecordId, key: &[u8]) -> bool {
-        // The tables with higher ids have the DDL jobs.
+        // Tables with higher IDs hold the DDL jobs, which are still needed.
         self.rows_end.is_some_and(|end| transaction.commit_ts > end)
             && split_row_key(key).is_some_and(|(id, _)| id <= MAX_GLOBAL_ID)
     }

@@ -52,8 +52,8 @@ impl BatchWriter {
         self.records.complete_through()
     }
 
-    /// Stores what the history lacks, compared with the snapshot at which the capture starts.
-    /// `running_jobs` are those at the snapshot.
+    /// Stores whatever the schema history is missing compared with the snapshot at which the
+    /// capture starts. `running_jobs` are the jobs that were running at that snapshot.
     ///
     /// # Errors
     /// When the store fails.
@@ -66,7 +66,8 @@ impl BatchWriter {
     }
 
     /// Reloads the schema if the batch [asks for it](Batch::reload_at). Call this before
-    /// [`BatchWriter::write`], because readers do not ask again for a complete version.
+    /// [`BatchWriter::write`], because readers do not fetch a schema version again once it is
+    /// complete.
     ///
     /// # Errors
     /// When PD, TiKV or the store fails.
@@ -99,7 +100,7 @@ impl BatchWriter {
         )
     }
 
-    /// Stores a batch, and lets readers see its complete records.
+    /// Stores a batch, and makes its complete records visible to readers.
     ///
     /// # Errors
     /// When the store fails.
@@ -118,7 +119,8 @@ pub fn schema_entry(object: &SchemaObject) -> SchemaEntry {
     SchemaEntry { kind, id: object.id, schema_version, value: object.encode_to_vec().into() }
 }
 
-/// Stores the objects that the store lacks. After a crash, the capture sends some objects again.
+/// Stores the objects that the store does not have yet. This is idempotent, because the capture
+/// redelivers some objects after a crash.
 fn put_schema(
     store: &Store,
     objects: &[SchemaObject],

@@ -1,4 +1,9 @@
-//! The whole capture: from TiKV's change feed to batches of records.
+//! The capture pipeline, from TiKV's change feed to batches of records.
+//!
+//! A `Capture` connects the subscriber, which does the network I/O and advances the resolved
+//! timestamp, to the recorder, which converts the committed changes up to that timestamp into
+//! records. When a DDL adds key ranges to the selection, the recorder pauses before its commit_ts,
+//! and the subscriber subscribes to the new ranges from there.
 
 use std::time::Duration;
 
@@ -15,10 +20,10 @@ use crate::recorder::{Batch, Recorder};
 use crate::schema::{Reach, Schema, Selection};
 use crate::subscriber::Subscriber;
 
-/// Reads the transactions of a cluster from TiKV, in order.
+/// Reads the transactions of a cluster from TiKV, in commit order.
 ///
-/// The caller must keep TiKV's GC from passing the position of the capture. TiKV would not report
-/// the deleted versions.
+/// The caller must keep TiKV's GC from passing the capture's position, because TiKV would silently
+/// omit the deleted versions.
 #[derive(Debug)]
 pub struct Capture {
     subscriber: Subscriber,
@@ -40,7 +45,7 @@ impl Capture {
     ) -> Result<SchemaSnapshot, Error> {
         let tikv = TikvClient::new(pd.clone());
         let snapshot = match SchemaSnapshot::read(&tikv, after.ts()).await {
-            // The lock may belong to a dead TiDB, and stay for ever unless we resolve it.
+            // The lock may belong to a dead TiDB server, and remain forever unless we resolve it.
             Err(FollowError::Cluster(binlog_cluster::Error::KeyLocked { .. })) => {
                 resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts(), rollback_after)
                     .await?;
@@ -75,7 +80,7 @@ impl Capture {
         jobs.map_err(Error::undecodable(|| "a DDL job".to_owned(), after))
     }
 
-    /// Creates a capture of the transactions after the moment of `snapshot`. `ranges` come from
+    /// Creates a capture of the transactions after the timestamp of `snapshot`. `ranges` come from
     /// [`everything`](crate::everything) or [`ranges_of_tables`].
     ///
     /// # Errors
@@ -89,8 +94,8 @@ impl Capture {
         Ok(Self::with_schema(pd, Schema::new(snapshot, None)?, snapshot.ts.into(), ranges, limit))
     }
 
-    /// Creates a capture of the tables that have a selected name. It subscribes only their rows
-    /// and the marks of undos, and follows DDLs.
+    /// Creates a capture of the tables that `tables` selects by name. It subscribes only to their
+    /// rows and to the undo marker rows, and adjusts its subscriptions as DDLs arrive.
     ///
     /// # Errors
     /// As [`Capture::new`].
@@ -140,8 +145,9 @@ impl Capture {
         Capture { end, ..self }
     }
 
-    /// Drops the rows above `end` as they arrive, but goes on with the schema. TiKV sends them all
-    /// the same, because a subscription has no end. Read no rows above `end` from the batches.
+    /// Discards the rows above `end` as they arrive, but keeps tracking the schema. TiKV still
+    /// sends them, because a subscription has no end timestamp. Do not read rows above `end` from
+    /// the batches.
     #[must_use]
     pub fn without_rows_after(mut self, end: CommitTs) -> Self {
         self.subscriber.feed.drop_rows_after(end);
@@ -172,8 +178,8 @@ impl Capture {
     /// Only if a retry cannot help. Do not use this capture any longer.
     pub async fn next(&mut self) -> Result<Batch, Error> {
         tokio::task::yield_now().await;
-        // Keep receiving while there is a backlog. If TiKV's buffer runs full, it drops
-        // subscriptions.
+        // Keep receiving while there is a backlog, because TiKV drops subscriptions if its buffer
+        // fills up.
         self.subscriber.poll()?;
         while self.recorder.complete_through() >= self.subscriber.resolved {
             self.subscriber.wait().await?;
@@ -190,17 +196,17 @@ impl Capture {
         Ok(batch)
     }
 
-    /// Says in words what the capture waits for.
+    /// A human-readable description of what the capture is waiting for.
     pub fn waits_for(&self) -> String {
         self.subscriber.feed.waits_for()
     }
 }
 
 /// Finds the key ranges that a capture needs for the selected tables, from `snapshot` up to
-/// `through`. They include the marks of undos.
+/// `through`. They include the undo marker rows.
 ///
-/// A table gets new keys by TRUNCATE and by changes of its partitions. So this first captures only
-/// the schema.
+/// TRUNCATE and partition changes move a table to new key ranges, so this makes a first pass that
+/// captures only the schema.
 ///
 /// # Errors
 /// As [`Capture::next`].

@@ -2,7 +2,7 @@
 
 use binlog_types::RecordId;
 
-/// The memory that a change takes in addition to its key and images.
+/// The per-change memory overhead, in addition to the key and images.
 const ENTRY_BYTES: usize = 128;
 
 /// A committed change of a key.

@@ -1,4 +1,4 @@
-//! Reads the change feed, without I/O to TiKV and PD.
+//! The client state machine for TiKV's change feed. It does no network I/O itself.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -19,15 +19,16 @@ use crate::message::{BadRow, FeedMessage, next_row};
 use crate::spool::SpoolFile;
 use binlog_proto::cdcpb::{self, event::LogType};
 
-/// Turns what TiKV sends into committed changes, and says what to request from TiKV and PD.
+/// Turns TiKV's messages into committed changes, and determines which requests to send to TiKV and
+/// PD.
 ///
 /// The caller does the I/O:
 ///
 /// 1. It executes the [`Action`]s that [`next_action`](Self::next_action) returns.
-/// 2. It passes all messages and answers to the other methods.
+/// 2. It passes all messages and responses to the other methods.
 /// 3. It takes the changes from [`next_change`](Self::next_change).
 ///
-/// `now` is the time since any fixed moment.
+/// `now` is the time elapsed since an arbitrary fixed epoch.
 #[derive(Debug)]
 pub struct ChangeFeed {
     filter: KeyFilter,
@@ -50,7 +51,8 @@ pub struct MemoryLimit {
 }
 
 impl MemoryLimit {
-    /// The usual limit, with temporary files in `directory`. With it, a pump stays below 512 MB.
+    /// The default limit, with temporary files in `directory`. It keeps a pump's memory usage below
+    /// 512 MB.
     pub fn new(directory: PathBuf) -> Self {
         MemoryLimit { max_bytes: 96 << 20, directory }
     }
@@ -78,8 +80,8 @@ impl ChangeFeed {
         }
     }
 
-    /// Returns the next thing to do. Call this until it returns `None`: after each other method,
-    /// and every 100 ms.
+    /// Returns the next action to execute. Call this until it returns `None` after every call of
+    /// another method, and every 100 ms.
     pub fn next_action(&mut self, now: Duration) -> Option<Action> {
         let action = self.coverage.next_action(now)?;
         match &action {
@@ -94,14 +96,14 @@ impl ChangeFeed {
         Some(action)
     }
 
-    /// Takes the answer to [`Action::FindRegions`], in the order of the keys. If PD has not
-    /// answered, pass no regions.
+    /// Handles the response to [`Action::FindRegions`]. The regions must be in key order. If the
+    /// request failed, pass an empty list.
     pub fn regions_found(&mut self, regions: Vec<Region>, now: Duration) {
         self.coverage.regions_found(regions, now);
     }
 
-    /// Takes the result of [`Action::ResolveLocks`]. `any_alive`: there is a lock whose transaction
-    /// may still commit.
+    /// Handles the result of [`Action::ResolveLocks`]. `any_alive` means that there is a lock whose
+    /// transaction may still commit.
     pub fn locks_resolved(&mut self, region: u64, any_alive: bool, now: Duration) {
         self.coverage.locks_resolved(region, any_alive, now);
     }
@@ -140,8 +142,8 @@ impl ChangeFeed {
         if let Some(resolved) = message.resolved_ts {
             let commit_ts = CommitTs::new(resolved.ts);
             for region in resolved.regions {
-                // `EventFeed` sends no request id. The timestamp is right all the same: after a
-                // scan, it holds for all subscriptions of the region.
+                // `EventFeed` sends no request ID. The timestamp is still valid, because once the
+                // incremental scan has ended, it applies to all subscriptions of the region.
                 if let Some(subscribed) = self.subscribed.get_mut(&region)
                     && (resolved.request_id == subscribed.request_id || resolved.request_id == 0)
                     && !subscribed.matching.is_scanning()
@@ -151,7 +153,7 @@ impl ChangeFeed {
                 }
             }
         }
-        // A small transaction takes many times the bytes that were received for it.
+        // A small transaction uses many times more memory than its size on the wire.
         let is_full = self.assembly.memory() > self.limit.max_bytes;
         if is_full || self.unmeasured_bytes > self.limit.max_bytes / 8 {
             self.unmeasured_bytes = 0;
@@ -160,18 +162,19 @@ impl ChangeFeed {
         Ok(())
     }
 
-    /// Returns the commit_ts up to which all transactions are known. Only new ranges make it fall.
+    /// Returns the commit_ts up to which all transactions are known. It decreases only when ranges
+    /// are added.
     pub fn resolved(&self) -> CommitTs {
         self.coverage.resolved()
     }
 
-    /// Says in words what holds back [`resolved`](Self::resolved).
+    /// A human-readable description of what is holding back [`resolved`](Self::resolved).
     pub fn waits_for(&self) -> String {
         self.coverage.waits_for()
     }
 
-    /// Returns the next change at or below `resolved`, in order of (commit_ts, start_ts), then of
-    /// keys. So the changes of a transaction follow each other.
+    /// Returns the next change at or below `resolved`, ordered by (commit_ts, start_ts) and then by
+    /// key, so the changes of a transaction are contiguous.
     ///
     /// # Errors
     /// If a temporary file cannot be read. Do not use this change feed any longer.
@@ -180,7 +183,7 @@ impl ChangeFeed {
     }
 
     /// Also reads the changes above `after` in these new, sorted ranges. Their regions are
-    /// subscribed again, so changes of other keys in those regions may be repeated.
+    /// resubscribed, so changes of other keys in those regions may be redelivered.
     pub(crate) fn add_ranges(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
         self.filter.add(&ranges);
         self.coverage.add(ranges, after, now);
@@ -196,7 +199,7 @@ impl ChangeFeed {
         self.assembly.add(change);
     }
 
-    /// The keys and new values of the changes that wait in memory.
+    /// The keys and new values of the changes that are buffered in memory.
     pub(crate) fn buffered_writes(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.assembly.writes_in_memory()
     }
@@ -205,9 +208,9 @@ impl ChangeFeed {
         Error::TemporaryFile { directory: self.limit.directory.clone(), source }
     }
 
-    /// If the changes take too much memory, moves some of them to a temporary file.
+    /// Spills changes to a temporary file if they exceed the memory limit.
     fn limit_memory(&mut self) -> io::Result<()> {
-        // Open prewrites get up to half of the limit, and committed changes get what they leave.
+        // Open prewrites may use up to half of the limit, and committed changes the remainder.
         let max_open = self.limit.max_bytes / 2;
         let mut open: Vec<&mut Matching> =
             self.subscribed.values_mut().map(|s| &mut s.matching).collect();
@@ -253,7 +256,7 @@ impl ChangeFeed {
                 }
                 Err(error) => break error.to_string(),
             };
-            // The empty rows of TiKV have no start_ts.
+            // TiKV's empty rows have no start_ts.
             if !has_noted_arrival && row.start_ts != 0 {
                 has_noted_arrival = true;
                 self.coverage.changes_arrived(region, StartTs::new(row.start_ts), now);
@@ -299,7 +302,7 @@ impl ChangeFeed {
         tracing::debug!(region, store, ?error, "a subscription has ended");
         self.subscribed.remove(&region);
         if error.duplicate_request.is_some() {
-            // The earlier subscription goes on, so it must be ended first.
+            // The earlier subscription is still active, so it must be ended first.
             self.coverage.resubscribe(region, now);
             return Ok(());
         }

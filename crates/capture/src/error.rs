@@ -36,7 +36,7 @@ pub enum Error {
         /// TiKV's number for the operation.
         operation: i32,
     },
-    /// The store belongs to another cluster than PD.
+    /// The TiKV store belongs to a different cluster than PD.
     #[error(
         "store {store} belongs to the cluster {found}, not to {expected}: check the addresses in \
          -pd-urls"
@@ -101,7 +101,7 @@ pub enum Error {
     TemporaryFile {
         /// The directory.
         directory: PathBuf,
-        /// What the system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }

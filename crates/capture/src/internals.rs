@@ -1,4 +1,4 @@
-//! The parts without I/O that `testing/simulation` runs. Nothing else may use them from here.
+//! The I/O-free components that `testing/simulation` drives. No other code may use this module.
 //!
 //! This module is internal: its items may change in any release.
 
@@ -33,7 +33,7 @@ impl Recording {
         Ok(Recording(Recorder::new(schema, snapshot.ts.into(), directory)))
     }
 
-    /// Takes the ranges with which the change feed must begin.
+    /// Takes the key ranges to which the change feed must subscribe initially.
     pub fn first_ranges(&mut self) -> Vec<KeyRange> {
         if self.0.schema.captures_all() {
             return everything();

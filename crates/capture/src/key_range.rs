@@ -9,7 +9,7 @@ use bytes::Bytes;
 /// A key above every key of TiDB. It replaces the empty end key of the last region.
 const END: &[u8] = &[0xff; 16];
 
-/// The keys from `start` to `end`, which is excluded. Both are encoded, as PD and TiKV expect them.
+/// The half-open key range from `start` to `end`. Both keys are encoded as PD and TiKV expect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
     /// The first key.
@@ -19,7 +19,7 @@ pub struct KeyRange {
 }
 
 impl KeyRange {
-    /// The range between two keys that are not encoded.
+    /// The range between two raw (unencoded) keys.
     pub fn between(start: &[u8], end: &[u8]) -> Self {
         KeyRange { start: encode(start), end: encode(end) }
     }
@@ -95,8 +95,8 @@ impl KeyFilter {
         self.ranges.sort_by(|a, b| a.start.cmp(&b.start));
     }
 
-    /// Whether to read this key, which is not encoded. Skips index entries, because they only
-    /// repeat what is in the rows.
+    /// Whether to read this raw key. Index entries are skipped, because they only duplicate the
+    /// data in the rows.
     pub(crate) fn matches(&self, key: &[u8]) -> bool {
         if key.first() == Some(&b't') && key.get(9..11) == Some(b"_i") {
             return false;

@@ -1,4 +1,11 @@
-//! Reads the changes of a TiDB cluster from TiKV's change feed, and makes records of them.
+//! Change data capture (CDC) from TiKV: converts TiKV's change feed into records.
+//!
+//! TiDB 8.4 and later do not send binlogs. A pump in capture mode instead subscribes to the change
+//! feed, and builds the same records from it, so that consumers work as they do in binlog mode. The
+//! feed delivers prewrites and commits of individual keys, per region and without transaction
+//! boundaries. The capture pairs them up, buffers them until the resolved timestamp of every region
+//! has reached their commit_ts, and encodes each transaction with the schema in effect at that
+//! time.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -6,13 +13,13 @@
 //! parts:
 //!
 //! - [`ChangeFeed`] turns TiKV's messages into committed changes, in order. `coverage` decides
-//!   which regions to subscribe, `matching` joins prewrites with commits, and `assembly` sorts the
-//!   changes by transaction.
+//!   which regions to subscribe to, `matching` pairs prewrites with commits, and `assembly` sorts
+//!   the changes by transaction.
 //! - `recorder` converts the changes to records. `schema` tracks the tables and DDL jobs for it.
-//! - `subscriber` does all I/O with PD and TiKV. [`resolve_locks`] ends the transactions of dead
-//!   TiDB servers.
+//! - `subscriber` does all I/O with PD and TiKV. [`resolve_locks`] resolves the transactions that
+//!   dead TiDB servers have left open.
 //!
-//! `docs/design/capture.md` explains why nothing is missing.
+//! `docs/design/capture.md` explains why no change is lost.
 
 mod assembly;
 mod batch_writer;

@@ -1,4 +1,5 @@
-//! Ends the transactions of dead TiDB servers. [`LockResolution`] decides; this file asks TiKV.
+//! Resolves the transactions that dead TiDB servers have left open. [`LockResolution`] makes the
+//! decisions, and this module sends the requests to TiKV.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,9 +14,9 @@ use crate::locks::{
     AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus,
 };
 
-/// Resolves the locks in `range` of transactions that started at or before `through`, and have
-/// ended, or expired `rollback_after` ago. Returns true if a transaction may still commit. The scan
-/// then ends with the current page of locks.
+/// Resolves the locks in `range` whose transactions started at or before `through`, and have either
+/// finished or been expired for `rollback_after`. Returns true if a transaction may still commit,
+/// in which case the scan stops after the current page of locks.
 ///
 /// # Errors
 /// When PD or TiKV fails.
@@ -27,7 +28,7 @@ pub async fn resolve_locks(
     rollback_after: Duration,
 ) -> Result<bool, Error> {
     let Some((start, end)) = range.decode() else { return Ok(false) };
-    // TiKV refuses timestamps that PD has not handed out yet.
+    // TiKV rejects timestamps that PD has not allocated yet.
     let through = through.min(pd.ts().await?);
     let mut next_key = Some(start);
     while let Some(start) = next_key {
@@ -107,7 +108,7 @@ async fn find_outcome(
     }
 }
 
-/// Whether each key has a prewrite or an outcome of the transaction. Changes nothing.
+/// Whether each key has a prewrite or an outcome of the transaction. This check is read-only.
 async fn have_prewrites(
     tikv: &TikvClient,
     keys: &[Bytes],

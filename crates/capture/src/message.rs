@@ -1,8 +1,8 @@
-//! A message of the change feed, with its rows still encoded. `cdcpb.proto` has the field numbers.
+//! A change feed message whose rows are decoded lazily. `cdcpb.proto` has the field numbers.
 //!
-//! The generated code would build a list of all rows, and count a reference to the message for each
-//! key and value. But most rows are commits and index entries, of which nothing is kept. So the
-//! capture reads one row at a time, and only borrows its bytes.
+//! The generated code would allocate a list of all rows, and increment the message's reference
+//! count for each key and value. Most rows are commits and index entries, which are not retained,
+//! so the capture instead decodes one row at a time and borrows its bytes.
 
 use binlog_proto::cdcpb::event::{Event as Body, LogType, row::OpType};
 use binlog_proto::cdcpb::{self, ChangeDataEvent, ResolvedTs};
@@ -16,7 +16,7 @@ use prost::{DecodeError, Message as _};
 pub struct FeedMessage {
     #[prost(message, repeated, tag = "1")]
     pub(crate) events: Vec<Event>,
-    /// How far some regions are complete.
+    /// The resolved timestamp of a set of regions.
     #[prost(message, optional, tag = "2")]
     pub resolved_ts: Option<ResolvedTs>,
 }

@@ -1,4 +1,4 @@
-//! Keeps changes that do not fit into memory in temporary files.
+//! Spills changes that do not fit in memory to temporary files.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::Path;
@@ -49,7 +49,7 @@ impl SpoolFile {
     }
 }
 
-/// The length that stands for a missing image.
+/// The sentinel length of a missing image.
 const MISSING: u32 = u32::MAX;
 
 /// Changes in a file, sorted by transaction and key. The first one is in memory.
@@ -110,8 +110,8 @@ fn read_part(input: &mut impl Read) -> io::Result<Option<Box<[u8]>>> {
     if len == MISSING {
         return Ok(None);
     }
-    // If another program has damaged the file, the length may be wrong. So allocate only a little
-    // in advance.
+    // The length may be wrong if another program has corrupted the file, so limit the
+    // preallocation.
     let mut part = Vec::with_capacity(len.min(1 << 16) as usize);
     if input.take(u64::from(len)).read_to_end(&mut part)? < len as usize {
         return Err(io::ErrorKind::UnexpectedEof.into());

@@ -1,4 +1,4 @@
-//! The stream between this client and a store: requests go out, changes come in.
+//! The bidirectional gRPC stream to a TiKV store, which carries subscription requests and changes.
 
 use binlog_types::ClusterId;
 use futures::stream::{self, Stream, TryStreamExt as _};
@@ -17,8 +17,8 @@ use binlog_proto::SizedCodec;
 use binlog_proto::cdcpb::change_data_request::{Deregister, Register, Request as RequestKind};
 use binlog_proto::cdcpb::{ChangeDataRequest, ExtraOp, Header};
 
-/// TiKV asks for TiCDC's version. To clients from 4.0.8 on, TiKV sends one resolved timestamp for
-/// many regions.
+/// The TiCDC version that this client reports to TiKV. For clients from 4.0.8 on, TiKV batches the
+/// resolved timestamps of many regions into one message.
 const TICDC_VERSION: &str = "6.5.0";
 
 /// A method of TiKV's change feed.
@@ -50,10 +50,10 @@ impl StoreStream {
     ) -> (Self, impl Stream<Item = Result<FeedMessage, Status>> + Send + 'static) {
         let (requests, receiver) = unbounded_channel();
         let mut call = Call::new(UnboundedReceiverStream::new(receiver));
-        // TiKV answers only after the first request, so do not wait for the answer here.
+        // TiKV responds only after the first request, so do not await the response here.
         let answer = async move {
             let mut client = Grpc::new(channel.await?)
-                // One message has all changes of a command, whatever their size.
+                // One message holds all changes of a command, regardless of their size.
                 .max_decoding_message_size(usize::MAX)
                 .accept_compressed(CompressionEncoding::Gzip)
                 .accept_compressed(CompressionEncoding::Deflate);
@@ -88,7 +88,8 @@ impl StoreStream {
         });
     }
 
-    /// Ends a subscription. Returns false if the store cannot do that: then close the stream.
+    /// Ends a subscription. Returns false if the store does not support that, in which case the
+    /// caller must close the stream.
     #[must_use]
     pub fn unsubscribe(&self, region: u64, request_id: u64) -> bool {
         if self.method == Method::V1 {

@@ -23,9 +23,9 @@ use crate::lock_resolver::resolve_locks;
 use crate::message::FeedMessage;
 use crate::store_stream::{Method, StoreStream};
 
-/// How many bytes of messages may wait in the queue. Above this, TiKV has to wait.
+/// The maximum size of the queued messages, in bytes. Above it, backpressure is applied to TiKV.
 const QUEUE_BYTES: usize = 8 << 20;
-/// The memory that a decoded message takes in addition to its encoded size, at least.
+/// The minimum memory overhead of a decoded message, in addition to its encoded size.
 const MESSAGE_OVERHEAD: usize = 512;
 /// The longest time between two polls of the change feed's actions.
 const TICK: Duration = Duration::from_millis(25);

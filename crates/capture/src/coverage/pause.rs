@@ -1,4 +1,4 @@
-//! Pauses between the attempts to subscribe a region.
+//! Exponential backoff between attempts to subscribe to a region.
 
 use std::time::Duration;
 
@@ -7,15 +7,14 @@ use binlog_types::Backoff;
 const FIRST: Duration = Duration::from_millis(50);
 const MAX: Duration = Duration::from_secs(2);
 
-/// Returns how long to wait after a number of failures: 50 ms, then twice as long after each, up to
-/// 2 s.
+/// Returns the backoff after `failures` failures: 50 ms, doubling with each failure up to 2 s.
 ///
-/// Jitter shortens the pause by up to a half, depending on `region`. So regions that failed
-/// together do not all retry at the same moment.
+/// Jitter derived from `region` shortens it by up to half, so that regions that failed together do
+/// not all retry at once.
 pub(super) fn retry_pause(failures: u32, region: u64) -> Duration {
     let mut backoff = Backoff::new(FIRST, MAX);
     let full = (0..failures.min(10)).fold(FIRST, |_, _| backoff.next_pause());
-    // The upper bits of this product are spread evenly, also for regions with successive ids.
+    // The upper bits of this product are evenly distributed, even for consecutive region IDs.
     let random = region.wrapping_add(u64::from(failures)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     full - full.mul_f64(0.5 * random as f64 / f64::from(u32::MAX))
 }

@@ -27,12 +27,12 @@ struct Piece {
     waiting: Option<Waiting>,
 }
 
-/// The state of a piece without a subscription.
+/// The state of a piece that is waiting for a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Waiting {
     /// All commits at or below this timestamp have arrived.
     pub(super) resolved: CommitTs,
-    /// How many attempts have failed since `resolved` has last advanced.
+    /// The number of failed attempts since `resolved` last advanced.
     pub(super) failures: u32,
     /// When to ask PD for the region.
     pub(super) ask_at: Duration,
@@ -66,9 +66,9 @@ impl Pieces {
         Some(KeyRange { start: start.clone(), end: last.end.clone() })
     }
 
-    /// Gives all pieces in `region` to one subscription, and returns the range from the first to
-    /// the last of them. `None` if there are none, or if a piece still has a subscription: that
-    /// subscription has not noticed yet that its region has changed.
+    /// Assigns all pieces in `region` to one subscription, and returns the range from the first to
+    /// the last of them. Returns `None` if there are none, or if a piece still belongs to a
+    /// subscription that has not yet noticed the change to its region.
     pub(super) fn take(&mut self, region: &KeyRange) -> Option<(KeyRange, Waiting)> {
         if self.starts_in(region).iter().any(|start| self.by_start[start].waiting.is_none()) {
             return None;
@@ -86,8 +86,8 @@ impl Pieces {
             merged.resolved = merged.resolved.min(waiting.resolved);
             merged.failures = merged.failures.max(waiting.failures);
             match ranges.last_mut() {
-                // Join pieces that touch. Otherwise, each split of a region would add a piece for
-                // good.
+                // Merge adjacent pieces. Otherwise, every region split would add a piece
+                // permanently.
                 Some(last) if last.end == start => last.end = end,
                 _ => ranges.push(KeyRange { start, end }),
             }
@@ -100,7 +100,7 @@ impl Pieces {
         Some((range, merged?))
     }
 
-    /// Takes all pieces in `range` away from their subscription.
+    /// Detaches all pieces in `range` from their subscription.
     pub(super) fn release(&mut self, range: &KeyRange, waiting: Waiting) {
         for (start, piece) in self.by_start.range_mut(range.start.clone()..range.end.clone()) {
             self.waiting.insert(start.clone());
@@ -108,7 +108,7 @@ impl Pieces {
         }
     }
 
-    /// Postpones the next request for the pieces in `range` that are due, but still wait.
+    /// Backs off the next PD lookup for the pieces in `range` that are due but still unassigned.
     pub(super) fn postpone(&mut self, range: &KeyRange, now: Duration) {
         for start in self.starts_in(range) {
             let waiting = self.by_start.get_mut(&start).and_then(|piece| piece.waiting.as_mut());

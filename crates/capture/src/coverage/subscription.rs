@@ -16,15 +16,15 @@ pub struct Region {
     pub epoch: RegionEpoch,
     /// The region's keys.
     pub range: KeyRange,
-    /// The id of the store to ask.
+    /// The ID of the TiKV store to subscribe to.
     pub store: u64,
 }
 
 impl Region {
-    /// Takes a region from PD's answer. `None` if it has no peers.
+    /// Converts a region from PD's response. Returns `None` if it has no peers.
     ///
-    /// During an election, PD names no leader. Then the region's first store is asked. It may know
-    /// the leader.
+    /// During an election, PD reports no leader. The store of the region's first peer is used
+    /// instead, because it may know the leader.
     pub fn new(region: &metapb::Region, leader: Option<metapb::Peer>) -> Option<Self> {
         let leader =
             leader.filter(|peer| peer.store_id != 0).or_else(|| region.peers.first().copied())?;
@@ -37,12 +37,12 @@ impl Region {
     }
 }
 
-/// What the subscription does.
+/// The phase of a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// The subscription will be requested at this time or later.
     Planned { at: Duration },
-    /// TiKV scans older changes. Until it has finished, there is no resolved timestamp.
+    /// TiKV is running the incremental scan, and sends no resolved timestamp until it finishes.
     Scanning,
     /// TiKV sends new changes and resolved timestamps.
     Live,
@@ -56,9 +56,9 @@ pub(super) struct Subscription {
     pub(super) request_id: u64,
     pub(super) state: State,
     pub(super) resolved: CommitTs,
-    /// How many attempts have failed since `resolved` has last advanced.
+    /// The number of failed attempts since `resolved` last advanced.
     pub(super) failures: u32,
-    /// The last time when TiKV has shown that the subscription works.
+    /// The last time that TiKV showed the subscription to be alive.
     pub(super) alive_at: Duration,
     pub(super) locks: LockCheck,
     /// Whether the last lock check has found a transaction that may still commit, and `resolved`

@@ -1,20 +1,21 @@
-//! Finds the outcome of a transaction that has left a lock behind. Does no I/O: [`LockResolution`]
-//! returns each [`Question`], and `lock_resolver` sends it to TiKV.
+//! Determines the outcome of a transaction that has left a lock behind. This module does no I/O:
+//! [`LockResolution`] returns each [`Question`], and `lock_resolver` sends it to TiKV.
 //!
-//! If a TiDB dies between prewrite and commit, its locks hold back the resolved timestamp until
-//! somebody resolves them. TiDB's readers only resolve the locks that they meet. So the capture
-//! resolves locks itself.
+//! If a TiDB server dies between prewrite and commit, its locks hold back the resolved timestamp
+//! until they are resolved. TiDB's readers resolve only the locks that they encounter, so the
+//! capture has to resolve locks itself.
 //!
-//! The primary key decides:
+//! Resolution starts at the transaction's primary key:
 //!
-//! - Usually, the transaction has committed if its primary key has. If the primary key's lock
-//!   expired long enough ago, TiKV rolls the transaction back.
-//! - With async commit, the transaction has committed as soon as all its keys have a prewrite. So
-//!   all keys are checked. TiKV's check also rolls back a missing prewrite. Until a rollback is
-//!   allowed, the capture therefore first reads whether all prewrites exist.
+//! - With regular two-phase commit, the transaction is committed if its primary key is. If the
+//!   primary lock has been expired for long enough, TiKV rolls the transaction back.
+//! - With async commit, the transaction is committed as soon as all its keys are prewritten, so all
+//!   keys must be checked. TiKV's check rolls back a missing prewrite as a side effect. Until a
+//!   rollback is allowed, the capture therefore first verifies with plain reads that all prewrites
+//!   exist.
 //!
 //! **Invariant:** no transaction is rolled back until its lock has been expired for
-//! `rollback_after`. A living TiDB may still commit it: see
+//! `rollback_after`, because a live TiDB server may still commit it: see
 //! [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
 //!
 //! Pessimistic locks do not hold back the resolved timestamp. Do not pass them here.
@@ -35,11 +36,11 @@ pub struct Lock {
     pub start_ts: StartTs,
     /// The transaction's primary key.
     pub primary: Bytes,
-    /// The lock's lifetime, counted from the start of the transaction.
+    /// The lock's TTL, measured from the start of the transaction.
     pub ttl: Duration,
 }
 
-/// What to ask TiKV.
+/// The next request to send to TiKV.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
     /// `KvCheckTxnStatus` for the primary key, with the `current_ts` of
@@ -63,7 +64,7 @@ pub enum Question {
 pub enum PrimaryStatus {
     /// The primary key still has its lock.
     Locked {
-        /// The lock's lifetime, counted from the start of the transaction.
+        /// The lock's TTL, measured from the start of the transaction.
         ttl: Duration,
         /// Only for async commits.
         async_commit: Option<AsyncCommit>,
@@ -79,7 +80,7 @@ pub enum PrimaryStatus {
 /// What the primary lock of an async commit contains.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsyncCommit {
-    /// The commit_ts is not below this.
+    /// A lower bound for the commit_ts.
     pub min_commit_ts: CommitTs,
     /// All other keys of the transaction.
     pub secondaries: Vec<Bytes>,
@@ -90,8 +91,8 @@ pub struct AsyncCommit {
 pub enum SecondaryStatus {
     /// Every key has a lock.
     Locked {
-        /// The highest `min_commit_ts` of the locks; `None` if a lock is not one of an async
-        /// commit.
+        /// The highest `min_commit_ts` of the locks, or `None` if any of them is not an async
+        /// commit lock.
         min_commit_ts: Option<CommitTs>,
     },
     /// At least one key was committed.
@@ -111,7 +112,7 @@ pub enum Outcome {
     RolledBack,
 }
 
-/// The search for the outcome of one transaction.
+/// A state machine that determines the outcome of one transaction.
 #[derive(Debug)]
 pub struct LockResolution {
     lock: Lock,
@@ -138,8 +139,8 @@ impl LockResolution {
         &self.question
     }
 
-    /// Takes the answer to [`Question::Primary`]. `now` is the oracle's time at the question.
-    /// `None`: there is another question.
+    /// Handles the response to [`Question::Primary`]. `now` is the TSO at the time of the request.
+    /// Returns `None` if another request is needed.
     pub fn primary_checked(&mut self, status: PrimaryStatus, now: Ts) -> Option<Outcome> {
         let Question::Primary { force_sync_commit, .. } = self.question else {
             return Some(Outcome::Alive);
@@ -172,10 +173,11 @@ impl LockResolution {
         None
     }
 
-    /// Takes the answer to [`Question::Prewrites`]. `None`: there is another question.
+    /// Handles the response to [`Question::Prewrites`]. Returns `None` if another request is
+    /// needed.
     pub fn prewrites_checked(&mut self, all_exist: bool) -> Option<Outcome> {
         match &mut self.question {
-            // A prewrite or an outcome never disappears, so the next question can roll nothing
+            // A prewrite or an outcome never disappears, so the next request cannot roll anything
             // back.
             Question::Prewrites(keys) if all_exist => {
                 self.question = Question::Secondaries(std::mem::take(keys))
@@ -185,15 +187,15 @@ impl LockResolution {
         None
     }
 
-    /// Takes the answers to [`Question::Secondaries`]: one for each region that has some of the
-    /// keys. `None`: there is another question.
+    /// Handles the responses to [`Question::Secondaries`], one for each region that has some of the
+    /// keys. Returns `None` if another request is needed.
     pub fn secondaries_checked(&mut self, regions: &[SecondaryStatus]) -> Option<Outcome> {
         let mut min_commit_ts = self.min_commit_ts;
         let mut ended = None;
         for status in regions {
             let outcome = match status {
-                // The transaction has changed from async commit to the usual one, so the primary
-                // key decides.
+                // The transaction fell back from async commit to regular two-phase commit, so the
+                // primary key decides.
                 SecondaryStatus::Locked { min_commit_ts: None } => {
                     self.question =
                         Question::Primary { rollback_if_not_exist: false, force_sync_commit: true };

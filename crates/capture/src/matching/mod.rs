@@ -1,21 +1,21 @@
-//! Joins prewrites and commits of one subscription. `change_feed` keeps one [`Matching`] for each
-//! subscribed region, and the committed changes go to the [`Assembly`].
+//! Pairs the prewrites and commits of one subscription. `change_feed` keeps one [`Matching`] for
+//! each subscribed region, and the committed changes go to the [`Assembly`].
 //!
 //! TiKV sends the images of a row with its prewrite, and the commit_ts later with the commit. A
-//! subscription starts with a scan, which returns finished changes and open prewrites. New
-//! prewrites, commits and rollbacks arrive at the same time. So until the scan has ended, a commit
-//! or a rollback may arrive before its prewrite.
+//! subscription starts with an incremental scan, which returns committed changes and open
+//! prewrites, while new prewrites, commits and rollbacks arrive concurrently. Until the scan has
+//! ended, a commit or a rollback may therefore arrive before its prewrite.
 //!
 //! Pipelined DML can prewrite a key several times, and the scan's prewrite may arrive after a newer
-//! one. TiKV numbers them with a rising generation, by which [`Images::merge`] combines them, here
-//! or, for those in files, in the assembly.
+//! one. TiKV tags each with an increasing generation, which [`Images::merge`] uses to combine them,
+//! either here or, for spilled prewrites, in the assembly.
 //!
-//! The next subscription of a region gets all open prewrites again. So a `Matching` can be dropped
-//! with its subscription.
+//! The next subscription of a region receives all open prewrites again, so a `Matching` can be
+//! dropped with its subscription.
 //!
-//! Prewrites of large transactions go to temporary files. The files allow no lookup by key. But a
-//! transaction commits all its keys or none. So the first commit of such a transaction commits all
-//! its prewrites.
+//! The prewrites of large transactions are spilled to temporary files, which cannot be searched by
+//! key. However, a transaction commits either all of its keys or none, so its first commit event
+//! commits all of its prewrites.
 
 #[cfg(test)]
 mod tests;
@@ -35,8 +35,8 @@ use binlog_proto::cdcpb::event::{LogType, row::OpType};
 /// Why a subscription cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Mismatch {
-    /// A commit has no prewrite. Subscribing again repairs this, because the scan returns the whole
-    /// change.
+    /// A commit has no prewrite. Resubscribing fixes this, because the incremental scan returns the
+    /// whole change.
     #[error("a commit arrived without its prewrite")]
     MissingPrewrite,
     /// Two prewrites have the same generation and different values. During a scan, their order is
@@ -82,7 +82,7 @@ pub(crate) struct Matching {
     /// The last resolved timestamp of this subscription.
     resolved: CommitTs,
     is_scanning: bool,
-    /// The last import that got a notice. Its further rows are ignored.
+    /// The last import for which a notice was emitted. Its remaining rows are ignored.
     last_import: Option<Import>,
     /// The prewrites in memory.
     open: BTreeMap<StartTs, Prewrites>,
@@ -118,7 +118,7 @@ impl Matching {
         self.memory
     }
 
-    /// Raises the resolved timestamp, and forgets the spooled transactions that have ended by then.
+    /// Advances the resolved timestamp, and drops the spilled transactions that have ended by then.
     pub(crate) fn resolve(&mut self, resolved: CommitTs) {
         self.resolved = self.resolved.max(resolved);
         // Keep an open transaction unless it has a rollback: TiKV lets the resolved timestamp pass
@@ -180,7 +180,7 @@ impl Matching {
         }
     }
 
-    /// Ends the scan, and joins the commits that arrived before their prewrites.
+    /// Ends the incremental scan, and matches the commits that arrived before their prewrites.
     pub(crate) fn end_scan(&mut self, assembly: &mut Assembly) -> Result<(), Mismatch> {
         self.is_scanning = false;
         let mut unmatched = Vec::new();
@@ -189,8 +189,8 @@ impl Matching {
                 unmatched.push(commit);
             }
         }
-        // Without a prewrite, the scan must have returned the finished change. Search only now, so
-        // that the assembly sorts each transaction once.
+        // If there is no prewrite, the scan must have returned the committed change. Check this
+        // only now, so that the assembly sorts each transaction once.
         for KeyCommit { transaction, key, .. } in unmatched {
             if transaction.commit_ts > self.after && !assembly.contains(transaction, &key) {
                 return Err(Mismatch::MissingPrewrite);
@@ -202,7 +202,7 @@ impl Matching {
         Ok(())
     }
 
-    /// Moves the prewrites of the largest transaction to a temporary file.
+    /// Spills the prewrites of the largest transaction to a temporary file.
     pub(crate) fn spool_largest(&mut self, file: &mut SpoolFile) -> io::Result<()> {
         let memory =
             |rows: &Prewrites| rows.iter().map(|(key, images)| images.memory(key)).sum::<usize>();
@@ -284,7 +284,7 @@ impl Matching {
         let Some((key, images)) = self.take_prewrite(start_ts, key) else { return Ok(false) };
         let is_pipelined = images.generation > 0;
         if op == OpType::Put && lacks_value(&images) || is_pipelined && self.is_scanning {
-            // The scan may still bring the value, or another generation.
+            // The scan may still deliver the value, or another generation.
             self.add_prewrite(start_ts, key, images, assembly)?;
             return Ok(false);
         }
@@ -294,7 +294,7 @@ impl Matching {
         Ok(true)
     }
 
-    /// Commits all prewrites of a transaction that has some in files.
+    /// Commits all prewrites of a transaction that has been partly or fully spilled.
     fn commit_spooled(
         &mut self,
         transaction: RecordId,

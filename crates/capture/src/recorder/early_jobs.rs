@@ -1,8 +1,9 @@
-//! Knows which running DDL jobs have their record already, so that each job gets exactly one.
+//! Tracks which running DDL jobs have already been recorded, so that each job is recorded exactly
+//! once.
 //!
-//! A job that [cleans up](JobStep::is_cleaning_up) got its record when it took effect. That may
-//! have been before a restart. But earlier versions of the pump waited for the job's end, so after
-//! an upgrade the record may be missing.
+//! A job that is [cleaning up](JobStep::is_cleaning_up) was recorded when it took effect, which may
+//! have been before a restart. However, earlier versions of the pump waited for the job to end, so
+//! the record may be missing after an upgrade.
 
 use std::collections::HashSet;
 
@@ -29,12 +30,12 @@ impl EarlyJobs {
         EarlyJobs { after, recorded: HashSet::new(), store: None }
     }
 
-    /// Whether a job that has cleaned up still needs its record. Ask once for each job.
+    /// Whether a job that has finished its cleanup still needs a record. Call this once per job.
     pub(super) fn needs_record(&mut self, job: &JobStep) -> Result<bool, Error> {
         let first_position =
             self.store.as_ref().and_then(Store::captured_after).unwrap_or(self.after);
         // A job that started before the first captured position either took effect before that
-        // position, or has got its record since.
+        // position, or has been recorded since.
         if self.recorded.remove(&job.id) || job.start_ts() <= first_position.ts() {
             return Ok(false);
         }

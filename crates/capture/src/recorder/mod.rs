@@ -2,10 +2,11 @@
 //! files.
 //!
 //! [`Recorder`] reads one transaction at a time. `rows` encodes its rows into a `payload`, which
-//! the recorder cuts into fragments. Writes to the schema go to [`Schema`], which returns the DDLs
-//! to record. `early_jobs` keeps a DDL from being recorded twice.
+//! the recorder splits into fragments. Writes to the schema go to [`Schema`], which returns the
+//! DDLs to record. `early_jobs` keeps a DDL from being recorded twice.
 //!
-//! **Invariant:** a record depends only on what TiKV has, not on when or by whom it was captured.
+//! **Invariant:** a record depends only on the data in TiKV, not on when or by which pump it was
+//! captured.
 
 mod early_jobs;
 mod payload;
@@ -52,9 +53,9 @@ pub struct Batch {
     pub fragments: Vec<Fragment>,
     /// All records at or below this commit_ts are in this batch or an earlier one.
     pub complete_through: CommitTs,
-    /// The commit_ts of a schema change that only a reload from TiKV shows completely. A later
-    /// batch, or this one, is complete through exactly this commit_ts, so that a new capture can
-    /// continue there with the reloaded schema.
+    /// The commit_ts of a schema change that can only be determined by reloading the schema from
+    /// TiKV. This batch or a later one is complete through exactly this commit_ts, so that a new
+    /// capture can resume there with the reloaded schema.
     pub reload_at: Option<CommitTs>,
 }
 
@@ -69,9 +70,9 @@ pub(crate) struct Recorder {
     ready: VecDeque<ReadyRecord>,
     /// The identity of the last finished record.
     last_id: Option<RecordId>,
-    /// The last DDL transaction that added key ranges to subscribe. The new subscriptions start
-    /// just below its commit_ts, so the feed repeats changes. The recorder skips the changes up to
-    /// this id.
+    /// The last DDL transaction that added key ranges to subscribe to. The new subscriptions start
+    /// just below its commit_ts, so the feed redelivers changes. The recorder skips all changes up
+    /// to this ID.
     keys_added_by: Option<RecordId>,
     /// The first change after `keys_added_by`. It goes back to the feed, because changes in the new
     /// key ranges may sort before it.
@@ -218,8 +219,8 @@ impl Recorder {
             Some((key_id, handle)) => {
                 let Some(target) = self.schema.target(key_id) else {
                     let notice = &mut open.notice;
-                    // An import may wait and sort for hours. So every update of its job row gives a
-                    // notice; the last update matters most.
+                    // An import may queue and sort for hours, so every update of its job row
+                    // produces a notice. The last update matters most.
                     if let Some(row) = images.new {
                         notice.imported_tables.extend(self.schema.imported_table(
                             key_id,
@@ -229,9 +230,9 @@ impl Recorder {
                     }
                     let is_unknown =
                         key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();
-                    // Only a capture of all tables reports unknown ids. In other captures, it
-                    // depends on the pump's start which dropped tables are still subscribed, so
-                    // replicas would differ.
+                    // Only a capture of all tables reports unknown IDs. In other captures, which
+                    // dropped tables are still subscribed depends on when the pump started, so the
+                    // records of redundant pumps would differ.
                     if is_unknown
                         && self.schema.captures_all()
                         && notice.unknown_tables.last() != Some(&key_id)
@@ -257,7 +258,7 @@ impl Recorder {
         }
     }
 
-    /// Makes the records of the open transaction. `next` is the transaction after it, if that may
+    /// Builds the records of the open transaction. `next` is the following transaction, if that may
     /// have the same commit_ts.
     fn finish_transaction(
         &mut self,
@@ -277,8 +278,8 @@ impl Recorder {
             self.push(&mut id, payload, Some(version));
         }
         if schema_writes.is_empty() {
-            // A notice needs a (commit_ts, start_ts) of its own, and an async commit may leave none
-            // unused. The notice is then left to a later write.
+            // A notice needs its own (commit_ts, start_ts), and async commit may leave none unused.
+            // In that case, the notice is left to a later write.
             let is_id_unused = id.start_ts.raw() < commit_ts.raw()
                 && self.last_id < Some(id)
                 && next.is_none_or(|next| id < next);
@@ -311,8 +312,8 @@ impl Recorder {
             }
         }
         for job in update.done_jobs {
-            // Never send the state 1: readers would take the record for an early binlog of an
-            // unfinished job.
+            // Never send schema state 1 (delete only): readers would mistake the record for the
+            // early binlog of an unfinished job.
             let ddl_schema_state = if job.schema_state == 1 { 0 } else { job.schema_state };
             let body = PrewriteBody {
                 prewrite_value: None,
@@ -325,8 +326,8 @@ impl Recorder {
         Ok(())
     }
 
-    /// Queues a record. Increments the start_ts of `id`, because each record of a transaction needs
-    /// an identity of its own.
+    /// Queues a record, and increments the start_ts of `id`, because each record of a transaction
+    /// needs a unique ID.
     fn push(&mut self, id: &mut RecordId, payload: Payload, row_version: Option<SchemaVersion>) {
         self.ready.push_back(ReadyRecord { id: *id, row_version, payload, next_sequence: 0 });
         self.last_id = Some(*id);

@@ -11,7 +11,7 @@ pub(super) struct Payload {
     pieces: VecDeque<Piece>,
     /// The bytes in `pieces`.
     pieces_len: u64,
-    /// The bytes after the pieces. Most payloads have no others.
+    /// The bytes after the pieces. Most payloads consist only of these.
     pub(super) tail: Vec<u8>,
 }
 

@@ -1,7 +1,7 @@
 //! Collects the rows of one transaction, and encodes them as TiDB's `PrewriteValue`.
 //!
-//! The change feed does not tell the order of the statements. So the rows of each table get an
-//! order in which a destination accepts them: deletes, then updates, then inserts.
+//! The change feed does not preserve statement order, so each table's rows are put in an order that
+//! the downstream can apply: deletes, then updates, then inserts.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,7 +15,7 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, i
 
 use super::payload::Payload;
 
-/// Above this many bytes, the rows move to a temporary file.
+/// Above this many bytes, the rows are spilled to a temporary file.
 const MEMORY_BYTES: usize = 8 << 20;
 /// The kinds of changes, in the order in which they are applied.
 const KINDS: [(RowKind, MutationType); 3] = [
@@ -48,8 +48,9 @@ struct TableRows {
 
 /// The updates of a table that change a unique value.
 ///
-/// One of two such rows may take the value of the other, and they may even swap their values. Then
-/// no order of updates works. So if there are several, each becomes a delete and an insert.
+/// One such row may take over the value of another, or two rows may even swap values, in which case
+/// no order of updates avoids a duplicate key. If there are several such updates, each is therefore
+/// split into a delete and an insert.
 #[derive(Debug, Default)]
 enum UniqueUpdates {
     #[default]
@@ -89,7 +90,7 @@ impl TransactionRows {
         Ok(())
     }
 
-    /// Returns the record's payload, an encoded `PrewriteBody`. `None`: there are no rows.
+    /// Returns the record's payload, an encoded `PrewriteBody`, or `None` if there are no rows.
     pub(super) fn finish(mut self, version: SchemaVersion) -> Option<Payload> {
         if self.tables.is_empty() {
             return None;
@@ -118,7 +119,7 @@ impl TransactionRows {
 impl TableRows {
     fn push(&mut self, row: &BufferedRow<'_>, kind: RowKind) {
         self.counts[kind as usize] += 1;
-        // Room for a small transaction, so that the buffer need not grow row by row.
+        // Reserve enough for a small transaction, so that the buffer does not grow row by row.
         if self.in_memory.is_empty() {
             self.in_memory.reserve((16 * row.encoded_len(kind)).min(8 << 10));
         }
@@ -177,13 +178,13 @@ fn put_row(row: &BufferedRow<'_>, kind: RowKind, out: &mut Vec<u8>) {
     row.encode(kind, out);
 }
 
-/// Begins a field whose content has `len` bytes.
+/// Writes the tag and length of a field whose content has `len` bytes.
 fn put_field_head(field: u32, len: u64, out: &mut Vec<u8>) {
     encode_key(field, WireType::LengthDelimited, out);
     encode_varint(len, out);
 }
 
-/// The length of such a field with its head.
+/// The encoded length of such a field, including its tag and length.
 fn field_len(field: u32, len: u64) -> u64 {
     (key_len(field) + encoded_len_varint(len)) as u64 + len
 }

@@ -1,15 +1,15 @@
-//! Tracks TiDB's databases and tables through the changes of their keys, and finds the moment of
-//! each DDL.
+//! Tracks TiDB's databases and tables through the changes to their meta keys, and determines when
+//! each DDL takes effect.
 //!
-//! Each step of a DDL is one transaction. It writes the changed tables, a schema diff with a new
-//! version, and the job's row. Readers learn of the DDL with the step in which statements first see
-//! its result. For most jobs, that is the step that marks them as done.
+//! Each step of a DDL is one transaction, which writes the changed tables, a schema diff with a new
+//! version, and the job's row. The DDL is recorded at the step in which statements first see its
+//! result. For most jobs, that is the step that marks them as done.
 //!
 //! `writes` collects what one transaction has written to the schema. [`Schema::apply`] passes that
-//! to `tables`, which maps the ids in row keys to table definitions. If only some tables are
-//! captured, `only_tables` collects the ids that still need a subscription. For a range that has
-//! ended, `selection` collects them in advance. `renames` finds the old names for a capture that
-//! begins during a RENAME.
+//! to `tables`, which maps the IDs in row keys to table definitions. If only some tables are
+//! captured, `only_tables` collects the IDs that still need a subscription. For a range in the
+//! past, `selection` collects them in advance. `renames` finds the old names for a capture that
+//! starts during a RENAME.
 
 mod only_tables;
 mod renames;
@@ -44,7 +44,7 @@ pub(crate) struct Schema {
     written_by_job: HashMap<i64, BTreeSet<TableId>>,
 }
 
-/// What readers must learn from a transaction.
+/// The schema changes of one transaction that readers need to see.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaUpdate {
     /// New objects for the schema history.
@@ -123,7 +123,7 @@ impl Schema {
         self.tables.target(id)
     }
 
-    /// The table that has rows under a table or partition id, also if they are not captured.
+    /// The table that has rows under a table or partition ID, even if they are not captured.
     pub(crate) fn table_with(&self, key_id: i64) -> Option<i64> {
         self.tables.table_with(key_id)
     }
@@ -181,7 +181,7 @@ impl Schema {
             let table = written
                 .iter()
                 .find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
-            // Readers must change the table before they get the first rows of its new shape.
+            // Readers must apply the DDL before they receive the first rows with the new schema.
             if let Some(table) = table
                 && job.is_cleaning_up()
             {

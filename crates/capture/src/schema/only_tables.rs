@@ -1,7 +1,7 @@
-//! Finds the keys that a capture of some tables must subscribe.
+//! Finds the keys to which a capture of selected tables must subscribe.
 //!
-//! A table is selected by the name that it has at each commit. So replicas make equal records, no
-//! matter when they started.
+//! A table is selected by the name that it has at each commit, so redundant pumps produce identical
+//! records regardless of when they started.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -11,8 +11,8 @@ use binlog_types::TableId;
 #[derive(Debug)]
 pub(crate) struct OnlyTables {
     pub(super) filter: TableFilter,
-    /// The tables whose selected name a running RENAME has taken. Until its job ends, readers know
-    /// them by that name, and expect their rows from this capture.
+    /// The tables that a running RENAME is moving out of the selection. Until its job ends, readers
+    /// know them by the old name, and expect their rows from this capture.
     pub(super) leaving: HashSet<TableId>,
     /// The ids of the tables and partitions that are subscribed, or in `new_ids`.
     known_ids: HashSet<i64>,
@@ -22,7 +22,7 @@ pub(crate) struct OnlyTables {
 
 impl OnlyTables {
     pub(super) fn new(filter: TableFilter) -> Self {
-        // Without the marks, readers would take an undo for an accident.
+        // Without the undo marker rows, readers would mistake an undo for an accident.
         let filter = filter.with_undo_marks();
         OnlyTables {
             filter,

@@ -1,4 +1,4 @@
-//! Collects the ids under which the tables that a reader wants had rows at any time.
+//! Collects all table and partition IDs under which the selected tables have ever had rows.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -7,7 +7,7 @@ use binlog_catalog::packed::PackedTable;
 use binlog_catalog::{Error, TableFilter};
 use binlog_types::{Range, TableId};
 
-/// Which tables a reader wants beside the tables that it names.
+/// Which tables a reader wants in addition to those that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// No others.

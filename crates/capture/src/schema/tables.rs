@@ -1,4 +1,5 @@
-//! The tables as TiKV has them at the position of the capture, also in the middle of a DDL.
+//! The table definitions in TiKV at the capture's position, including the intermediate states of a
+//! DDL.
 
 use std::collections::{BTreeSet, HashMap, HashSet, hash_map};
 use std::sync::Arc;
@@ -15,8 +16,8 @@ use super::only_tables::OnlyTables;
 use super::renames::OldName;
 use super::selection::Selection;
 
-/// TiDB writes to this database all the time, for example statistics. TiDB's binlogs never had
-/// these rows.
+/// TiDB writes to this database constantly, for example to update statistics. TiDB's binlogs never
+/// included these rows.
 const SYSTEM_DATABASE: &str = "mysql";
 /// The system table that gets a row for each `IMPORT INTO`:
 /// <https://docs.pingcap.com/tidb/stable/sql-statement-show-import-job/>.
@@ -54,7 +55,7 @@ struct Entry {
     copy_ids: Vec<i64>,
 }
 
-/// Says how to write the rows of a table into a record.
+/// Describes how to encode the rows of a table into a record.
 #[derive(Debug)]
 pub(crate) struct RowTarget {
     /// The id by which readers know the table.
@@ -121,7 +122,7 @@ impl Tables {
         self.by_key_id.get(&key_id).or_else(|| self.by_copy_id.get(&key_id)).map(|id| id.0)
     }
 
-    /// A table's present definition. `None` if it does not exist, or a DDL is changing it.
+    /// A table's current definition, or `None` if it does not exist or a DDL is changing it.
     pub(super) fn at_rest(&self, id: TableId) -> Option<SchemaObject> {
         let entry = self.tables.get(&id)?;
         let json = entry.table.unpack().json.clone();
@@ -307,7 +308,7 @@ fn key_ids_of(table: &PackedTable) -> Vec<i64> {
     if partitions.is_empty() { vec![table.id.0] } else { partitions }
 }
 
-/// Whether to subscribe the rows of a table. The list of imports is always needed.
+/// Whether to subscribe to the rows of a table. The table of import jobs is always needed.
 fn is_needed(only: &OnlyTables, database: &str, table: &PackedTable) -> bool {
     match database {
         SYSTEM_DATABASE => &*table.name == IMPORT_JOBS,
@@ -318,7 +319,7 @@ fn is_needed(only: &OnlyTables, database: &str, table: &PackedTable) -> bool {
     }
 }
 
-/// The ids of the unique indexes that TiDB enforces for sure.
+/// The IDs of the unique indexes that TiDB is certain to enforce.
 fn unique_indexes(table: &Table) -> BTreeSet<i64> {
     table
         .indexes

@@ -11,15 +11,16 @@ use crate::change::Images;
 /// The writes of one transaction to the schema. Empty for most transactions.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaWrites {
-    /// The version that the transaction makes visible. 0: none.
+    /// The schema version that the transaction makes visible, or 0 if there is none.
     pub(super) version: SchemaVersion,
     /// New and changed databases and tables.
     pub(super) written: Vec<SchemaObject>,
     /// Deleted databases and tables. A table that moves to another database is also in `written`.
     pub(super) removed: Vec<MetaKey>,
-    /// Whether the diff of `version` does not tell what has changed.
+    /// Whether the schema must be reloaded, because the diff of `version` does not describe the
+    /// change.
     pub(crate) requires_reload: bool,
-    /// The job that makes a step with this transaction, and continues.
+    /// The job that this transaction advances by one step without ending it.
     pub(super) running_job: Option<i64>,
     /// The jobs that end or take effect with this transaction.
     pub(crate) ended_jobs: Vec<JobStep>,
